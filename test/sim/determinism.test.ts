@@ -11,7 +11,7 @@ const { calls, trap } = vi.hoisted(() => {
   const trap = (owner: object, ...names: string[]): void => {
     for (const name of names) {
       const apply = (real: () => unknown, self: unknown, given: unknown[]): unknown => {
-        const callers = new Error("where").stack?.match(/\/packages\/\w+\/src\/[^)\n]+/g);
+        const callers = new Error("where").stack?.match(/\/packages\/\w+\/src\/(?!runtime\/globals)[^)\n]+/g);
         // The simulator's event loop uses setImmediate to wait for promise callbacks.
         const isDrain = name === "setImmediate" && callers?.[0].includes("/sim/src/world");
         // The time limit of a hosted machine is real, because its code takes no virtual time.

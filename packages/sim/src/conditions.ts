@@ -10,3 +10,10 @@ export function requireSynchronous<T>(result: T, subject: string, remedy: string
   result.then(undefined, () => {});
   throw invalidOptions(`${subject} returned a promise, but must be synchronous. ${remedy}`.trim());
 }
+
+/** Returns whether a condition holds. Throws `INVALID_OPTIONS` for an array, which is truthy even if it is empty. */
+export function holds(result: unknown, subject: string, remedy?: string): boolean {
+  if (Array.isArray(result))
+    throw invalidOptions(`${subject} returned an array, but must return true or false.`);
+  return Boolean(requireSynchronous(result, subject, remedy));
+}

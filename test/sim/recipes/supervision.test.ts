@@ -370,7 +370,11 @@ describe("a process that closes its client after an uncaught exception", () => {
       await admin.queue("q").send(1);
       cluster.queue("q").process(({ signal }) => whenAborted(signal));
       await world.sleep(1_000);
-      if (hasCrashed) process.emit("uncaughtExceptionMonitor", new Error("A bug."));
+      world.process("a", () => {
+        process.on("uncaughtException", () => {});
+        if (hasCrashed) throw new Error("A bug.");
+      });
+      await world.sleep(1);
       await cluster.close();
       admin.schedule("job", "@yearly", job, { onError() {} });
       const { attempt: delivery } = await admin.queue("q").receive();

@@ -1,3 +1,4 @@
+import { AssertionError } from "node:assert";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -66,11 +67,14 @@ it("aims at code that only an earlier fault reaches", async () => {
   await expect(check).rejects.toThrow(/fails with 2 faults.*CRASHES after delete/s);
 });
 
-it("reaches a job that is due a minute after the start", async () => {
+it.each([
+  ["a minute after the start", "02:59", {}],
+  ["while a condition waits for it", "02:58:30", { ran: (charges: number[]) => charges.length > 0 }],
+])("reaches a job that is due %s", async (_, time, eventually) => {
   const replica: (typeof billing)["replica"] = ({ cluster, remote, state }) =>
     cluster.schedule("s", "0 3 * * *", (run) => remote(() => state.push(Date.parse(run.id)))());
   await expect(
-    checkService({ ...billing, replica, startsAt: new Date("2031-05-05T02:59Z") }),
+    checkService({ ...billing, replica, eventually, startsAt: new Date(`2031-05-05T${time}Z`) }),
   ).rejects.toThrow("fails with 1 fault");
 });
 
@@ -109,7 +113,7 @@ it.each<[string, Partial<typeof billing>, RegExp]>([
   [
     "the replicas cannot start",
     { replica: () => Promise.reject(new Error("No config.")) },
-    /nothing would be tested.*No config/s,
+    /died again and again.*No config/s,
   ],
   [
     "a job has a typo",
@@ -126,6 +130,34 @@ it.each<[string, Partial<typeof billing>, RegExp]>([
     "one seed gives two runs",
     { replica: ({ cluster }) => cluster.kv.put("k", ++leaked) },
     /first difference is:\s+.*kv.put\("k", \d\).*checkService.test.ts:\d+/,
+  ],
+  ["the replicas do nothing", { replica() {} }, /No call of a replica succeeded/],
+  [
+    "a job is never due",
+    { replica: ({ cluster }) => cluster.schedule("s", "0 3 * * *", () => {}) },
+    /callback of schedule\(\) at checkService.test.ts:\d+ never ran/,
+  ],
+  [
+    "a job always throws",
+    { replica: ({ cluster }) => cluster.election("e").lead(() => Promise.reject(new Error("No table."))) },
+    /always threw.*No table/s,
+  ],
+  [
+    "a job wraps a failed assertion",
+    {
+      replica: () => Promise.reject(new Error("Wrapped.", { cause: new AssertionError({ message: "" }) })),
+    },
+    /^Wrapped/,
+  ],
+  [
+    "a condition returns an array",
+    { sometimes: { found: (() => []) as never } },
+    /"found" returned an array/,
+  ],
+  [
+    "no fault can occur",
+    { replica: ({ cluster }) => cluster.kv.get("k"), faults: ["lostRequest"] },
+    /no call that these faults can affect/,
   ],
   ["the signal aborts", { signal: AbortSignal.abort() }, /aborted after 0 of 2 runs/],
 ])("rejects if %s", async (_, options, message) => {

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { pbkdf2, pbkdf2Sync } from "node:crypto";
 import { EventEmitter, once } from "node:events";
+import { write } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { gzip, gzipSync } from "node:zlib";
 import { deferred, whenAborted } from "@quorate/base";
 import { type ProcessContext, type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -183,3 +186,35 @@ it.each<[string, Main]>([
   });
   await expect(run).rejects.toThrow(/^a is in a busy loop/);
 });
+
+it.each([
+  ["at once", () => process.exit()],
+  ["later", () => setTimeout(() => process.exit(), 10)],
+])("keeps process.exitCode in a process that exits %s", (_, exit) =>
+  inWorld(async (world) => {
+    const before = process.exitCode;
+    world.process("a", () => {
+      process.exitCode = 3;
+      exit();
+    });
+    await world.sleep(100);
+    expect([world.exitOf("a"), process.exitCode]).toEqual([{ code: 3 }, before]);
+  }),
+);
+
+const running = (main: () => unknown) =>
+  inWorld(async (world) => {
+    world.process("a", main);
+    await world.sleep(100);
+  });
+
+it.each([
+  ["pbkdf2", () => pbkdf2("a", "b", 1, 8, "sha1", () => {})],
+  ["gzip", () => gzip("a", () => {})],
+  ["subtle.digest", () => crypto.subtle.digest("SHA-256", Buffer.from("a"))],
+])("reports the call site of %s", (_, main) =>
+  expect(running(main)).rejects.toThrow(/used the thread pool at processes.test.ts:\d+/),
+);
+
+it("allows synchronous hashing and compression, and printing to a file descriptor", () =>
+  running(() => [pbkdf2Sync("a", "b", 1, 8, "sha1"), gzipSync("a"), write(1, "", () => {})]));

@@ -1,3 +1,4 @@
+import { EventEmitter } from "node:events";
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { deferred } from "@quorate/base";
@@ -84,3 +85,33 @@ it("calls a listener only while its process runs, and until it is removed", () =
     await sleep(1_000);
     expect(heard).toEqual(["a"]);
   }));
+
+it("stops a callback in an object of options when its process dies", () =>
+  inWorld(async (world) => {
+    const broker = { run: ({ each }: { each: () => void }) => void setInterval(each, 400) };
+    let calls = 0;
+    world.process("a", ({ remote }) => remote(broker).run({ each: () => void calls++ }));
+    await sleep(500);
+    world.crash("a");
+    await sleep(1_000);
+    expect(calls).toBe(1);
+  }));
+
+it.each([
+  ["throws", () => JSON.parse("{")],
+  ["rejects", () => Promise.reject(new Error("A bug."))],
+  ["exits", () => process.exit(1)],
+])("ends only the process of a listener that %s", (_, listener) =>
+  inProcess(async ({ remote }, world) => {
+    const bus = new EventEmitter();
+    world.process("subscriber", () => remote(bus).on("news", listener));
+    await sleep(100);
+    await remote(bus).emit("news");
+    expect(world.exitOf("subscriber")?.code).toBe(1);
+  }),
+);
+
+it("fails the run after an unhandled rejection in a fake", () =>
+  expect(
+    inProcess(({ remote }) => remote(() => void Promise.reject(new Error("In the fake.")))()),
+  ).rejects.toThrow("In the fake."));

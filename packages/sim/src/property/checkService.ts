@@ -3,7 +3,7 @@ import { types } from "node:util";
 import { invalidOptions, QuorateError } from "@quorate/base";
 import fc from "fast-check";
 import { RunRecorder } from "../recording/recorder.ts";
-import { counted, formatSteps } from "../runtime/story.ts";
+import { counted, duration, formatSteps } from "../runtime/story.ts";
 import { withStory } from "../virtual/failure.ts";
 import { failureOf } from "../virtual/virtualCluster.ts";
 import { draws, FaultPlanner, formatScenario, parseScenario, type Scenario } from "./serviceFaults.ts";
@@ -25,7 +25,8 @@ const maxShrinkRuns = 60;
 
 const causes =
   "The code keeps something from one run to the next, such as a module-level variable or a database sequence, or " +
-  'it saved a clock or a random function before "@quorate/sim" was imported.';
+  'it saved a clock or a random function before "@quorate/sim" was imported. nanoid and the time-based ids of ' +
+  "uuid keep such a variable, but crypto.randomUUID does not.";
 
 /**
  * Runs replicas of a service in a virtual cluster, and searches for faults that violate a condition. A replica that
@@ -81,9 +82,8 @@ class Search {
     const { maxFaults, runs, seed } = this.#options;
     const survey = await this.#search({ seed, durationMs: this.#options.durationMs ?? surveyMs, faults: [] });
     if (survey.failure !== undefined) return survey;
-    requireWork(survey);
-    const lastNewMs = Math.max(0, ...[...survey.visits.values()].map(({ firstMs }) => firstMs));
-    const { durationMs = Math.round(lastNewMs / 1_000) * 1_000 + minDurationMs } = this.#options;
+    if (Object.keys(this.#options.sometimes).length === 0) requireWork(survey);
+    const { durationMs = Math.round(survey.lastNewMs / 1_000) * 1_000 + minDurationMs } = this.#options;
     const baseline = await this.#runTwice({ seed, durationMs, faults: [] });
     if (baseline.failure !== undefined) return baseline;
     const { replicas, requestTimeoutMs, ttlMs } = baseline;
@@ -98,9 +98,10 @@ class Search {
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
     if (names === "") return undefined;
     const remedy = "The test does not reach what it should check. Add load, or raise durationMs or runs.";
+    const story = baseline.run.story.summary(true).join("\n");
     throw new QuorateError(
       "INVARIANT_VIOLATED",
-      `${names} never held in ${counted(runs, "run")} (seed ${seed}). ${remedy}`,
+      `${names} never held in ${counted(runs, "run")} (seed ${seed}). ${remedy}\n\n${story}`,
     );
   }
 
@@ -183,8 +184,19 @@ class Search {
   }
 }
 
-function requireWork({ run, scenario }: ServiceRun): void {
-  if (run.story.told().some(({ kind, outcome }) => kind === "lease" || outcome === "ok")) return;
-  const problem = `No call of a replica succeeded in ${scenario.durationMs} ms without faults, so nothing would be tested.`;
-  throw invalidOptions([problem, ...run.story.summary(true)].join("\n"));
+/** Stands in for a `sometimes` condition. */
+function requireWork({ replicas, run, scenario }: ServiceRun): void {
+  const steps = run.story.told();
+  const [idleJob] = [...run.jobs].find(([, calls]) => calls === 0) ?? [];
+  const keepsDying = (name: string): boolean =>
+    steps.filter(({ process, text }) => process === name && text.startsWith("dies of")).length > 1;
+  let problem = idleJob && `The callback of ${idleJob} never ran, or always threw,`;
+  if (replicas.every(keepsDying)) problem ??= "Every replica died again and again";
+  if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok"))
+    problem ??= "No call of a replica succeeded";
+  if (problem === undefined) return;
+  const message =
+    `${problem} in ${duration(scenario.durationMs)} without faults. Add load, or set startsAt to a minute before ` +
+    "the job is due. If this is intended, state in a sometimes condition what must happen.";
+  throw invalidOptions([message, ...run.story.summary(true)].join("\n"));
 }

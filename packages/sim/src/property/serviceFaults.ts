@@ -41,7 +41,6 @@ export interface Scenario {
 /** A point that a run has reached. */
 export interface Visits {
   readonly point: Point;
-  readonly firstMs: number;
   /** The number of faults before the first visit. */
   readonly afterFaults: number;
   count: number;
@@ -199,6 +198,8 @@ export class FaultPlanner {
       if (aim.prefix !== undefined)
         return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
     }
+    if (faults.length === 0 && drawn.length > 0 && kinds.length > 0)
+      throw invalidOptions(`The replicas make no call that these faults can affect: ${kinds.join(", ")}.`);
     return { seed, durationMs, faults };
   }
 

@@ -1,7 +1,7 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
 import { QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { isThenable } from "../conditions.ts";
+import { holds, isThenable } from "../conditions.ts";
 import type { RunRecorder } from "../recording/recorder.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import { type Point, Run } from "../runtime/run.ts";
@@ -31,6 +31,8 @@ export class ServiceRun {
   readonly replicas: readonly string[];
   readonly requestTimeoutMs: number;
   readonly visits: Map<string, Visits> = new Map();
+  /** When the replicas last reached a new call site, in ms since their start. */
+  lastNewMs = 0;
   /** The longest TTL of the session and the leases. */
   ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
@@ -44,6 +46,7 @@ export class ServiceRun {
   #startMs = 0;
   #calmAtMs = 0;
   #deploys = 0;
+  #isCalm = false;
 
   constructor(
     options: ResolvedServiceOptions,
@@ -105,15 +108,27 @@ export class ServiceRun {
     this.#startReplicas(state);
     do await world.sleep(Math.max(100, this.#calmAtMs - world.nowMs));
     while (world.nowMs < this.#calmAtMs || this.#deploys > 0);
-    this.run.onPoint = undefined;
+    const known = new Set(this.visits.keys());
+    this.#isCalm = true;
+    this.run.onPoint = (point) => known.add(siteKey(point));
     if (endLoad) {
       await this.#hook("endLoad", () => endLoad(state, cluster));
       await world.sleep(aftermathMs);
     }
+    // A condition may wait for a job that was not due yet.
+    this.run.onPoint = (point) => {
+      if (point.process === testClient || known.has(siteKey(point))) return;
+      known.add(siteKey(point));
+      this.lastNewMs = world.nowMs - this.#startMs;
+    };
     await this.#checkEventually(state, cluster);
     for (const [name, when] of this.#unmet)
-      if (when === "end" && (await this.#hook(`"${name}"`, () => sometimes[name]?.(state, cluster))))
+      if (when === "end" && (await this.#holds(name, () => sometimes[name]?.(state, cluster))))
         this.#unmet.delete(name);
+  }
+
+  async #holds(name: string, condition: () => unknown): Promise<boolean> {
+    return holds(await this.#hook(`"${name}"`, condition), `The condition "${name}"`);
   }
 
   async #hook<T>(name: string, fn: () => T | Promise<T>): Promise<T> {
@@ -142,7 +157,7 @@ export class ServiceRun {
       if (isThenable(result)) {
         this.#unmet.set(name, "end");
         result.then(undefined, (error) => this.run.fail(error));
-      } else if (result) this.#unmet.delete(name);
+      } else if (holds(result, `The condition "${name}"`)) this.#unmet.delete(name);
     }
     return false;
   }
@@ -153,7 +168,7 @@ export class ServiceRun {
     const firstFalse = async (): Promise<{ readonly name: string; readonly error?: unknown } | undefined> => {
       for (const [name, condition] of Object.entries(this.#options.eventually)) {
         try {
-          if (!(await this.#hook(`"${name}"`, () => condition(state, cluster)))) return { name };
+          if (!(await this.#holds(name, () => condition(state, cluster)))) return { name };
         } catch (error) {
           return { name, error };
         }
@@ -162,7 +177,10 @@ export class ServiceRun {
     };
     const random = this.run.random("eventually");
     for (let found = await firstFalse(); found !== undefined; found = await firstFalse()) {
-      if (world.nowMs >= endMs) return this.stage.history.fail("eventually", found.name, found.error);
+      if (world.nowMs >= endMs) {
+        this.run.story.note("", `the condition has not become true in ${duration(this.#options.withinMs)}`);
+        return this.stage.history.fail("eventually", found.name, found.error);
+      }
       // A fixed interval could always meet periodic work at the same step.
       await world.sleep(random.between(200, 1_800));
     }
@@ -190,14 +208,14 @@ export class ServiceRun {
         embedded ? undefined : client,
       );
       for (const fault of scenario.faults.filter(({ target }) => target === name))
-        world.clock.after(fault.at, () => run.onPoint && this.#inject(fault, fault, name));
+        world.clock.after(fault.at, () => this.#isCalm || this.#inject(fault, fault, name));
     }
   }
 
   #reach(point: Point): void {
     const [site, method] = [siteKey(point), methodKey(point)];
-    const firstMs = this.#world.nowMs - this.#startMs;
-    const visits = this.visits.get(site) ?? { point, firstMs, afterFaults: this.injected.size, count: 0 };
+    if (!this.visits.has(site)) this.lastNewMs = this.#world.nowMs - this.#startMs;
+    const visits = this.visits.get(site) ?? { point, afterFaults: this.injected.size, count: 0 };
     const count = this.#methodCounts.get(method) ?? 0;
     for (const fault of this.scenario.faults) {
       if (

@@ -1,6 +1,7 @@
 /** Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Cancel, Clock } from "@quorate/base";
+import { callSite } from "./callSites.ts";
 import type { Run } from "./run.ts";
 
 export interface Context {
@@ -31,7 +32,6 @@ export function inRealTime<T>(fn: () => T): T {
   return contexts.run(undefined, fn);
 }
 
-/** Other types, such as those of `node:zlib` and `node:crypto`, are also created by synchronous functions. */
 const ioTypes: readonly (readonly [RegExp, string])[] = [
   [/^FS/, "a file"],
   [/^(TCP|UDP|PIPE|GETADDR|GETNAME|QUERY|HTTP|SOCKET)/, "the network"],
@@ -43,10 +43,18 @@ export const ioRemedy: string =
   "modules before the run.";
 
 /** Fails the run if the resource would call back in real time. */
-export function refuseResource({ name, run }: Context, type: string): void {
+export function refuseResource({ name, run }: Context, type: string, resource: object): void {
   const what = ioTypes.find(([pattern]) => pattern.test(type))?.[1];
   if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
-  else if (type === "Timeout" || type === "Immediate")
+  else if (/^ZLIB$|REQUEST$/.test(type)) {
+    // The synchronous functions of `node:zlib` and `node:crypto` create the same resources, but set no callback.
+    const site = callSite(100);
+    const check = (): void => {
+      if (Object(resource).ondone ?? Object(resource).cb)
+        run.refuse(`${name} used the thread pool`, ioRemedy, site);
+    };
+    inRealTime(() => queueMicrotask(check));
+  } else if (type === "Timeout" || type === "Immediate")
     run.refuse(
       `${name} started a real timer`,
       'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first. ' +
@@ -72,7 +80,7 @@ export function testContext(run: Run, clock: Clock): Context {
       }
     },
     wait: () => () => {},
-    usedResource: (type) => refuseResource(context, type),
+    usedResource: (type, resource) => refuseResource(context, type, resource),
   };
   return context;
 }

@@ -1,4 +1,4 @@
-/** Runs code that may use real I/O. Virtual time stops meanwhile, so that the speed of the I/O cannot change the run. */
+/** Runs code that may use real I/O. Virtual time stops meanwhile, so the speed of the I/O cannot change the run. */
 import { type Cancel, type Clock, invalidOptions, QuorateError, timers } from "@quorate/base";
 import { callerFiles, callSite, originOf } from "./callSites.ts";
 import { type Context, contexts, inRealTime } from "./context.ts";

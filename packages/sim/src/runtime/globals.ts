@@ -121,6 +121,7 @@ function wrapPromises(builtIn: PromiseConstructor): void {
     value(this: Promise<unknown>, onResolved?: BuiltIn, onRejected?: BuiltIn) {
       const context = currentContext();
       if (!(context instanceof Runtime)) return then.call(this, onResolved, onRejected);
+      context.handled?.push(this);
       return then.call(
         this,
         typeof onResolved === "function" ? context.gated(onResolved) : undefined,

@@ -27,6 +27,7 @@ export const realProcess: NodeJS.Process = runInThisContext("process");
 
 // Jest copies the exports of a built-in module when it is first imported, so these must not be imported.
 const crypto = realProcess.getBuiltinModule("node:crypto");
+const fs = realProcess.getBuiltinModule("node:fs");
 const promises = realProcess.getBuiltinModule("node:timers/promises");
 const { Socket } = realProcess.getBuiltinModule("node:net");
 const { Worker } = realProcess.getBuiltinModule("node:worker_threads");
@@ -182,12 +183,14 @@ function listenerMethod(name: (typeof listenerMethods)[number]): Replacement {
   });
 }
 
-const queued = inProcess((runtime, { real }, callback, ...given) =>
-  typeof callback === "function" ? real([() => runtime.dispatch(() => callback(...given))]) : real(),
-);
+const queued = inProcess((runtime, { real }, callback, ...given) => {
+  if (typeof callback !== "function") real();
+  else if (runtime.run.countStep(runtime.name) === undefined)
+    real([() => runtime.dispatch(() => callback(...given))]);
+});
 
 const exit = inProcess((runtime, _call, code) => {
-  runtime.terminate({ code: Number(code ?? 0) });
+  runtime.terminate({ code: Number(code ?? runtime.exitCode) });
   throw exited;
 });
 
@@ -204,12 +207,14 @@ const processMethods: Readonly<Record<string, Replacement>> = {
     setImmediate(() => runtime.events.emit(signal, signal));
     return true;
   }),
-  emit: inProcess((runtime, { real }, event, ...given) => {
-    if (/^SIG/.test(String(event))) return runtime.events.emit(event, ...given);
+  emit({ context, real }, event, ...given) {
+    const runtime = context instanceof Runtime ? context : undefined;
+    if (runtime && /^SIG/.test(String(event))) return runtime.events.emit(event, ...given);
     if (event !== "unhandledRejection") return inRealTime(real);
-    runtime.uncaught(given[0], event, given[1]);
+    if (runtime) runtime.uncaught(given[0], event, given[1]);
+    else if (given[0] !== exited) context.run.fail(given[0]);
     return true;
-  }),
+  },
   emitWarning: ({ context, real }) => (context.run.isSearch ? undefined : inRealTime(real)),
 };
 
@@ -230,6 +235,8 @@ export function processAndIo(): Replacements {
     [[globalThis], { queueMicrotask: queued }],
     [[console], Object.fromEntries(printers.map((name) => [name, printing]))],
     [[process.stdout, process.stderr], { write: printing }],
+    // Loggers such as pino print through the file descriptors.
+    [[fs], { write: (call, fd) => (fd === 1 || fd === 2 ? printing(call) : call.real()) }],
     [[Socket.prototype], { write: sending("SOCKET") }],
     [[Worker.prototype], { postMessage: sending("WORKER") }],
     [

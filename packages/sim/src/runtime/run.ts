@@ -26,11 +26,20 @@ export interface Waiting {
 /** Code that continues or reads the clock this often within one event is probably in an endless loop. */
 const maxStepsPerEvent = 2_000_000;
 
+function isAssertion(error: unknown, depth: number = 0): boolean {
+  const { name, cause, errors, matcherResult, constructor: type } = Object(error);
+  if (name === "AssertionError" || matcherResult !== undefined || /^Jest\w+Error$/.test(type?.name))
+    return true;
+  return depth < 4 && [cause, errors].flat().some((inner) => inner && isAssertion(inner, depth + 1));
+}
+
 /** The state that all application code in one virtual cluster shares. */
 export class Run {
   readonly world: World;
   readonly story: Story;
   readonly waiting: Set<Waiting> = new Set();
+  /** For the callback of each job, the number of calls that have not thrown. */
+  readonly jobs: Map<string, number> = new Map();
   /** The first error that failed the run. */
   failure: { readonly error: unknown } | undefined;
   isOver = false;
@@ -58,8 +67,7 @@ export class Run {
   }
 
   /** Fails the run, because code did something that cannot be simulated. */
-  refuse(what: string, remedy: string): QuorateError {
-    const { place } = callSite(100);
+  refuse(what: string, remedy: string, { place }: CallSite = callSite(100)): QuorateError {
     const error = invalidOptions(`${what}${place && ` at ${place}`}. ${remedy}`);
     this.fail(error);
     return error;
@@ -70,13 +78,11 @@ export class Run {
    * hide it. In a search, so does a programming error that occurs before the first fault.
    */
   failIfBug(error: unknown): void {
-    const { name, code, matcherResult, constructor: type } = Object(error);
-    const isAssertion =
-      name === "AssertionError" || matcherResult !== undefined || /^Jest\w+Error$/.test(type?.name);
+    const { name, code } = Object(error);
     const isMistake =
       ["TypeError", "ReferenceError"].includes(name) ||
       ["INVALID_ARGUMENT", "INVALID_OPTIONS"].includes(code);
-    if (isAssertion || (isMistake && this.isSearch && this.story.faults === 0)) this.fail(error);
+    if (isAssertion(error) || (isMistake && this.isSearch && this.story.faults === 0)) this.fail(error);
   }
 
   /** Counts a step of the current event. Returns an error if the event seems never to end. */

@@ -37,6 +37,11 @@ export class Runtime implements Context {
   /** Without a main function, the code belongs to the test, so an uncaught error fails the run. */
   hasMain = false;
   exit: ProcessExit = { code: null };
+  /** The value that the code has assigned to `process.exitCode`. */
+  #exitCode: unknown;
+  #hostExitCode: typeof process.exitCode;
+  /** If set, collects the promises that get a callback. */
+  handled: Promise<unknown>[] | undefined;
   readonly #kill: () => void;
   readonly #held: (() => void)[] = [];
   #waits = 0;
@@ -86,7 +91,7 @@ export class Runtime implements Context {
       return;
     }
     try {
-      contexts.run(this, callback);
+      contexts.run(this, () => this.#execute(callback));
     } catch (error) {
       this.uncaught(error, "uncaughtException");
     }
@@ -104,8 +109,23 @@ export class Runtime implements Context {
             `${name} waited for something outside the simulation, such as import(). ${ioRemedy}`,
           ),
         );
-      return run.countStep(name) === undefined ? callback(value) : new Promise(() => {});
+      return run.countStep(name) === undefined ? this.#execute(callback, value) : new Promise(() => {});
     };
+  }
+
+  /** `process.exitCode` cannot be replaced, so an assignment is undone when the callback returns. */
+  #execute(callback: (value: unknown) => unknown, value?: unknown): unknown {
+    const before = process.exitCode;
+    this.#hostExitCode = before;
+    try {
+      return callback(value);
+    } finally {
+      if (process.exitCode !== before) [this.#exitCode, process.exitCode] = [process.exitCode, before];
+    }
+  }
+
+  get exitCode(): number {
+    return Number((process.exitCode === this.#hostExitCode ? this.#exitCode : process.exitCode) ?? 0);
   }
 
   wait(): Cancel {
@@ -121,8 +141,8 @@ export class Runtime implements Context {
     while (this.#waits > 0);
   }
 
-  usedResource(type: string): void {
-    refuseResource(this, type);
+  usedResource(type: string, resource: object): void {
+    refuseResource(this, type, resource);
   }
 
   /** Lets the search inject a fault. The process may be paused or dead afterwards. */

@@ -115,7 +115,12 @@ function* stepsAround(told: readonly Step[], fault: Step): Generator<Step> {
   const isOwn = ({ process }: Step): boolean => fault.process === "" || process === fault.process;
   const own = after.filter(isOwn);
   yield* before.filter((step) => isOwn(step) && step.kind === "lease").slice(-1);
-  yield* before.filter((step) => isOwn(step) && isCall(step)).slice(-2);
+  const interrupted = before.filter((step) => isOwn(step) && isCall(step)).slice(-2);
+  yield* interrupted;
+  // The repetition of interrupted work can come much later.
+  for (const done of [...interrupted, ...own.filter(isCall).slice(0, 1)])
+    yield* after.filter(({ call, order }) => call === done.call && order > done.order).slice(0, 1);
+  yield* own.filter(({ outcome }) => outcome === "failed" || outcome === "unknown").slice(0, 1);
   yield* own.filter(({ kind }) => kind === "note").slice(0, 1);
   yield* own.filter(isCall).slice(0, 2);
   yield* own.filter((step) => isCall(step) && step.startMs <= fault.startMs).slice(-1);

@@ -14,6 +14,7 @@ import { outcomeOf } from "../workload/workload.ts";
 
 type Method = (...given: unknown[]) => unknown;
 
+const jobMethods = ["lead", "process", "run", "schedule"];
 const observed = new WeakSet<object>();
 const inheritedMethods = new WeakMap<object, readonly (readonly [PropertyKey, Method])[]>();
 
@@ -51,6 +52,7 @@ export function staleness({ grants, run }: Runtime): string {
 export class ClientCalls {
   readonly #runtime: Runtime;
   readonly #callbacks = new WeakMap<Method, Method>();
+  readonly #jobs = new WeakMap<object, string>();
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -94,7 +96,18 @@ export class ClientCalls {
     const subject =
       key === Symbol.asyncIterator ? prefix : `${formatCall(prefix + name, given.slice(0, 1))}.`;
     const passed = name === "machine" ? given : given.map((each) => this.#passed(each, subject, site));
-    const invoke = (): unknown => contexts.run(runtime, method, passed);
+    const job = jobMethods.includes(name) ? given.find((each) => typeof each === "function") : undefined;
+    if (job) this.#jobs.set(job, `${name}()${site.place && ` at ${site.place}`}`);
+    if (job) this.#countJob(job, 0);
+    const handled: Promise<unknown>[] = [];
+    const invoke = (): unknown => {
+      runtime.handled = handled;
+      try {
+        return contexts.run(runtime, method, passed);
+      } finally {
+        runtime.handled = undefined;
+      }
+    };
     const wasRunning = runtime.isRunning;
     // A search aims only at calls that it has seen to be asynchronous.
     runtime.reach("call", "before", name, site);
@@ -111,7 +124,7 @@ export class ClientCalls {
       run.story.end(step);
       endWaiting();
     };
-    return result.then(
+    const followed = result.then(
       (value) => {
         end(
           "ok",
@@ -130,6 +143,15 @@ export class ClientCalls {
         throw error;
       },
     );
+    // The client reports the errors of some calls itself, so they need not be awaited.
+    if (handled.includes(result)) followed.catch(() => {});
+    return followed;
+  }
+
+  #countJob(callback: object, calls: number): void {
+    const { jobs } = this.#runtime.run;
+    const job = this.#jobs.get(callback);
+    if (job !== undefined) jobs.set(job, (jobs.get(job) ?? 0) + calls);
   }
 
   /** Wraps the callbacks in an argument. */
@@ -148,11 +170,13 @@ export class ClientCalls {
     const { grants, name, run } = this.#runtime;
     const rethrow = (error: unknown): never => {
       run.failIfBug(error);
+      this.#countJob(callback, -1);
       if (this.#runtime.isAlive)
         run.story.note(name, `its callback throws ${brief(error, 64)}`, placeOf(error));
       throw error;
     };
     const apply = (_target: Method, self: unknown, given: unknown[]): unknown => {
+      this.#countJob(callback, 1);
       const held = given.flatMap((each) => this.#received(each, subject, site));
       try {
         const result = Reflect.apply(callback, self, given);

@@ -50,7 +50,7 @@ function writeTimeline(path: string, recorder: RunRecorder): string {
   }
 }
 
-/** Adds `text` to the message of `error`. The error keeps its class, so a test runner still shows an assertion's diff. */
+/** Adds `text` to the message of `error`. The error keeps its class, so a test runner still shows its diff. */
 export function withStory(error: unknown, text: string): unknown {
   if (!isError(error)) return error;
   const { message, stack } = error;

@@ -140,9 +140,9 @@ export class Processes {
       if (runtime.events.emit("SIGTERM", "SIGTERM") || instance.usesSignal) await runtime.idle();
       if (host !== undefined) return inRealTime(() => this.#cluster.stop(host, false));
       await Promise.all([...clients].map((client) => client.close()));
-      runtime.terminate({ code: 0 });
+      runtime.terminate({ code: runtime.exitCode });
     };
-    process.clock.defer(() => void shutDown());
+    process.clock.defer(() => runtime.dispatch(() => void shutDown()));
     return ended.promise;
   }
 
@@ -173,7 +173,7 @@ export class Processes {
       const isStopped = name === "AbortError" || code === "ABORTED" || code === "CLOSED";
       if (!isStopped || !stopping.signal.aborted) runtime.uncaught(error, "uncaughtException");
     };
-    process.clock.defer(() => void main().catch(failed));
+    process.clock.defer(() => runtime.dispatch(() => void main().catch(failed)));
   }
 
   #instanceOf(process: SimulatedProcess): Instance {

@@ -1,11 +1,12 @@
 /** Turns an object into a service at the other end of a network. */
+import { EventEmitter } from "node:events";
 import { types } from "node:util";
 import { deferred, invalidArgument, isPlainObject, showValue } from "@quorate/base";
 import { number, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
 import { callSite } from "../runtime/callSites.ts";
 import { type Context, contexts, currentContext, follow, inRealTime } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
-import { Runtime } from "../runtime/runtime.ts";
+import { exited, Runtime } from "../runtime/runtime.ts";
 import { brief, duration, formatCall, type Step } from "../runtime/story.ts";
 import { isOrdinaryObject, methodsOf, staleness } from "./clientCalls.ts";
 
@@ -100,11 +101,13 @@ export class Remotes {
   readonly services: Map<object, Service> = new Map();
   readonly #test: Context;
   readonly #targets = new WeakMap<object, object>();
+  /** The objects with methods that belong to a service, which recognizes them when they are passed back. */
+  readonly #served = new WeakSet<object>();
   readonly #transactions = new Map<object, Transaction>();
   /** A process must be able to remove a listener, so each function has one wrapper. */
   readonly #callbacks = new WeakMap<Context, WeakMap<Method, Method>>();
-  /** The request whose method is in its synchronous part. */
-  #invocation: Request | undefined;
+  /** The callbacks of the request whose method is in its synchronous part. */
+  #inline: readonly Method[] = [];
 
   constructor(test: Context) {
     this.#test = test;
@@ -155,15 +158,16 @@ export class Remotes {
       },
     });
     this.#targets.set(proxy, target);
+    this.#served.add(target);
     return proxy;
   }
 
   #returned(link: Link, value: unknown): unknown {
-    return copied(value, (object) =>
-      methodsOf(object).some(([, method]) => types.isAsyncFunction(method))
-        ? this.#proxy(link, object, "", true)
-        : object,
-    );
+    return copied(value, (object) => {
+      this.#served.add(object);
+      const isService = methodsOf(object).some(([, method]) => types.isAsyncFunction(method));
+      return isService ? this.#proxy(link, object, "", true) : object;
+    });
   }
 
   #send(request: Request): Promise<unknown> {
@@ -220,7 +224,7 @@ export class Remotes {
     else
       result = await this.#invoke(request).catch((error: unknown) => {
         run.failIfBug(error);
-        failure = { error };
+        failure = { error: error === exited ? connectionError("ECONNRESET") : error };
       });
     step.outcome = failure ? "failed" : "ok";
     if (failure) step.text += ` throws ${brief(failure.error)}`;
@@ -242,17 +246,25 @@ export class Remotes {
     // PGlite loads its files in the background, after its constructor has returned.
     const isLoading = "waitReady" in target && Reflect.get(target, "ready") === false;
     const external = new ExternalCall(this.#test, `The remote call ${name}()`, isLoading);
-    const passed = given.map((each) =>
-      typeof each === "function" ? this.#callback(request, each as Method) : each,
-    );
+    const callbacks: Method[] = [];
+    const pass = (value: unknown): unknown => {
+      if (typeof value === "function") {
+        callbacks.push(value as Method);
+        return this.#callback(request, value as Method);
+      }
+      const methods = isPlainObject(value) && !this.#served.has(value) ? methodsOf(value) : [];
+      if (methods.length === 0) return value;
+      return { ...Object(value), ...Object.fromEntries(methods.map(([key, each]) => [key, pass(each)])) };
+    };
+    const passed = given.map(pass);
     const afterStatement = this.#followTransaction(request);
     try {
       const result = await external.call(() => {
-        this.#invocation = request;
+        this.#inline = callbacks;
         try {
           return Reflect.apply(method, target, passed);
         } finally {
-          this.#invocation = undefined;
+          this.#inline = [];
         }
       });
       return this.#returned(request, result);
@@ -291,11 +303,13 @@ export class Remotes {
   #callback(request: Request, callback: Method): Method {
     const { caller } = request;
     const runtime = caller instanceof Runtime ? caller : undefined;
-    const wrapper = (...given: unknown[]): unknown => {
+    const apply = (_target: Method, self: unknown, given: unknown[]): unknown => {
       const passed = given.map((each) => this.#returned(request, each));
-      const invoke = (): unknown => contexts.run(caller, callback, ...passed);
+      const invoke = (): unknown => contexts.run(caller, Reflect.apply, callback, self, passed);
+      // An emitter ignores the result, so an error is an uncaught error of the listener's process.
+      if (self instanceof EventEmitter || self instanceof EventTarget) return caller.dispatch(invoke);
       // A predicate or an update function is part of the request, like a stored procedure.
-      const isInline = this.#invocation?.given.includes(callback) && !types.isAsyncFunction(callback);
+      const isInline = this.#inline.includes(callback) && !types.isAsyncFunction(callback);
       const isDelayed = runtime?.isRunning === false && !isInline;
       const result = isDelayed ? contexts.run(caller, () => Promise.resolve().then(invoke)) : invoke();
       if (!types.isPromise(result)) return result;
@@ -316,7 +330,7 @@ export class Remotes {
       return settled.promise;
     };
     const known = this.#callbacks.get(caller) ?? new WeakMap<Method, Method>();
-    this.#callbacks.set(caller, known.set(callback, known.get(callback) ?? wrapper));
+    this.#callbacks.set(caller, known.set(callback, known.get(callback) ?? new Proxy(callback, { apply })));
     return known.get(callback) as Method;
   }
 }

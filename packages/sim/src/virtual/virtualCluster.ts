@@ -145,7 +145,7 @@ export async function runScript<T>(
   throw failureOf(stage, run, { origin: `seed ${world.seed}`, replay, recorder, timeline });
 }
 
-/** Calls `main` once the started nodes, if there are any, have a leader. Any failure becomes a violation of the stage. */
+/** Calls `main` once the started nodes, if any, have a leader. Any failure becomes a violation of the stage. */
 export function play<T>(
   opened: Stage,
   run: Run,

@@ -25,7 +25,7 @@ import type { NodeCluster } from "@quorate/node";
 import { connectClient } from "../cluster/client.ts";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
-import { requireSynchronous } from "../conditions.ts";
+import { holds } from "../conditions.ts";
 import {
   deploymentKinds,
   describeFault,
@@ -309,7 +309,7 @@ export class VirtualWorld {
     return process && this.processes.exitOf(process);
   }
 
-  /** Returns the clock of a process that is up. Its timers do not fire while the process is paused, or after its end. */
+  /** Returns the clock of a process that is up. Its timers do not fire while the process is paused or dead. */
   clockOf(name: string): Clock {
     return this.#process(name).clock;
   }
@@ -436,8 +436,8 @@ export class VirtualWorld {
   afterEvent(): void {
     for (const [message, condition] of this.#invariants) {
       try {
-        const holds = contexts.run(this.test, condition);
-        if (holds !== true && !requireSynchronous(holds, `The condition "${message}"`, asyncRemedy))
+        const result = contexts.run(this.test, condition);
+        if (result !== true && !holds(result, `The condition "${message}"`, asyncRemedy))
           this.#stage.history.fail("always", message);
       } catch (error) {
         this.#run.fail(error);
@@ -455,7 +455,7 @@ export class VirtualWorld {
     for (const condition of this.#conditions) {
       try {
         const isMet = contexts.run(this.test, condition.isMet);
-        if (isMet === false || !requireSynchronous(isMet, "The condition of until()", asyncRemedy)) continue;
+        if (isMet === false || !holds(isMet, "The condition of until()", asyncRemedy)) continue;
         condition.met();
       } catch (error) {
         condition.failed(error);

@@ -187,7 +187,7 @@ export class Replica {
     this.errorMs = world.nowMs;
     world.note(`${this.id} onError: ${error}`);
     if (errorCode(error) === "SUSPENDED")
-      void this.#application.suspended(String(unit ?? limits.units?.[0]), String(error));
+      world.clock.defer(() => this.#application.suspended(String(unit ?? limits.units?.[0]), String(error)));
   };
 
   /** Returns undefined if the process has stopped or does not respond. */
@@ -224,16 +224,16 @@ export class Replica {
     const fault = application.faultOf(this, unit);
     if (fault === undefined) return false;
     if (fault === "deploy") {
-      void application.clients?.deploy(this.client.name);
+      application.run.world.clock.defer(() => application.clients?.deploy(this.client.name));
       await this.client.fail("hang", { signal });
       return true;
     }
     application.unit(unit).isFaulted = true;
     if (attempt !== undefined) attempt.isFaulted = true;
-    const { random } = application.run;
+    const { random, world } = application.run;
     // Recipes abandon work 10 s after its signal has aborted.
     const forMs = fault === "block" ? 1.5 * ttlMs : random.pick([3_000, 3_000, 14_000, undefined]);
-    if (fault === "ignoreSignal" && forMs === undefined) void this.#restartIfUnhealthy();
+    if (fault === "ignoreSignal" && forMs === undefined) world.clock.defer(() => this.#restartIfUnhealthy());
     await this.client.fail(fault, { signal, forMs });
     return true;
   }
