@@ -1,5 +1,4 @@
 /** Turns an object into a service at the other end of a network. */
-import { EventEmitter } from "node:events";
 import { types } from "node:util";
 import { deferred, invalidArgument, isPlainObject, showValue } from "@quorate/base";
 import { number, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
@@ -307,7 +306,7 @@ export class Remotes {
       const passed = given.map((each) => this.#returned(request, each));
       const invoke = (): unknown => contexts.run(caller, Reflect.apply, callback, self, passed);
       // An emitter ignores the result, so an error is an uncaught error of the listener's process.
-      if (self instanceof EventEmitter || self instanceof EventTarget) return caller.dispatch(invoke);
+      if ("emit" in Object(self) || "dispatchEvent" in Object(self)) return caller.dispatch(invoke);
       // A predicate or an update function is part of the request, like a stored procedure.
       const isInline = this.#inline.includes(callback) && !types.isAsyncFunction(callback);
       const isDelayed = runtime?.isRunning === false && !isInline;
