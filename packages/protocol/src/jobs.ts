@@ -1,0 +1,46 @@
+/** The rule for crashes that all jobs share, and the record of a leader's or a shard's attempts. */
+import { recipeKey } from "./recipeKeys.ts";
+
+/** A run or a message fails after this many attempts that recorded no end. */
+export const maxCrashes = 6;
+/** The limit of `CrashLoopBackOff` in Kubernetes. */
+export const maxCrashDelayMs = 300_000;
+
+/**
+ * Returns how long the work `id` waits after its latest crash. The first crash causes no delay. The limit then starts
+ * at two TTLs, and doubles.
+ *
+ * A crash hits all work in its process. Every second delay reverses the order of the one before, so innocent work
+ * starts after the culprit at least once, and does not reach `maxCrashes` with it.
+ */
+export function crashDelayMs(id: string, crashes: number, ttlMs: number): number {
+  if (crashes < 2) return 0;
+  let hash = crashes >> 1;
+  // The padding spreads ids that differ only in their last character.
+  for (const char of `${id}...`) hash = Math.imul(hash ^ (hash >>> 15) ^ char.charCodeAt(0), 0x85ebca6b);
+  const share = ((crashes % 2 === 0 ? hash : ~hash) >>> 0) / 2 ** 32;
+  return Math.ceil(share * Math.min(maxCrashDelayMs, ttlMs * 2 ** (crashes - 1)));
+}
+
+export const attemptsPrefix: string = recipeKey("attempts", "");
+
+/** The value of the key `attemptsPrefix + LEASE`. The key is deleted when an attempt has run for a minute. */
+export type Attempts = {
+  /** The lease term of the attempt that has recorded no end yet, or 0. */
+  readonly term: number;
+  /** If that attempt crashes, the next one waits until this time, in Unix milliseconds. */
+  readonly retryMs: number;
+  readonly failures: number;
+  readonly crashes: number;
+  /** The lease term of the latest attempt that crashed, or 0. */
+  readonly crashedTerm: number;
+  /** Why the latest attempt failed or crashed. */
+  readonly reason: string;
+};
+
+/** Accepts any value, because any client with write access can overwrite the key. */
+export function attemptsIn(value: unknown): Attempts {
+  const none: Attempts = { term: 0, retryMs: 0, failures: 0, crashes: 0, crashedTerm: 0, reason: "" };
+  const isValid = Object.entries(none).every(([key, each]) => typeof Object(value)[key] === typeof each);
+  return isValid ? (value as Attempts) : none;
+}
