@@ -8,7 +8,7 @@ export const customers = 5;
 export function runBilling(cluster, db, { isFenced }) {
   return cluster.election("billing").lead(async (lease) => {
     const operation = { resource: "billing", term: lease.term };
-    while (!lease.handoverSignal.aborted) {
+    while (!lease.signal.aborted) {
       await (isFenced
         ? fence.transaction(db, operation, () => chargeNext(db, lease))
         : chargeNext(db, lease));

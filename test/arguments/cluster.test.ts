@@ -82,7 +82,7 @@ const cluster: Calls<Q.Cluster> = {
   health: [o],
   transferLeadership: [o],
   snapshot: [o],
-  close: [],
+  close: [{}],
 };
 
 covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "requestJoin"]);

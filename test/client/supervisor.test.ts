@@ -100,7 +100,7 @@ it("lists a task that has died until it is closed", async () => {
 
 it("interrupts work after 3 s, gives up 2 s later, and leaves no timer or hold", async () => {
   const { supervisor, state, pass } = setUp();
-  const { task, done } = supervisor.start(job, (each) => runAttempt(each, { timeoutMs: 60_000 }, never));
+  const { task, done } = supervisor.start(job, (each) => runAttempt(each, { runTimeoutMs: 60_000 }, never));
   const stages = () => [task.stopping, task.interrupted, task.ended].filter(({ aborted }) => aborted).length;
   const closing = task.close();
   await pass(2_900);
@@ -118,7 +118,7 @@ it("interrupts work after 3 s, gives up 2 s later, and leaves no timer or hold",
 it("neither holds the process for a passive task nor waits for it, and starts no work after closing", async () => {
   const { supervisor, state } = setUp();
   supervisor.start({ ...job, isPassive: true }, never);
-  expect([state.holds, supervisor.close("Closed."), state.timers]).toEqual([0, undefined, 0]);
+  expect([state.holds, supervisor.close("Closed.", { timeoutMs: 0 }), state.timers]).toEqual([0, undefined, 0]);
   await supervisor.start(job, (task) => whenAborted(task.interrupted)).done;
   expect(() => supervisor.requireOpen()).toThrow("Closed.");
 });

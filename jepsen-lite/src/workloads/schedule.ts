@@ -49,7 +49,7 @@ function open(context: WorkerContext): Worker {
     }
   }
   // The nemeses can interrupt one run many times, and the checker expects every run to complete.
-  const attempts = { retries: 100, retryDelayMs: 10, maxInterruptions: 100 };
+  const attempts = { maxAttempts: 100, retryDelayMs: 10 };
   const options = { missed: "all", ttlMs: leaseTtlMs, historyLimit, ...attempts } as const;
   const replica = context.client.schedule("schedule", "* * * * * *", job, options);
   let lastSeenMs = 0;

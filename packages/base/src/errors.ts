@@ -44,7 +44,6 @@ export const errorCodes = [
   "STALE_TERM",
   "STATE_MACHINE_FAILED",
   "STORAGE_FAILED",
-  "SUSPENDED",
   "TIMED_OUT",
   "TOO_LARGE",
   "TRANSFER_FAILED",

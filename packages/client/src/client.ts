@@ -24,6 +24,7 @@ import {
 } from "./admin.ts";
 import type { Cluster, ClusterStatus, MemberList } from "./api/cluster.ts";
 import type { ClusterHealth } from "./api/metrics.ts";
+import type { StopOptions } from "./api/recipes.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { keyValueStore } from "./kv/store.ts";
 import { Watches } from "./kv/watch.ts";
@@ -98,6 +99,8 @@ export interface ClientCluster extends Cluster {
    * the leases are lost instead of released.
    */
   stop(reason: string, hasFailed?: boolean): Promise<void>;
+  /** Stops the jobs, as `close` does first. Returns undefined if there are none. */
+  drain(options: StopOptions): Promise<unknown> | undefined;
   /** Asks the cluster to add a node. Idempotent. */
   requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
   /** Methods that send raw commands and requests to the leader, for protocol adapters such as the etcd API. */
@@ -120,7 +123,7 @@ function rawMethods(ports: RequestPorts, writer: Writer): ClientCluster["raw"] {
 
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
   const { clock, logger, hold = () => () => {}, holder = "" } = ports;
-  const { requestTimeoutMs, preferredEndpoint } = options;
+  const { requestTimeoutMs, sessionTtlMs, preferredEndpoint } = options;
   const router = new Router(ports, { ...options, preferred: preferredEndpoint, limits });
   const calls = new CallTracker(clock, maxCalls, hold);
   const retrier = new Retrier(router);
@@ -135,7 +138,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     const release = hold();
     if (hasFailed) sessions?.nodeStopped();
     // Stop the work first, because the next holder starts as soon as a lease is released.
-    const stopping = supervisor.close(reason);
+    const stopping = supervisor.close(reason, {}, hasFailed);
     if (stopping !== undefined && !hasFailed) await stopping;
     const settling = workTracker.stop(clock);
     if (settling !== undefined) await settling;
@@ -160,7 +163,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const lease = leaseStore({ ...shared, fenced, sessions, writer, kv, counts });
   const clusterId = (): string | undefined => retrier.clusterId;
   const recipePorts = { ...shared, workTracker, meters, clusterId, closeHooks, closing: calls.closing };
-  const recipes = recipesOf(queueRequests(requestPorts, writer, sessions), { kv, lease, ...recipePorts });
+  const recipes = recipesOf(queueRequests(requestPorts, writer, sessions), {
+    kv,
+    lease,
+    sessionTtlMs,
+    ...recipePorts,
+  });
   const cluster: ClientCluster = {
     ...withNamespaces(shared, { kv, lease, ...recipes }),
     members,
@@ -172,19 +180,24 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     raw: rawMethods(requestPorts, writer),
     status: async (given = {}) => fetchClusterStatus(router, calls, checkOptions("cluster.status", given)),
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
-    health: async (healthOptions = {}) =>
-      checkHealth(cluster, () => [...losses.warnings(), ...supervisor.failures()], preferredEndpoint, {
-        timeoutMs: statusTimeoutMs,
-        ...checkOptions("cluster.health", healthOptions),
-      }),
+    health: (given = {}) => checkHealth(cluster, { losses, supervisor }, preferredEndpoint, given),
     snapshot: async (given = {}) => takeSnapshot(requestPorts, checkOptions("cluster.snapshot", given)),
     transferLeadership: async (transferOptions = {}) =>
       transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
     stop: (reason, hasFailed = false) => (closing ??= end(reason, hasFailed)),
-    close: () => cluster.stop("The client was closed."),
+    drain: (stop) => supervisor.close(closedReason, stop),
+    close: (given) => closeClient(cluster, given),
     [Symbol.asyncDispose]: () => cluster.close(),
   };
   return cluster;
+}
+
+const closedReason = "The client was closed.";
+
+async function closeClient(cluster: ClientCluster, given: StopOptions | undefined): Promise<void> {
+  // If `close` is used as a signal handler, its argument is the name of the signal.
+  void cluster.drain(checkOptions("cluster.close", typeof given === "object" ? given : {}));
+  await cluster.stop(closedReason);
 }
 
 function createSessionWriter(
@@ -202,10 +215,11 @@ function createSessionWriter(
 
 async function checkHealth(
   cluster: ClientCluster,
-  recentEvents: () => readonly string[],
+  { losses, supervisor }: { readonly losses: SessionLossReporter; readonly supervisor: Supervisor },
   ownEndpoint: string | undefined,
-  options: RequestOptions,
+  given: RequestOptions,
 ): Promise<ClusterHealth> {
+  const options = { timeoutMs: statusTimeoutMs, ...checkOptions("cluster.health", given) };
   const [status, members] = await Promise.all([
     cluster.status(options),
     cluster.members.list(options).catch(problemIn),
@@ -214,7 +228,8 @@ async function checkHealth(
     status,
     members,
     metrics: cluster.metrics(),
-    recentEvents: recentEvents(),
+    recentEvents: [...losses.warnings(), ...supervisor.failures()],
+    blocked: (isWarning) => supervisor.problems(isWarning),
     ownEndpoint,
   });
 }

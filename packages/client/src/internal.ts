@@ -39,6 +39,7 @@ export {
   portOptions,
   type ResolvedClientOptions,
   resolveClientOptions,
+  stopOptions,
 } from "./options.ts";
 export { listQueues } from "./queueRequests.ts";
 export { listGroups } from "./recipes/group/group.ts";
@@ -53,4 +54,3 @@ export {
 export { holdProcess } from "./rpc/context.ts";
 export type { SessionListener } from "./session/sessionWriter.ts";
 export { onClose, processWide } from "./shared.ts";
-export { type Suspension, suspendedPrefix } from "./supervision/attemptLog.ts";

@@ -127,9 +127,13 @@ const work = { exitOnLossMs: number(0), exit: callback };
 const supervised = {
   ...work,
   ...signal,
-  timeoutMs: limitMs(1),
+  runTimeoutMs: limitMs(1),
   healthCheck: healthOptions,
-  maxAttempts: integer(1, 1_000),
+  maxAttempts: satisfying<number>(
+    "a positive integer, or Infinity",
+    (count) => count === Infinity || (Number.isInteger(count) && Number(count) > 0),
+  ),
+  retryDelayMs: integer(1, 86_400_000),
   onError: callback,
 };
 const candidacy = {
@@ -157,7 +161,10 @@ const none = optionSet<object>({});
 const request = optionSet<RequestOptions>(timed);
 const observe = optionSet<Pick<RequestOptions, "signal">>(signal);
 const read = optionSet<ReadOptions>(reading);
-const stop = optionSet<StopOptions>({ ...signal, timeoutMs: limitMs(0) });
+export const stopOptions: OptionSet<StopOptions> = optionSet<StopOptions>({
+  ...signal,
+  timeoutMs: limitMs(0),
+});
 const member = optionSet<MemberChangeOptions>({ ...timed, ifIndex: anyNumber });
 const lease = optionSet<LeaseOptions>(leasing);
 const run = optionSet<LeaseOptions & WorkOptions>({ ...leasing, ...work });
@@ -261,6 +268,7 @@ export const clientOptions: OptionsByCall = {
   "semaphore.run": run,
   "cluster.shards": optionSet<ShardsOptions>({
     keys: unchecked,
+    ttlMs: anyNumber,
     holder: text,
     maxPerWorker: integer(1, maxShardsPerWorker),
   }),
@@ -268,7 +276,7 @@ export const clientOptions: OptionsByCall = {
     ...supervised,
     handoverTimeoutMs: integer(1, maxRequestTimeoutMs),
   }),
-  "shards.close": stop,
+  "shards.close": stopOptions,
   "shards.setKeys": request,
   "shards.status": request,
   "shards.remove": request,
@@ -299,21 +307,14 @@ export const clientOptions: OptionsByCall = {
     consistency: oneOf(["linearizable", "local"]),
   }),
   "cluster.schedule": optionSet<ScheduleOptions>({
-    ...work,
-    ...signal,
+    ...supervised,
     ttlMs: anyNumber,
     holder: text,
     timeZone: unchecked,
     missed: oneOf(["latest", "all", "skip"]),
     maxDelayMs: number(100),
     overlap: oneOf(["wait", "skip", "cancel", "allow"]),
-    retries: integer(0, 1_000_000),
-    retryDelayMs: integer(1, 86_400_000),
-    timeoutMs: limitMs(1),
-    maxInterruptions: integer(1, 1_000_000),
-    healthCheck: healthOptions,
     historyLimit: integer(1, maxHistoryLimit),
-    onError: callback,
   }),
   "schedule.info": request,
   "schedule.history": listing,
@@ -321,7 +322,7 @@ export const clientOptions: OptionsByCall = {
   "schedule.pause": request,
   "schedule.resume": request,
   "schedule.cancel": request,
-  "schedule.close": stop,
+  "schedule.close": stopOptions,
   "schedule.remove": request,
   "run.checkpoint": request,
   "run.lastCheckpoint": request,
@@ -364,12 +365,12 @@ export const clientOptions: OptionsByCall = {
   "queue.process": optionSet<ProcessOptions>({
     ...signal,
     concurrency: integer(1, 10_000),
-    timeoutMs: limitMs(1),
+    runTimeoutMs: limitMs(1),
     healthCheck: healthOptions,
     retryDelayMs: integer(0, 86_400_000),
     onError: callback,
   }),
-  "worker.close": stop,
+  "worker.close": stopOptions,
   "queue.receive": receive,
   "queue.tryReceive": receive,
   "queue.receiveMany": receive,
@@ -413,6 +414,7 @@ export const clientOptions: OptionsByCall = {
   "roles.remove": request,
   "roles.grant": permissions,
   "roles.revoke": request,
+  "cluster.close": stopOptions,
   "cluster.status": request,
   "cluster.health": request,
   "cluster.snapshot": request,

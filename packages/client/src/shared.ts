@@ -2,6 +2,7 @@
  * Shares a cluster among all evaluations of a module. Hot reloading evaluates a module again, and a bundler can put a
  * copy of it, and of this package, into several bundles. Only `globalThis` is common to all of them.
  */
+import type { StopOptions } from "./api/recipes.ts";
 import { errorText, invalidArgument, invalidOptions, QuorateError, whenAborted, within } from "@quorate/base";
 import type { Cluster } from "./api/cluster.ts";
 import type { RequestOptions } from "./api/types.ts";
@@ -30,7 +31,7 @@ export interface SharedCluster<C extends Cluster = Cluster> {
    * Closing the object that `get()` returned has the same effect. A later call of `shared()` can use the name again.
    * Idempotent.
    */
-  close(): Promise<void>;
+  close(options?: StopOptions): Promise<void>;
 }
 
 /**
@@ -73,7 +74,7 @@ export function shared<Options extends object, C extends Cluster>(
       slot.requireOpen();
       slot.register(key, work as Work);
     },
-    close: () => slot.close(),
+    close: (stop) => slot.close(stop),
   };
 }
 
@@ -87,10 +88,10 @@ export function processWide<T>(name: string, create: () => T): T {
 /** Calls `listener` as soon as the application starts to close `cluster`. */
 export function onClose(cluster: Cluster, listener: () => void): void {
   for (const method of ["close", Symbol.asyncDispose] as const) {
-    const close: (...args: unknown[]) => PromiseLike<void> = cluster[method].bind(cluster);
-    cluster[method] = (...args: unknown[]) => {
+    const close: (options?: StopOptions) => PromiseLike<void> = cluster[method].bind(cluster);
+    cluster[method] = (options?: StopOptions) => {
       listener();
-      return Promise.resolve(close(...args));
+      return Promise.resolve(close(options));
     };
   }
 }
@@ -162,7 +163,9 @@ class Slot {
     if (this.#running !== undefined) registration.stopped = this.#run(name, registration, this.#running);
   }
 
-  close(): Promise<void> {
+  close(options?: StopOptions): Promise<void> {
+    // The options must reach the jobs before `#stopWork` closes them with the defaults.
+    if (options !== undefined && this.#running !== undefined) return this.#running.close(options);
     // `get()` reports a failed start.
     const cluster = this.#started?.cluster.catch(() => undefined);
     this.closing ??= Promise.resolve(this.#predecessor).then(async () => (await cluster)?.close());

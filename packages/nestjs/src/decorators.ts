@@ -55,12 +55,11 @@ export function Processor(
 }
 
 /**
- * Calls the method with a `Lease` and an `AbortSignal` each time this replica wins the election `name`. The method must
- * stop when the signal aborts, which happens on a lost lease, a handover request and shutdown.
+ * Calls the method with a `Lease` each time this replica wins the election `name`. The method must
+ * stop when `lease.signal` aborts, which happens on a lost lease, a handover request and shutdown.
  *
- * If the method returns, the replica stays the leader. If it throws, the replica resigns after a second and campaigns
- * again, subject to `maxAttempts`. If it releases the lease, the replica campaigns again after a second. The
- * application fails to start if the name is taken or an option is invalid.
+ * If the method returns, the replica stays the leader. If it throws or releases the lease, the replica campaigns again,
+ * as with `election.lead()`. The application fails to start if the name is taken or an option is invalid.
  */
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): MethodDecorator {
   return (target, method) => declare(target, { kind: "LeaderOnly", name, method, options });

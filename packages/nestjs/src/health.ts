@@ -17,7 +17,7 @@ export class QuorateHealthIndicator {
     this.#cluster = cluster;
   }
 
-  /** Reports `down` under `key` if there is any problem. A suspended job is a problem in every replica. */
+  /** Reports `down` under `key` if this replica has any problem. A failing job is only a warning. */
   isHealthy<Key extends string>(key: Key, options?: RequestOptions): Promise<QuorateHealthResult<Key>> {
     return this.#check(key, "isHealthy", options);
   }

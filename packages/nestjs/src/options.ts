@@ -25,7 +25,7 @@ export interface QuorateModuleOptions {
   readonly workers?: boolean | undefined;
   /**
    * How long running work may continue at shutdown, up to a day. The module then aborts the work's signals, and waits
-   * at most 2 s more. Default: 3,000.
+   * at most 2 s more. Default: 5,000.
    */
   readonly shutdownTimeoutMs?: number | undefined;
 }

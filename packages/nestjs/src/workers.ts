@@ -57,7 +57,7 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
   }
 
   onModuleDestroy(): Promise<unknown> {
-    return this.#stop(this.#options.shutdownTimeoutMs ?? 3_000);
+    return this.#stop(this.#options.shutdownTimeoutMs ?? 5_000);
   }
 
   #stop(timeoutMs: number): Promise<unknown> {

@@ -335,19 +335,23 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     get server() {
       return lifecycle.replica.server;
     },
-    close: (given) => closeNode(lifecycle, given),
-    [Symbol.asyncDispose]: () => closeNode(lifecycle, {}),
+    ...closeMethods(client, (leave) => lifecycle.close("This cluster object was closed.", leave)),
   };
 }
 
-function closeNode(lifecycle: NodeLifecycle, given: CloseOptions | undefined): Promise<void> {
-  try {
+/** The jobs drain first, because they may need the node to finish. */
+export function closeMethods(
+  client: ClientCluster,
+  closeNode: (leave: boolean) => Promise<void>,
+): Pick<NodeCluster, "close" | typeof Symbol.asyncDispose> {
+  async function close(given?: CloseOptions): Promise<void> {
     // If `close` is used as a signal handler, its argument is the name of the signal.
-    const { leave } = checkNodeOptions<CloseOptions>("cluster.close", typeof given === "object" ? given : {});
-    return lifecycle.close("This cluster object was closed.", leave === true);
-  } catch (error) {
-    return Promise.reject(error);
+    const options = checkNodeOptions<CloseOptions>("cluster.close", typeof given === "object" ? given : {});
+    const draining = client.drain(options);
+    if (draining !== undefined) await draining;
+    await closeNode(options.leave === true);
   }
+  return { close, [Symbol.asyncDispose]: () => close() };
 }
 
 /** Lists the local node first, because the client reaches it without a socket. */
@@ -363,7 +367,7 @@ export function withLoopback(address: string, loopback: Pick<Network, "dial">, n
   };
 }
 
-export function publicClient({ stop, requestJoin, raw, ...client }: ClientCluster): Cluster {
+export function publicClient({ stop, drain, requestJoin, raw, ...client }: ClientCluster): Cluster {
   return client;
 }
 

@@ -26,6 +26,7 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
+import type { StopOptions } from "@quorate/client";
 import {
   checkOptionsIn,
   clientOptions,
@@ -35,6 +36,7 @@ import {
   portOptions,
   type ResolvedClientOptions,
   resolveClientOptions,
+  stopOptions,
 } from "@quorate/client/internal";
 import type { ServerLimits } from "@quorate/kv";
 import type { StoreThresholds } from "@quorate/kv/machine";
@@ -198,7 +200,7 @@ export interface JoinOptions extends CredentialOptions {
   readonly random?: Random;
 }
 
-export interface CloseOptions {
+export interface CloseOptions extends StopOptions {
   /**
    * Removes the node from the cluster first, unless it is the only member. If the removal takes more than 5 s, the node
    * logs a warning and stops anyway. If autopilot is on, the node joins again at its next start. Default false.
@@ -382,7 +384,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
 
 export const nodeOptions: OptionsByCall = {
   join: joinOptions,
-  "cluster.close": optionSet<CloseOptions>({ leave: boolean }),
+  "cluster.close": optionSet<CloseOptions>({ ...stopOptions.entries, leave: boolean }),
   "node.transferLeadership": optionSet<TransferOptions>({ target: text, signal: abortSignal }),
 };
 

@@ -405,7 +405,7 @@ describe("a job that misbehaves", () => {
   it("may finish however long it takes, if the limits are Infinity", () =>
     inWorld(async (world, a) => {
       const job = (): Promise<void> => new Promise((resolve) => world.clock.after(8_000, resolve));
-      const schedule = a.schedule("job", "@yearly", job, { ...quiet, timeoutMs: Infinity });
+      const schedule = a.schedule("job", "@yearly", job, { ...quiet, runTimeoutMs: Infinity });
       const record = schedule.trigger({ wait: true });
       await world.sleep(500);
       await schedule.close({ timeoutMs: Infinity });
@@ -437,7 +437,7 @@ describe("a job that misbehaves", () => {
       const exit = vi.fn();
       const schedule = a.schedule("job", "@yearly", job, {
         ...quiet,
-        timeoutMs: 1_000,
+        runTimeoutMs: 1_000,
         exitOnLossMs: 0,
         exit,
       });

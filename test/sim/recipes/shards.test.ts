@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { isCausedByFault, itUnderFaults } from "./harness.ts";
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
-const handover = ({ handoverSignal }: Shard) => handoverSignal.aborted || once(handoverSignal, "abort");
+const handover = ({ signal }: Shard) => signal.aborted || once(signal, "abort");
 const storedKeys = async ({ kv }: Cluster) =>
   (await kv.list({ prefix: "" })).entries.map(({ key }) => key.split("#")[1]);
 
@@ -78,7 +78,7 @@ describe("shards", () => {
               const least = saved.get(shard.key) ?? 0;
               let count = Number((await shard.lastCheckpoint()) ?? 0);
               if (count < least) owners.problems.push(`${shard.key} lost a checkpoint`);
-              while (!shard.handoverSignal.aborted) {
+              while (!shard.signal.aborted) {
                 await sleep(random.below(1_200));
                 await shard.checkpoint(++count);
                 saved.set(shard.key, Math.max(count, saved.get(shard.key) ?? 0));

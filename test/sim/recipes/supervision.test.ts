@@ -3,9 +3,9 @@ import type { Cluster, LeadOptions, Lease, Shard, ShardRunOptions } from "@quora
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
-const fast = { ttlMs: 3_000, renewDeadlineMs: 2_500, renewIntervalMs: 1_000 };
+const fast = { ttlMs: 3_000 };
 const never = () => new Promise<never>(() => {});
-const untilHandover = ({ handoverSignal }: Lease | Shard) => whenAborted(handoverSignal);
+const untilHandover = ({ signal }: Lease | Shard) => whenAborted(signal);
 const inWorld = (main: (world: VirtualWorld) => Promise<void>) => async () =>
   void (await virtualCluster({ nodes: 1, withinMs: 1_500_000 }, main));
 const blocked = (cluster: Cluster) => cluster.metrics().blockedRecipes.map(({ message }) => message);
@@ -27,40 +27,59 @@ function lead(world: VirtualWorld, name: string, work: (lease: Lease) => unknown
 
 describe("a leader's work", () => {
   it(
-    "that crashes its process is suspended, tried once after each cool-down, and resumed by an operator",
+    "that crashes its process backs off for at most five minutes, and uses up no attempts",
     inWorld(async (world) => {
-      let starts = 0;
-      const replicas = [..."abcde"].map((name) => {
-        const work = () => (++starts <= 3 ? world.crash(name) : undefined) ?? never();
-        return lead(world, name, work, { maxAttempts: 2 });
-      });
+      const starts: number[] = [];
+      const errors: string[] = [];
+      world.process("a", ({ cluster }) =>
+        cluster.election("job", fast).lead(() => (starts.push(world.nowMs) <= 10 ? process.exit(1) : never()), {
+          maxAttempts: 1,
+          onError: (error) => errors.push(String(error)),
+        }),
+      );
+      while (starts.length <= 10) {
+        await world.sleep(500);
+        if (world.stateOf("a") === "down") world.start("a");
+      }
+      const gaps = starts.slice(1).map((ms, at) => ms - starts[at]!);
+      expect(gaps[0]).toBeLessThan(4_000);
+      expect(Math.max(...gaps)).toBeGreaterThan(100_000);
+      expect(Math.max(...gaps)).toBeLessThan(301_000);
+      expect(errors.at(-1)).toMatch(/waits \d+ s after \d+ crashes/);
       const admin = world.connect("admin");
-      await world.sleep(55_000);
-      expect(starts).toBe(2);
-      const [first] = await stored(admin, "suspended");
-      expect(first).toMatchObject({
-        recipe: "election",
-        name: "job",
-        attempts: 2,
-        reason: expect.stringMatching(/crashed/),
-      });
-      expect(replicas.filter(({ errors }) => errors.includes("SUSPENDED"))).toHaveLength(3);
-      const survivor = replicas.find(({ errors }) => errors.length > 0)!.cluster;
-      expect((await survivor.health()).problems).toEqual([expect.stringContaining("is suspended")]);
-      expect(await admin.election("job").leader()).toBeUndefined();
-      await expect(lead(world, "f", never, { rejoin: false }).done).resolves.toBe("SUSPENDED");
-
-      await world.until(() => starts === 3);
-      await world.sleep(20_000);
-      expect(starts).toBe(3);
-      const [second] = (await stored(admin, "suspended")) as { cooldownMs: number }[];
-      expect(second?.cooldownMs).toBeGreaterThanOrEqual(120_000);
-      await admin.kv.delete("quorate/suspended/job");
-      await world.sleep(10_000);
-      expect(starts).toBe(4);
-      await world.sleep(310_000);
+      expect(await stored(admin, "attempts")).toMatchObject([{ crashes: 10, failures: 0 }]);
+      await world.sleep(61_000);
       expect(await stored(admin, "attempts")).toEqual([]);
     }),
+  );
+
+  it(
+    "that throws is retried by each replica in turn, fails no probe, and resumes when the fault ends",
+    inWorld(async (world) => {
+      let isDown = true;
+      const work = () => (isDown ? Promise.reject(new Error("no database")) : "done");
+      const replicas = [..."ab"].map((name) => lead(world, name, work));
+      await world.sleep(300_000);
+      for (const { cluster, errors } of replicas) {
+        expect(errors.length).toBeGreaterThan(10);
+        expect(errors.length).toBeLessThan(26);
+        expect(await cluster.health()).toMatchObject({ isHealthy: true });
+      }
+      isDown = false;
+      expect(await Promise.race([replicas[0]!.done, world.sleep(31_000)])).toBe("done");
+    }),
+  );
+
+  it.each([
+    [1_000, "DEADLOCK", 2],
+    [61_000, "done", 3],
+  ])("that throws after %i ms ends with %s, if it has two attempts", (afterMs, result, errorCount) =>
+    inWorld(async (world) => {
+      let starts = 0;
+      const work = () => world.sleep(afterMs).then(() => (++starts > 3 ? "done" : Promise.reject({ code: "DEADLOCK" })));
+      const { done, errors } = lead(world, "a", work, { maxAttempts: 2 });
+      expect([await done, errors.length]).toEqual([result, errorCount]);
+    })(),
   );
 
   it(
@@ -68,7 +87,7 @@ describe("a leader's work", () => {
     inWorld(async (world) => {
       let starts = 0;
       const work = (lease: Lease) => ++starts && untilHandover(lease);
-      const a = lead(world, "a", work, { maxAttempts: 2 });
+      const a = lead(world, "a", work, { maxAttempts: 1 });
       const admin = world.connect("admin");
       for (let round = 0; round < 3; round += 1) {
         await world.until(() => starts === 2 * round + 1);
@@ -80,7 +99,7 @@ describe("a leader's work", () => {
       }
       await world.until(() => starts === 7);
       await a.cluster.close();
-      expect([await a.done, a.errors.includes("SUSPENDED")]).toEqual(["CLOSED", false]);
+      expect(await a.done).toBe("CLOSED");
       expect(await stored(admin, "attempts")).toEqual([]);
     }),
   );
@@ -96,7 +115,7 @@ describe("a leader's work", () => {
         world.resume("n1");
       }
       await world.sleep(20_000);
-      expect(await stored(world.connect("admin"), "attempts")).toMatchObject([{ terms: { length: 1 } }]);
+      expect(await stored(world.connect("admin"), "attempts")).toMatchObject([{ crashes: 0, failures: 0 }]);
     })(),
   );
 
@@ -115,19 +134,19 @@ describe("a leader's work", () => {
       await world.sleep(10_000);
       await users.grant("a", "app");
       await world.until(() => starts === 2);
-      expect(await stored(cluster, "attempts")).toMatchObject([{ terms: { length: 1 } }]);
+      expect(await stored(cluster, "attempts")).toMatchObject([{ crashes: 0, failures: 0 }]);
     }),
   );
 
   it(
-    "that exceeds timeoutMs moves to another candidate, even if it ignores its signals",
+    "that exceeds runTimeoutMs moves to another candidate, even if it ignores its signals",
     inWorld(async (world) => {
-      const a = lead(world, "a", never, { timeoutMs: 1_000 });
+      const a = lead(world, "a", never, { runTimeoutMs: 1_000 });
       await world.until(() => a.election.isLeading);
-      const b = lead(world, "b", untilHandover, { timeoutMs: 1_000, maxAttempts: 2 });
-      await world.until(() => b.errors.includes("SUSPENDED"));
-      expect(b.errors).toEqual(["TIMED_OUT", "SUSPENDED"]);
-      expect(await stored(b.cluster, "suspended")).toMatchObject([
+      const b = lead(world, "b", untilHandover, { runTimeoutMs: 1_000, maxAttempts: 2 });
+      expect(await b.done).toBe("TIMED_OUT");
+      expect([a.errors.length > 2, (await a.cluster.health()).isHealthy]).toEqual([true, true]);
+      expect(await stored(b.cluster, "attempts")).toMatchObject([
         { reason: expect.stringMatching(/within 1000 ms/) },
       ]);
       expect(blocked(a.cluster)).toEqual([expect.stringContaining("still running")]);
@@ -261,24 +280,23 @@ describe("shards", () => {
     }),
   );
 
-  it(
-    "suspend a shard that fails on every worker, and leave the other shards alone",
+  it.each([
+    [Infinity, 15, 40],
+    [2, 6, 6],
+  ])("retry a shard that fails on every worker, and leave the others alone (maxAttempts: %s)", (maxAttempts, min, max) =>
     inWorld(async (world) => {
       const failedOn: string[] = [];
       const workers = [..."abc"].map((name) =>
-        start(world, name, ({ key }) => key === "1" && failedOn.push(name) && Promise.reject("poison")),
+        start(world, name, ({ key }) => key === "1" && failedOn.push(name) && Promise.reject("poison"), { maxAttempts }),
       );
-      const { cluster } = workers[0]!;
-      await world.sleep(10_000);
-      expect(failedOn.length).toBeLessThan(10);
-      await world.sleep(60_000);
-      expect([failedOn.length, new Set(failedOn).size]).toEqual([10, 3]);
-      expect(await stored(cluster, "suspended")).toMatchObject([{ shard: "1", reason: "poison" }]);
-      expect(workers.flatMap((each) => blocked(each.cluster))).toEqual([
-        expect.stringContaining('shard "1"'),
-      ]);
+      await world.sleep(120_000);
+      expect(failedOn.length).toBeGreaterThanOrEqual(min);
+      expect(failedOn.length).toBeLessThanOrEqual(max);
+      expect(new Set(failedOn).size).toBe(3);
+      expect(await stored(workers[0]!.cluster, "attempts")).toMatchObject([{ failures: failedOn.length, reason: "poison" }]);
+      expect(workers.flatMap((each) => blocked(each.cluster))).toEqual([]);
       expect(await workers[0]!.owners()).toMatch(/^-\w{5}$/);
-    }),
+    })(),
   );
 
   it(
@@ -311,12 +329,11 @@ describe("shards", () => {
   it(
     "and their client close within ten seconds without a quorum, even if the work hangs",
     inWorld(async (world) => {
-      const { cluster, shards } = start(world, "a", never);
+      const { cluster } = start(world, "a", never);
       void cluster.election("job").lead(never);
       await world.sleep(2_000);
       world.pause("n1");
       const startMs = world.nowMs;
-      await shards.close();
       await cluster.close();
       expect(world.nowMs - startMs).toBeLessThan(9_000);
     }),
@@ -357,11 +374,54 @@ describe.each<
   });
 });
 
+describe.each(["connect", "node"] as const)("closing a client from world.%s()", (kind) => {
+  it.each([
+    ["records the work that finishes in time", 4_000, undefined, 0],
+    ["takes a return after the abort for no success", 5_500, undefined, 1],
+    ["waits longer with timeoutMs", 20_000, { timeoutMs: 30_000 }, 0],
+  ])("%s", async (_, workMs, options, left) => {
+    await virtualCluster({}, async (world) => {
+      const admin = world.connect("admin");
+      const cluster = world[kind](kind === "node" ? "n1" : "a");
+      const events: string[] = [];
+      const work = () => events.push("start") && world.sleep(workMs).then(() => events.push("end"));
+      const leading = cluster.election("job").lead((lease) => untilHandover(lease).then(() => events.push("resign")));
+      leading.catch((error) => events.push(error.code));
+      await cluster.schedule("job", "@yearly", work).trigger();
+      for (const body of [1, 2]) await admin.queue("q").send(body);
+      cluster.queue("q").process(work);
+      await world.sleep(200);
+      void cluster.close(options);
+      void cluster.close();
+      await world.sleep(workMs + 3_000);
+      expect(events).toEqual(["start", "start", "resign", "end", "end", "CLOSED"]);
+      expect((await admin.schedule("job").info())?.active).toHaveLength(left);
+      expect(await admin.queue("q").stats()).toMatchObject({ ready: 1 + left, inFlight: 0 });
+    });
+  });
+});
+
+it(
+  "reports to every job that the embedded node has stopped",
+  async () =>
+    void (await virtualCluster({}, async (world) => {
+      const cluster = world.node("n3");
+      const heard = new Set<string>();
+      const options = (job: string) => ({ onError: (error: unknown) => /node stopped/.test(`${error}`) && heard.add(job) });
+      cluster.schedule("job", "@yearly", never, options("schedule"));
+      cluster.queue("q").process(never, options("queue"));
+      void cluster.election("job").lead(untilHandover, options("lead")).catch(errorCode);
+      void cluster.shards("set", { keys: ["k"] }).run(untilHandover, options("shards")).catch(errorCode);
+      await world.connect("admin").members.remove("n3");
+      await world.until(() => heard.size === 4);
+    })),
+);
+
 describe("a process that closes its client after an uncaught exception", () => {
   const job = () => never();
   it.each([
-    [true, { attempts: 1, interruptions: 1, delivery: 2 }],
-    [false, { attempts: 0, interruptions: 0, delivery: 1 }],
+    [true, { attempts: 1, crashes: 1, delivery: 2 }],
+    [false, { attempts: 0, crashes: 0, delivery: 1 }],
   ])("counts the interrupted attempts only then (crashed: %s)", (hasCrashed, expected) =>
     inWorld(async (world) => {
       const { cluster } = lead(world, "a", untilHandover);
@@ -379,9 +439,9 @@ describe("a process that closes its client after an uncaught exception", () => {
       admin.schedule("job", "@yearly", job, { onError() {} });
       const { attempt: delivery } = await admin.queue("q").receive();
       await world.sleep(20_000);
-      const interruptions = (await admin.schedule("job").info())?.active[0]?.interruptions;
+      const crashes = (await admin.schedule("job").info())?.active[0]?.crashes;
       const counted = await stored(admin, "attempts");
-      expect({ attempts: counted.length, interruptions, delivery }).toEqual(expected);
+      expect({ attempts: counted.length, crashes, delivery }).toEqual(expected);
       if (hasCrashed) expect(counted).toMatchObject([{ reason: "Error: A bug." }]);
     })(),
   );

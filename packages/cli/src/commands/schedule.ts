@@ -107,10 +107,9 @@ function runReplica(
     timeZone: textOption(options, "time-zone"),
     missed: textOption(options, "missed"),
     overlap: textOption(options, "overlap"),
-    retries: integerOption(options, "retries", { from: 0, to: 1_000_000 }),
+    maxAttempts: integerOption(options, "max-attempts", { from: 1, to: 1_000_000 }),
     retryDelayMs: durationOption(options, "retry-delay"),
-    timeoutMs: durationOption(options, "run-timeout"),
-    maxInterruptions: integerOption(options, "max-interruptions", { from: 1, to: 1_000_000 }),
+    runTimeoutMs: durationOption(options, "run-timeout"),
     historyLimit: integerOption(options, "history-limit", { from: 1, to: 10_000 }),
   } as ScheduleOptions;
   // Raise the listener limit, because each concurrent command listens for signals.

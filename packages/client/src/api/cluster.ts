@@ -19,6 +19,7 @@ import type {
   ReadWriteLock,
   Semaphore,
   SemaphoreOptions,
+  StopOptions,
 } from "./recipes.ts";
 import type { Schedule, ScheduleControl, ScheduleJob, ScheduleOptions } from "./schedule.ts";
 import type { Shards, ShardsOptions } from "./shards.ts";
@@ -311,10 +312,11 @@ export interface Cluster extends Namespace, AsyncDisposable {
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
   /**
-   * Stops running work, and then closes the sessions and all connections. If work does not stop within 2.5 s, its lease
-   * expires instead of being released. Pending calls reject with `CLOSED`. Idempotent; never rejects.
+   * Drains all jobs, and then closes the sessions and all connections. Runs and messages may finish, while leaders and
+   * shards are asked to stop at once. The lease of work that does not stop expires instead of being released. Pending
+   * calls then reject with `CLOSED`. Idempotent. Rejects only with `INVALID_OPTIONS`.
    */
-  close(): Promise<void>;
+  close(options?: StopOptions): Promise<void>;
 }
 
 /** The argument of an `onSessionLost` listener. */

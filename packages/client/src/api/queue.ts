@@ -104,7 +104,7 @@ export interface ProcessOptions<Body = unknown> {
   /** How many handlers run at a time, from 1 to 10,000. Default: 1. */
   readonly concurrency?: number;
   /** An attempt fails with `TIMED_OUT` after this time. Pass `Infinity` for no limit. Default: 15 minutes. */
-  readonly timeoutMs?: number;
+  readonly runTimeoutMs?: number;
   /** The worker receives only while this check passes. If it keeps failing, running attempts fail with `UNHEALTHY`. */
   readonly healthCheck?: HealthCheck;
   /** The delay before the first retry. It doubles up to an hour, with jitter. Default: 1,000. */

@@ -14,24 +14,26 @@ export interface WorkOptions {
   readonly exit?: ((error: LeaseLostError) => void) | undefined;
 }
 
-/** The limits of a leader's or a shard's work. An attempt is one call of the work. */
-export interface SupervisedWorkOptions extends WorkOptions {
-  /** An attempt that runs this long fails with `TIMED_OUT`, and its `handoverSignal` aborts. Default: no limit. */
-  readonly timeoutMs?: number;
-  /** This process runs the work only while the check passes. */
-  readonly healthCheck?: HealthCheck;
+/** The limits of a leader, a shard or a scheduled run. An attempt is one call of the work. */
+export interface JobOptions {
+  /** An attempt that runs this long fails with `TIMED_OUT`, and its signal aborts. Default: no limit. */
+  readonly runTimeoutMs?: number;
   /**
-   * The work is suspended in all processes after this many attempts have failed or crashed, from 1 to 1,000. The count
-   * resets after five minutes without a new attempt. A handover or an outage does not count. Default: 10.
+   * How many attempts may throw or time out. Crashes do not count. For a leader or a shard, each process counts its own
+   * failures in a row, and an attempt that works for a minute resets the count. Default: 1 for a run, else no limit.
    */
   readonly maxAttempts?: number;
+  /** The delay before the first retry. It doubles with jitter, up to an hour for a run, else 30 s. Default: 1,000. */
+  readonly retryDelayMs?: number;
+  /** This process runs the work only while the check passes. */
+  readonly healthCheck?: HealthCheck;
 }
 
-/** Bounds the `close()` of a recipe that runs work. */
+/** Bounds the `close()` of a client, or of a recipe that runs work. */
 export interface StopOptions {
   /**
    * How long running attempts may continue before their signals abort. `close()` then waits at most 2 s more. Pass
-   * `Infinity` to let them finish. Default: 3,000.
+   * `Infinity` to let them finish. Default: 5,000.
    */
   readonly timeoutMs?: number;
   /** Aborts the signals of running attempts before `timeoutMs` has passed. */
@@ -45,11 +47,11 @@ export interface Leader {
 }
 
 export interface ElectionOptions {
-  /** The time from a leader's last renewal until another candidate may replace that leader. Default: 15,000. */
+  /** The time from a leader's last renewal until another candidate may replace it. Default: `sessionTtlMs`. */
   readonly ttlMs?: number;
-  /** How long a leader keeps leading without a confirmed renewal. Default: 10,000. */
+  /** How long a leader keeps leading without a confirmed renewal. Default: two thirds of `ttlMs`. */
   readonly renewDeadlineMs?: number;
-  /** Time between renewals. Default: 2,000. */
+  /** Time between renewals. Default: a fifth of `renewDeadlineMs`. */
   readonly renewIntervalMs?: number;
   /** The candidate can campaign and lead only while this check passes. */
   readonly healthCheck?: HealthCheck;
@@ -59,8 +61,7 @@ export interface ElectionOptions {
   readonly data?: Value;
   /**
    * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. A candidate that
-   * outranks the leader by priority, version or zone (see `preferredZones`) asks the leader to hand over (see
-   * `lease.handoverSignal`).
+   * outranks the leader by priority, version or zone (see `preferredZones`) asks the leader to hand over.
    */
   readonly strategy?: "fifo" | "priority" | "oldest-version";
   /** An integer for the `priority` strategy. The highest value wins. */
@@ -78,24 +79,24 @@ export interface ElectionOptions {
   readonly preempt?: boolean;
 }
 
-export interface LeadOptions extends SupervisedWorkOptions {
+export interface LeadOptions extends JobOptions, WorkOptions {
   /**
    * Aborting this signal stops the campaign. If the candidate is waiting, `lead` rejects with `ABORTED`. If the work is
-   * running, `lease.handoverSignal` aborts, and `lead` waits for the work and returns its result.
+   * running, `lease.signal` aborts, and `lead` waits for the work and returns its result.
    */
   readonly signal?: AbortSignal;
   /**
-   * Whether to campaign again after a loss, a handover, a timeout, a suspension or refused credentials. If this option
+   * Whether to campaign again after a failure, a loss, a handover or refused credentials. If this option
    * is false, `lead` rejects with the error instead, or returns the work's result after a handover. Default: true.
    */
   readonly rejoin?: boolean;
   /**
-   * Called if an attempt fails and `lead` continues, or if this candidate cannot campaign. Default: emit a rate-limited
+   * Called if an attempt fails, or if this candidate cannot campaign. Default: emit a rate-limited
    * process warning.
    */
   readonly onError?: (error: unknown) => unknown;
   /**
-   * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the work has settled. The next
+   * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the attempt has ended. The next
    * campaign waits for the callback to finish. If the work threw an error other than the `LeaseLostError`, that error
    * is in `error.cause`. If the callback fails, `lead` rejects with the callback's error.
    */
@@ -117,13 +118,13 @@ export interface Election {
   /** True if this candidate is the leader, according to the same local deadline as `lease.check()`. */
   readonly isLeading: boolean;
   /**
-   * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, `lead` waits for the
-   * work to settle, calls `onLost`, and campaigns again. It also campaigns again if the work returns after another
-   * client has requested a handover. The work should call `lease.check()` before each side effect.
+   * Campaigns, runs `work` as the leader, resigns, and returns the result. `lease.signal` aborts whenever the work must
+   * stop. After a failure, a loss of the lease or a handover, `lead` campaigns again. It abandons work that is still
+   * running 10 s after a loss or a timeout. The work should call `lease.check()` before each side effect.
    *
    * `lead` stops campaigning and rejects with:
    * - the callback's error if a callback fails
-   * - the work's error if `work` fails while the lease is held
+   * - the work's error after `maxAttempts` failures
    * - `ABORTED` if the signal aborts while the candidate is waiting
    * - `CLOSED` if the client is closed (`lead` first waits for any running work to settle)
    * - an `AggregateError` if several of these occur

@@ -1,9 +1,9 @@
-import type { HealthCheck, Lease, LeaseOptions } from "./lease.ts";
-import type { StopOptions, WorkOptions } from "./recipes.ts";
+import type { Lease, LeaseOptions } from "./lease.ts";
+import type { JobOptions, StopOptions, WorkOptions } from "./recipes.ts";
 import type { LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** `ttlMs` and `holder` apply to the lease of the runner, which is the replica that runs the job. */
-export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs" | "holder"> {
+export interface ScheduleOptions extends JobOptions, WorkOptions, Pick<LeaseOptions, "ttlMs" | "holder"> {
   /** An IANA time zone, such as `Europe/Berlin`. Default: `UTC`. */
   readonly timeZone?: string;
   /**
@@ -22,25 +22,6 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
    * to 16 runs at a time.
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
-  /**
-   * How many times a job is retried if it throws or times out. Resuming an interrupted run does not count as a retry.
-   * Default: 0.
-   */
-  readonly retries?: number;
-  /** The delay before the first retry. It doubles with each retry, up to 64 times this value. Default: 1,000. */
-  readonly retryDelayMs?: number;
-  /** An attempt fails with `TIMED_OUT` after this time, and `run.signal` aborts. Default: no limit. */
-  readonly timeoutMs?: number;
-  /**
-   * A run fails once this many of its attempts were interrupted, for example by a crash, a blocked event loop or a lost
-   * lease. Closing a replica and requesting a handover do not count. Default: 3.
-   */
-  readonly maxInterruptions?: number;
-  /**
-   * A replica becomes the runner only while this check passes. If the runner's check keeps failing, its attempts are
-   * interrupted and another replica takes over.
-   */
-  readonly healthCheck?: HealthCheck;
   /** The number of history records to keep, from 1 to 10,000. Default: 100. */
   readonly historyLimit?: number;
   /**
@@ -53,8 +34,8 @@ export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs"
 }
 
 /**
- * If the job returns, the run is recorded as completed. A job that stops before it has finished must therefore throw,
- * for example by calling `run.check()`. The history keeps the returned value if it is JSON of at most 1 KiB.
+ * The run is recorded as completed if the job returns before `run.signal` aborts.
+ * The history keeps the returned value if it is JSON of at most 1 KiB.
  */
 export type ScheduleJob = (run: ScheduleRun) => unknown;
 
@@ -97,8 +78,8 @@ export interface RunProgress {
   readonly attempts: number;
   /** The number of attempts in which the job threw or timed out. */
   readonly failures: number;
-  /** The number of attempts that count towards `maxInterruptions`. */
-  readonly interruptions: number;
+  /** The number of attempts that ended with their process or its lease. The sixth fails the run. */
+  readonly crashes: number;
 }
 
 /** A run that has started and has no result yet. */

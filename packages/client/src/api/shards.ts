@@ -1,6 +1,6 @@
 /** Spreads shards over workers, with one lease per shard, like the Kinesis Client Library. */
 import type { Lease } from "./lease.ts";
-import type { StopOptions, SupervisedWorkOptions } from "./recipes.ts";
+import type { JobOptions, StopOptions, WorkOptions } from "./recipes.ts";
 import type { RequestOptions } from "./types.ts";
 
 export interface ShardsOptions {
@@ -9,22 +9,24 @@ export interface ShardsOptions {
    * `run` rejects with `INVALID_ARGUMENT`. This option has no effect after a call of `setKeys`.
    */
   readonly keys?: readonly string[];
+  /** The time after which the shards of a dead worker move. Default: the client's `sessionTtlMs`. */
+  readonly ttlMs?: number;
   /** A human-readable name for this worker, at most 256 bytes. Default: `HOST/PID`. */
   readonly holder?: string;
   /** The maximum number of shards that this worker takes, from 1 to 2,000. Default: 2,000. */
   readonly maxPerWorker?: number;
 }
 
-export interface ShardRunOptions extends SupervisedWorkOptions {
+export interface ShardRunOptions extends JobOptions, WorkOptions {
   /** If this signal aborts, the worker hands over all its shards and stops. */
   readonly signal?: AbortSignal;
   /**
-   * How long the `work` function may continue after `handoverSignal` aborts. After that time, the shard's lease
+   * How long the `work` function may continue after `shard.signal` aborts. After that time, the shard's lease
    * ends. Default: 30,000 ms.
    */
   readonly handoverTimeoutMs?: number;
   /**
-   * Called if the work for shard `key` fails, times out or is suspended. Also called, with an undefined `key`, if the
+   * Called if the work for shard `key` fails or times out. Also called, with an undefined `key`, if the
    * worker is unhealthy or cannot use the cluster. The worker continues after an error. Default: emit a rate-limited
    * process warning.
    */
@@ -35,22 +37,14 @@ export interface ShardRunOptions extends SupervisedWorkOptions {
 export interface Shard
   extends Pick<
     Lease,
-    | "name"
-    | "term"
-    | "clusterId"
-    | "signal"
-    | "check"
-    | "remainingMs"
-    | "sequencer"
-    | "checkpoint"
-    | "lastCheckpoint"
+    "name" | "term" | "clusterId" | "check" | "remainingMs" | "sequencer" | "checkpoint" | "lastCheckpoint"
   > {
   readonly key: string;
   /**
    * Aborts when the work must return. This happens if the shard is reassigned, removed or lost, or if the worker stops.
-   * Unless `signal` has also aborted, the work can still write a last checkpoint.
+   * Unless the shard is lost, the work can still write a last checkpoint.
    */
-  readonly handoverSignal: AbortSignal;
+  readonly signal: AbortSignal;
 }
 
 export interface ShardsStatus {
@@ -85,7 +79,7 @@ export interface Shards extends AsyncDisposable {
    */
   run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
   /**
-   * Stops the workers that `run` has started, and waits a bounded time for their work to return. `handoverSignal`
+   * Stops the workers that `run` has started, and waits a bounded time for their work to return. `shard.signal`
    * aborts at once, because the work of a shard does not end by itself.
    */
   close(options?: StopOptions): Promise<void>;

@@ -35,8 +35,7 @@ export class FencedCalls {
     for (const key of keys) this.#held.set(key, lease);
     lease.onEnd(() => {
       for (const key of keys) this.#held.delete(key);
-      for (const listener of this.#listeners.get(lease) ?? [])
-        listener(lease.signal.reason as LeaseLostError);
+      for (const listener of this.#listeners.get(lease) ?? []) listener(lease.loss as LeaseLostError);
     });
   }
 

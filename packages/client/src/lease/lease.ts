@@ -61,6 +61,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
   readonly clusterId: string;
   readonly params: HeldLeaseParams;
   downgraded: Lease | undefined;
+  /** Replaces `signal` for a job, which must also stop for other reasons than the end of its lease. */
+  stopSignal: AbortSignal | undefined;
   readonly #clock: Clock;
   readonly #operations: LeaseOperations;
   #controller: AbortController | undefined;
@@ -110,8 +112,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   get signal(): AbortSignal {
+    if (this.stopSignal !== undefined) return this.stopSignal;
     this.#controller ??= new AbortController();
-    if (this.isOver) this.#controller.abort(this.#loss);
+    if (this.isOver) this.#controller.abort(this.loss);
     return this.#controller.signal;
   }
 
@@ -119,12 +122,13 @@ export class HeldLease implements Lease, LeaseSubscriber {
    * The `LeaseLostError` and the abort signal are created on first use, because creating them is the slowest part of a
    * release.
    */
-  get #loss(): LeaseLostError | undefined {
+  get loss(): LeaseLostError | undefined {
     if (this.#reason !== undefined) this.#error ??= new LeaseLostError(this.name, this.term, this.#reason);
     return this.#error;
   }
 
   get handoverSignal(): AbortSignal {
+    if (this.stopSignal !== undefined) return this.stopSignal;
     this.#handover ??= new AbortController();
     return this.#handover.signal;
   }
@@ -135,14 +139,14 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   check(): LeaseCheck {
     const nowMs = this.#clock.bootMs();
-    if (this.#loss !== undefined) throw this.#loss;
+    if (this.loss !== undefined) throw this.loss;
     const remainingMs = (this.#deadlineMs ?? nowMs) - nowMs;
     if (remainingMs <= 0) throw this.#lose(this.#reasonAt(nowMs));
     return { nowMs, remainingMs };
   }
 
   remainingMs(): number {
-    if (this.#loss !== undefined) return 0;
+    if (this.loss !== undefined) return 0;
     return Math.max(0, (this.#deadlineMs ?? 0) - this.#clock.bootMs());
   }
 
@@ -154,7 +158,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
       this.check();
       return result;
     } catch (error) {
-      throw this.#loss !== undefined && error === this.#loss ? lostDuringWork(this.#loss) : error;
+      throw this.loss !== undefined && error === this.loss ? lostDuringWork(this.loss) : error;
     }
   }
 
@@ -191,7 +195,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     try {
       await this.#operations.proclaim(this, data, checkOptions("lease.proclaim", options));
     } catch (error) {
-      throw error instanceof LeaseLostError && error.outcome === "none" ? (this.#loss ?? error) : error;
+      throw error instanceof LeaseLostError && error.outcome === "none" ? (this.loss ?? error) : error;
     }
   }
 
@@ -212,7 +216,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     try {
       await this.#operations.renew(this, options);
     } catch (error) {
-      throw this.#loss ?? error;
+      throw this.loss ?? error;
     } finally {
       this.#explicitRenewals -= 1;
     }
@@ -282,25 +286,25 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   failHealthCheck(): void {
-    if (this.#loss === undefined) this.#lose("unhealthy");
+    if (this.loss === undefined) this.#lose("unhealthy");
   }
 
-  requestHandover(): void {
+  #requestHandover(): void {
     this.#handover ??= new AbortController();
     this.#handover.abort();
   }
 
   abandon(): void {
-    if (this.#loss === undefined) this.#lose("no-progress");
+    if (this.loss === undefined) this.#lose("no-progress");
   }
 
   nodeStopped(): void {
-    if (this.#loss === undefined) this.#lose("node-stopped");
+    if (this.loss === undefined) this.#lose("node-stopped");
   }
 
   /** Drops a lease that was never returned to the caller. */
   discard(): void {
-    if (this.#loss === undefined) this.#finish("lost", "revoked");
+    if (this.loss === undefined) this.#finish("lost", "revoked");
   }
 
   /** True once a renewal is confirmed. The lease must not be used before that. */
@@ -335,7 +339,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   /** Rechecks the deadline before the caller gets the lease, in case the machine was suspended. */
   handOut(): void {
-    if (this.#loss === undefined) this.#updateStatus();
+    if (this.loss === undefined) this.#updateStatus();
   }
 
   /**
@@ -343,11 +347,11 @@ export class HeldLease implements Lease, LeaseSubscriber {
    * lease among the session's leases by now. If it has not, the lease was revoked.
    */
   refreshed(): void {
-    if (!this.#isKnown && this.#loss === undefined) this.#lose("revoked");
+    if (!this.#isKnown && this.loss === undefined) this.#lose("revoked");
   }
 
   changed(lease: SessionLease | undefined): void {
-    if (this.#loss !== undefined) return;
+    if (this.loss !== undefined) return;
     if (lease === undefined || lease.term !== this.term) {
       if (this.#isKnown) this.#lose(this.#ending === "none" ? "revoked" : this.#ending);
       return;
@@ -357,7 +361,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   renewed(sentMs: number, lease: SessionLease): void {
-    if (this.#loss !== undefined || lease.term !== this.term) return;
+    if (this.loss !== undefined || lease.term !== this.term) return;
     this.#recordState(lease);
     if (lease.ending !== "none") return;
     const nowMs = this.#clock.bootMs();
@@ -373,7 +377,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   ended(why: SessionEnd): void {
-    if (this.#loss !== undefined) return;
+    if (this.loss !== undefined) return;
     // A session with an infinite TTL cannot expire. If the cluster has ended such a session, an administrator must have
     // broken the lease.
     const isBroken = why === "expired" && this.params.allowanceMs === Number.POSITIVE_INFINITY;
@@ -385,7 +389,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   #recordState(lease: SessionLease): void {
     this.#isKnown = true;
     if (lease.ending !== "none") this.#ending = lease.ending;
-    if (lease.handover || lease.ending !== "none") this.requestHandover();
+    if (lease.handover || lease.ending !== "none") this.#requestHandover();
   }
 
   /** Updates the status and sets a timer for the next change of status. */
@@ -440,7 +444,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   #lose(reason: LossReason): LeaseLostError {
     this.#finish("lost", reason);
     this.#operations.giveUp(this);
-    return this.#loss as LeaseLostError;
+    return this.loss as LeaseLostError;
   }
 
   #finish(status: "lost" | "released", reason: LossReason): void {
@@ -450,7 +454,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     this.#cancelTimer = undefined;
     this.params.session.leave(this.params.sequence, this);
     for (const listener of this.#endListeners.splice(0)) listener(reason);
-    this.#controller?.abort(this.#loss);
+    this.#controller?.abort(this.loss);
   }
 }
 

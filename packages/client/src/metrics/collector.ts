@@ -75,8 +75,9 @@ export class WorkTracker {
     };
   }
 
-  requestHandover(lease: Lease): void {
-    (lease as HeldLease).requestHandover();
+  withSignal(lease: Lease, signal: AbortSignal): Lease {
+    (lease as HeldLease).stopSignal = signal;
+    return lease;
   }
 
   abandon(lease: Lease): void {
@@ -97,7 +98,7 @@ export class WorkTracker {
   giveUpSessions(): void {
     for (const lease of [...this.#running.keys()].map(currentOf)) {
       const { session } = lease.params;
-      const isKept = !lease.isOver || lease.signal.reason.reason === "closed";
+      const isKept = !lease.isOver || lease.loss?.reason === "closed";
       if (isKept && !session.hasEnded && !session.hasInfiniteTtl) session.giveUp();
     }
   }

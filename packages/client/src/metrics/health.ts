@@ -2,7 +2,7 @@
 
 import type { ReportedMember, ReportedStatus } from "@quorate/protocol";
 import type { ClusterStatus, MemberList, NodeReport } from "../api/cluster.ts";
-import type { ClusterHealth, ClusterMetrics, SessionMetrics } from "../api/metrics.ts";
+import type { ClusterHealth, ClusterMetrics, RecipeProblem, SessionMetrics } from "../api/metrics.ts";
 
 export interface HealthSources {
   readonly status: ClusterStatus;
@@ -11,6 +11,7 @@ export interface HealthSources {
   readonly metrics: ClusterMetrics;
   /** Recent losses of sessions and failures of work. */
   readonly recentEvents: readonly string[];
+  readonly blocked: (isWarning: boolean) => readonly RecipeProblem[];
   /** The address of the embedded node, if there is one. */
   readonly ownEndpoint: string | undefined;
 }
@@ -20,6 +21,7 @@ export function healthOf({
   members,
   metrics,
   recentEvents,
+  blocked,
   ownEndpoint,
 }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
@@ -29,17 +31,16 @@ export function healthOf({
       .filter(({ endpoint, notReadyReason }) => endpoint === ownEndpoint && notReadyReason !== null)
       .map(({ id, notReadyReason }) => `The embedded node ${id} is not ready. ${notReadyReason}`),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
+    ...blocked(false).map(recipeProblem),
+  ];
+  const warnings = [
+    ...recentEvents,
     ...metrics.overdueWork.map(
       ({ name, term, overdueMs }) =>
         `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` +
         "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
     ),
-    ...metrics.blockedRecipes.map(
-      ({ recipe, name, message }) => `The ${recipe} ${JSON.stringify(name)} cannot work: ${message}`,
-    ),
-  ];
-  const warnings = [
-    ...recentEvents,
+    ...blocked(true).map(recipeProblem),
     ...nodeWarnings(status, members),
     ...metrics.leases.held
       .filter((lease) => lease.status === "jeopardy")
@@ -58,6 +59,10 @@ export function healthOf({
     sessions: metrics.sessions.open,
     leases: metrics.leases.held,
   };
+}
+
+function recipeProblem({ recipe, name, message }: RecipeProblem): string {
+  return `The ${recipe} ${JSON.stringify(name)} cannot work: ${message}`;
 }
 
 function sessionProblem({ id, ttlMs }: SessionMetrics): string {

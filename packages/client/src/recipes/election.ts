@@ -15,7 +15,7 @@ import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { AttemptLog } from "../supervision/attemptLog.ts";
 import type { SupervisedTask, TaskOptions } from "../supervision/supervisor.ts";
-import { isCountedLoss, type LeasedEnd, runLeasedAttempt } from "./leasedAttempt.ts";
+import { type LeasedEnd, runLeasedAttempt } from "./leasedAttempt.ts";
 import type { RecipePorts } from "./recipe.ts";
 
 /** One call of `lead`. */
@@ -25,11 +25,11 @@ interface Candidate<Result> {
   readonly health: HealthMonitor | undefined;
   readonly campaign: (signal: AbortSignal) => Promise<Lease>;
   readonly work: Work<Result>;
-  readonly options: LeadOptions;
+  readonly options: LeadOptions & { readonly ttlMs: number };
 }
 
 export function createElection(cluster: RecipePorts, name: string, options: ElectionOptions): Election {
-  const leaseOptions = electionLease(options);
+  const leaseOptions = electionLease(options, cluster.sessionTtlMs);
   let current: Lease | undefined;
 
   async function campaign(request: LeaseOptions = {}): Promise<Lease> {
@@ -54,10 +54,10 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
         health: healthCheck === undefined ? undefined : new HealthMonitor(cluster, subject, healthCheck),
         campaign: (signal: AbortSignal) => campaign({ signal, healthCheck }),
         work,
-        options: leadOptions,
+        options: { ...leadOptions, ttlMs: leaseOptions.ttlMs },
       };
-      const supervision: TaskOptions<string> = { recipe: "election", name, onError, isAwaited: true };
-      return cluster.supervisor.start(supervision, (task) => lead(election, { ...candidate, task })).done;
+      const supervision: TaskOptions<string> = { recipe: "election", name, onError };
+      return cluster.supervisor.run(supervision, (task) => lead(election, { ...candidate, task }));
     },
     candidates: async (request) =>
       cluster.lease.candidates(name, checkOptions("election.candidates", request)),
@@ -93,8 +93,8 @@ async function lead<Result>(election: Election, candidate: Candidate<Result>): P
 
 async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortSignal): Promise<Result> {
   const { ports, task, health, work, options } = candidate;
-  const { signal, maxAttempts, rejoin = true } = options;
-  const log = new AttemptLog(ports, task, { lease: task.options.name, maxAttempts });
+  const { signal, rejoin = true } = options;
+  const log = new AttemptLog(ports, task, options);
   using scope = new AbortScope(signal, failed, task.stopping);
   const stop = scope.signal;
   let hasLed = false;
@@ -102,15 +102,16 @@ async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortS
   const explain = (error: unknown): unknown =>
     hasLed ? afterEffect(error, "The work ran in an earlier term.") : error;
   const term = async (recovered: () => void): Promise<void> => {
+    await log.untilDue(stop);
     if (health !== undefined) await task.untilHealthy(health, stop);
     const lease = await candidate.campaign(stop);
+    const { handoverSignal } = lease;
     const end = await runLeasedAttempt(ports, lease, { ...options, task, log, stop }, () => {
       hasLed = true;
       recovered();
       return work(lease);
     });
-    if (end.kind === "suspended" && rejoin) return log.untilResumed(end.error, stop);
-    last = conclude(candidate, end, lease.handoverSignal.aborted && !stop.aborted);
+    last = conclude(candidate, end, handoverSignal.aborted && !stop.aborted, log.isExhausted || stop.aborted);
     if (await last.catch(() => true)) scope.abort();
   };
   const refuse = (error: unknown): void => {
@@ -135,16 +136,15 @@ async function conclude<Result>(
   { task, options }: Candidate<Result>,
   end: LeasedEnd<Result>,
   isHandover: boolean,
+  isLast: boolean,
 ): Promise<{ readonly result: Result } | undefined> {
   const { rejoin = true, signal, onLost } = options;
-  const isCutShort = (isHandover && rejoin) || (task.interrupted.aborted && !signal?.aborted);
+  const isCutShort = (isHandover && rejoin) || (task.stopping.aborted && !signal?.aborted);
   if (end.kind === "done") return isCutShort ? undefined : end;
   if (end.kind === "stopped" && (isCutShort || end.error === undefined)) return undefined;
   if (end.kind === "lost") await onLost?.(end.error);
-  if (!rejoin || (end.kind !== "lost" && end.kind !== "overdue")) throw end.error;
-  if (end.kind === "overdue" || isCountedLoss(end.error)) task.reportFailure(end.error);
-  // One call of `lead` never runs the work twice at the same time.
-  if (end.kind === "overdue") await end.settled;
+  const isStopped = signal?.aborted || task.stopping.aborted;
+  if (!rejoin || (isLast && !(end.kind === "lost" && isStopped))) throw end.error;
   return undefined;
 }
 
@@ -182,9 +182,13 @@ const maxZones = 1_000;
 const jitterFactor = 1.2;
 
 /** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_OPTIONS`. */
-function electionLease(given: ElectionOptions): LeaseOptions {
+function electionLease(
+  given: ElectionOptions,
+  sessionTtlMs: number,
+): LeaseOptions & { readonly ttlMs: number } {
   const options = checkOptions("cluster.election", given);
-  const { ttlMs = 15_000, renewDeadlineMs = 10_000, renewIntervalMs = 2_000 } = options;
+  const { ttlMs = sessionTtlMs, renewDeadlineMs = Math.floor((2 * ttlMs) / 3) } = options;
+  const { renewIntervalMs = Math.ceil(renewDeadlineMs / 5) } = options;
   if (ttlMs <= renewDeadlineMs)
     throw invalidOptions(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
   if (renewDeadlineMs <= jitterFactor * renewIntervalMs) {

@@ -20,6 +20,7 @@ import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly requestTimeoutMs: number;
+  readonly sessionTtlMs: number;
   /** The default of every `holder` option. `lease.acquire` applies it by itself. */
   readonly holder: string;
   readonly meters: RecipeMeters;

@@ -18,8 +18,8 @@ export interface WorkPorts {
   /** Tracks running work for metrics, health checks and shutdown. */
   readonly workTracker: {
     track(lease: Lease): () => void;
-    /** Aborts `lease.handoverSignal` in this process. */
-    requestHandover(lease: Lease): void;
+    /** Replaces the signals of `lease`. `signal` must abort when the lease ends. */
+    withSignal(lease: Lease, signal: AbortSignal): Lease;
     /** Gives up the lease of work that does not stop. The lease is lost, not released. */
     abandon(lease: Lease): void;
   };
@@ -118,16 +118,17 @@ function lossOf(lease: Lease): LeaseLostError | undefined {
 function watchOverdue(clock: Clock, lease: Lease, options: WorkOptions): () => void {
   const { exitOnLossMs, exit = () => process.exit(1) } = options;
   if (exitOnLossMs === undefined) return () => {};
+  const { signal } = lease;
   let cancelTimer = (): void => {};
   const onLoss = (): void => {
     if (lease.status === "released") return;
     cancelTimer = clock.after(exitOnLossMs, () =>
-      callListener("exit", () => exit(lease.signal.reason as LeaseLostError)),
+      callListener("exit", () => exit(signal.reason as LeaseLostError)),
     );
   };
-  lease.signal.addEventListener("abort", onLoss, { once: true });
+  signal.addEventListener("abort", onLoss, { once: true });
   return () => {
-    lease.signal.removeEventListener("abort", onLoss);
+    signal.removeEventListener("abort", onLoss);
     cancelTimer();
   };
 }

@@ -1,16 +1,25 @@
 /** Runs the application's work once. An attempt ends even if the work hangs or ignores its signal. */
-import { AbortScope, QuorateError, within, withTimeout } from "@quorate/base";
+import {
+  AbortScope,
+  backoffMs,
+  errorText,
+  QuorateError,
+  type Random,
+  within,
+  withTimeout,
+} from "@quorate/base";
 import type { HealthMonitor } from "../healthCheck.ts";
 import type { SupervisedTask } from "./supervisor.ts";
 
 export const defaultStopTimeoutMs = 10_000;
 const maxErrorChars = 500;
+const maxErrors = 5;
 
 export interface AttemptOptions {
   /** These interrupt the work, as `task.interrupted` does. */
   readonly signals?: readonly (AbortSignal | undefined)[];
   /** The attempt fails with `TIMED_OUT` after this time. Default: no limit. */
-  readonly timeoutMs?: number | undefined;
+  readonly runTimeoutMs?: number | undefined;
   /** The attempt fails with `UNHEALTHY` if this check fails. */
   readonly health?: HealthMonitor | undefined;
   /** How long the work may continue after its signal has aborted. Default: 10,000. */
@@ -21,14 +30,14 @@ export type AttemptEnd<Result> = (
   | { readonly kind: "done"; readonly result: Result }
   /** The work threw, timed out or became unhealthy. */
   | { readonly kind: "failed"; readonly error: unknown }
-  /** A signal aborted, and the work did not return. `error` is what the work threw, if it did. */
+  /** A signal aborted before the work ended. `error` is what the work threw, if it did. */
   | { readonly kind: "interrupted"; readonly error: unknown }
 ) & {
   /** The work is still running. The caller must end its lease or delivery, so that the work's writes are fenced. */
   readonly isAbandoned: boolean;
 };
 
-/** Never rejects. Work that is slow to stop is a problem of `task` until it settles. The caller reports failures. */
+/** Never rejects. Work that is slow to stop is a warning of `task` until it settles. The caller reports failures. */
 export function runAttempt<Result, Context>(
   task: SupervisedTask<Context>,
   options: AttemptOptions,
@@ -40,7 +49,7 @@ export function runAttempt<Result, Context>(
 /** Like `runAttempt`, but creates no signal unless the work reads it. A signal costs more than a short job. */
 export async function runScopedAttempt<Result, Context>(
   task: SupervisedTask<Context>,
-  { signals = [], timeoutMs, health, stopTimeoutMs = defaultStopTimeoutMs }: AttemptOptions,
+  { signals = [], runTimeoutMs, health, stopTimeoutMs = defaultStopTimeoutMs }: AttemptOptions,
   work: (scope: AbortScope) => Result | Promise<Result>,
 ): Promise<AttemptEnd<Result>> {
   const { clock, subject } = task;
@@ -52,9 +61,9 @@ export async function runScopedAttempt<Result, Context>(
     failure = new QuorateError(code, `The work of the ${subject} ${what}.`, { outcome: "unknown" });
     scope.abort(failure);
   };
-  if (timeoutMs !== undefined && timeoutMs < Infinity) {
-    const expire = (): void => fail("TIMED_OUT", `did not finish within ${timeoutMs} ms`);
-    scope.onEnd(clock.after(timeoutMs, expire));
+  if (runTimeoutMs !== undefined && runTimeoutMs < Infinity) {
+    const expire = (): void => fail("TIMED_OUT", `did not finish within ${runTimeoutMs} ms`);
+    scope.onEnd(clock.after(runTimeoutMs, expire));
   }
   void health?.until("unhealthy", scope.signal).then(() => fail("UNHEALTHY", "failed its health check"));
   using _attempt = task.trackAttempt();
@@ -66,24 +75,49 @@ export async function runScopedAttempt<Result, Context>(
   let end = (await within(running, scope)) ?? (await withTimeout(clock, stopTimeoutMs / 2, running));
   if (end === undefined) {
     const message = "The work is still running after its signal aborted. Restart this process to stop it.";
-    task.setProblem(running, new QuorateError("TIMED_OUT", message, { outcome: "unknown" }));
+    task.setWarning(running, new QuorateError("TIMED_OUT", message, { outcome: "unknown" }));
     void running.then(() => task.clearProblem(running));
     end = await withTimeout(clock, stopTimeoutMs / 2, running);
   }
   const isAbandoned = end === undefined;
-  // Work often returns early when its signal aborts, so a result after a timeout does not mean success.
+  // Work often returns early when its signal aborts, so a result after an abort does not mean success.
   if (failure !== undefined) return { kind: "failed", error: failure, isAbandoned };
-  if (end !== undefined && "result" in end) return { kind: "done", result: end.result, isAbandoned };
-  return { kind: scope.ended ? "interrupted" : "failed", error: end?.error, isAbandoned };
+  if (end === undefined || scope.ended) return { kind: "interrupted", error: Object(end).error, isAbandoned };
+  return "result" in end ? { kind: "done", ...end, isAbandoned } : { kind: "failed", ...end, isAbandoned };
 }
 
-/** Converts an error to at most 500 characters that can be stored. Work may throw any kind of value. */
-export function failureText(error: unknown): string {
+/** Returns the wait after a failure. It doubles up to `capMs`, unless `retryDelayMs` is already longer. */
+export function retryWaitMs(
+  random: Random | undefined,
+  { retryDelayMs: firstMs = 1_000 }: { readonly retryDelayMs?: number },
+  failures: number,
+  capMs: number = 3_600_000,
+): number {
+  return Math.round(backoffMs(random, { firstMs, capMs: Math.max(firstMs, capMs) }, failures - 1));
+}
+
+/** Converts any thrown value to at most `room` characters, with its code, cause and inner errors. */
+export function failureText(error: unknown, room: number = maxErrorChars): string {
   try {
-    return String(error)
-      .slice(0, maxErrorChars)
-      .replace(/\p{Surrogate}/gu, "\ufffd");
+    const errors = new Set([error]);
+    for (const each of errors) {
+      const { cause, errors: inner } = Object(each);
+      for (const next of [cause, inner].flat()) if (next && errors.size < maxErrors) errors.add(next);
+    }
+    const parts = [...errors].map(describeError);
+    // Shorten the longest parts, so that a long message does not hide its cause.
+    for (let length = room; ; length -= 4) {
+      const text = parts.map((part) => part.slice(0, length)).join("; caused by ");
+      if (text.length <= room) return text.replace(/\p{Surrogate}/gu, "\ufffd");
+    }
   } catch {
     return "The work threw a value that cannot be converted to text.";
   }
+}
+
+function describeError(error: unknown): string {
+  const { name, code } = Object(error);
+  const message = errorText(error) === String({}) ? JSON.stringify(error) : errorText(error);
+  const label = [name, code !== undefined && `[${code}]`].filter(Boolean).join(" ");
+  return [label, message].filter(Boolean).join(": ");
 }

@@ -1,192 +1,147 @@
 /**
- * Counts the attempts of work that has no end, such as the work of a leader or a shard, like systemd's start limit. An
- * attempt is counted before it starts, because work that crashes its process cannot record anything.
- *
- *     quorate/attempts/LEASE    the attempts that have not ended well; expires 5 minutes after the last change
- *     quorate/suspended/LEASE   exists while the work must not start; expires after the cool-down
+ * Paces the attempts of a leader or a shard. A failure delays only the process in which it happened, so that another
+ * one can try. A crash must delay all of them, so each attempt is recorded in the store before it starts.
  */
-import { type Backoff, backoffMs, errorCode, QuorateError, sleep, withTimeout } from "@quorate/base";
-import { maxRequestTimeoutMs, recipeKey } from "@quorate/protocol";
+import { type Cancel, errorCode, QuorateError, sleep, withTimeout } from "@quorate/base";
+import {
+  type Attempts,
+  attemptsIn,
+  attemptsPrefix,
+  crashDelayMs,
+  maxRequestTimeoutMs,
+} from "@quorate/protocol";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
+import type { JobOptions } from "../api/recipes.ts";
+import { failureText, retryWaitMs } from "./attempt.ts";
 import type { SupervisedTask, SupervisorPorts } from "./supervisor.ts";
 
-export const suspendedPrefix: string = recipeKey("suspended", "");
-
-/** The value of the key `suspendedPrefix + LEASE`. To resume the work early, delete the key. */
-export type Suspension = {
-  /** `election` or `shards`. */
-  readonly recipe: string;
-  readonly name: string;
-  readonly shard: string | null;
-  readonly attempts: number;
-  /** Why the last attempt failed. */
-  readonly reason: string;
-  readonly cooldownMs: number;
-};
-
-type Attempts = {
-  /** The lease term of each counted attempt. */
-  readonly terms: readonly number[];
-  readonly reason: string;
-  readonly suspensions: number;
-};
-
 export type Verdict =
-  /** The work has finished, so earlier failures no longer matter. */
-  | { readonly kind: "finished" }
-  /** The attempt ended for a reason other than the work. */
-  | { readonly kind: "excused" }
-  | { readonly kind: "failed"; readonly reason: string };
-
-export interface AttemptLogOptions {
-  readonly lease: string;
-  readonly shard?: string;
-  readonly maxAttempts?: number | undefined;
-}
+  /** After `healthy`, earlier attempts no longer matter. An `excused` attempt did not end because of the work. */
+  { readonly kind: "healthy" | "excused" } | { readonly kind: "failed" | "crashed"; readonly error: unknown };
 
 type LogPorts = Pick<SupervisorPorts, "clock" | "logger" | "random"> & { readonly kv: KeyValueStore };
+type LogOptions = JobOptions & { readonly ttlMs: number; readonly shard?: string };
 
-const defaultMaxAttempts = 10;
-const resetAfterMs = 300_000;
-/** With jitter, the first cool-down takes 1 to 2 minutes. The jitter separates shards that crashed together. */
-const cooldown: Backoff = { firstMs: 120_000, capMs: 1_800_000 };
-const resumePollMs = 5_000;
+const maxRetryDelayMs = 30_000;
+const healthyAfterMs = 60_000;
+/** The record raises the alarm, so it stays longer if no further attempt may follow. */
+const recordTtlMs = { retried: 600_000, exhausted: 86_400_000 };
+const pollMs = 5_000;
 const recordWaitMs = 1_000;
-const unrecordedReason = "The process crashed, was killed or was blocked while the work was running.";
-const none: Attempts = { terms: [], reason: unrecordedReason, suspensions: 0 };
+const unrecorded = "The process crashed, was killed or was blocked while the work was running.";
 
 export class AttemptLog {
-  /** The lease terms of the counted attempts before the latest one. A term is the store revision of its grant. */
-  failedTerms: readonly number[] = [];
-  readonly maxAttempts: number;
+  /** The failures in a row in this process. */
+  failures = 0;
+  /** The record at the start of the latest attempt. */
+  stored: Attempts = attemptsIn(undefined);
+  readonly options: LogOptions;
   readonly #ports: LogPorts;
   readonly #task: SupervisedTask<string>;
-  readonly #options: AttemptLogOptions;
-  readonly #key: string;
-  readonly #suspendedKey: string;
-  /** The terms that this process has excused since it last counted an attempt. The store may still list them. */
-  #excused: readonly number[] = [];
+  /** The store may not have this verdict yet. */
+  #last: { readonly term: number; readonly verdict: Verdict } | undefined;
+  #dueMs = Number.NEGATIVE_INFINITY;
+  #isHealthy = false;
+  #cancelTimer: Cancel | undefined;
 
-  constructor(ports: LogPorts, task: SupervisedTask<string>, options: AttemptLogOptions) {
+  constructor(ports: LogPorts, task: SupervisedTask<string>, options: LogOptions) {
     this.#ports = ports;
     this.#task = task;
-    this.#options = options;
-    this.maxAttempts = options.maxAttempts ?? defaultMaxAttempts;
-    this.#key = recipeKey("attempts", options.lease);
-    this.#suspendedKey = suspendedPrefix + options.lease;
+    this.options = options;
   }
 
-  /** Counts an attempt under `lease`. If the work is suspended, counts nothing and returns a `SUSPENDED` error. */
-  async begin(lease: Lease, signal: AbortSignal): Promise<QuorateError | undefined> {
-    const { kv, logger } = this.#ports;
+  get isExhausted(): boolean {
+    return this.failures >= (this.options.maxAttempts ?? Infinity);
+  }
+
+  /** Waits until this process may ask for the lease again. */
+  async untilDue(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#ports;
+    if (this.#dueMs > clock.nowMs()) await sleep(clock, this.#dueMs - clock.nowMs(), signal);
+  }
+
+  /** Waits for the backoff after a crash, and records an attempt under `lease`. */
+  async begin(lease: Lease, signal: AbortSignal, waitedMs: number = 0): Promise<void> {
+    const { clock, kv, logger } = this.#ports;
+    const key = attemptsPrefix + lease.name;
     const request = { signal, timeoutMs: maxRequestTimeoutMs };
-    const [suspended, entry] = await Promise.all([
-      kv.get<Suspension>(this.#suspendedKey, request),
-      kv.get(this.#key, request),
-    ]);
-    if (suspended !== undefined) return this.#errorFor(suspended.value);
-    const stored = attemptsIn(entry?.value);
-    const before = { ...stored, terms: stored.terms.filter((term) => !this.#excused.includes(term)) };
-    this.failedTerms = before.terms;
+    const delayMs = (crashes: number): number => crashDelayMs(lease.name, crashes, this.options.ttlMs);
+    const entry = await kv.get(key, request);
+    const found = attemptsIn(entry?.value);
+    const verdict: Verdict =
+      this.#last?.term === found.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
+    this.stored = found.term === 0 ? found : after(found, verdict);
+    const { crashes, retryMs, reason } = this.stored;
+    // The second limit applies if another clock has set `retryMs`.
+    const leftMs = Math.min(retryMs - clock.wallMs(), delayMs(crashes) - waitedMs);
+    if (leftMs > 0) {
+      const message = `The work waits ${Math.ceil(leftMs / 1_000)} s after ${crashes} crashes. ${reason}`;
+      if (waitedMs === 0)
+        this.#task.reportFailure(new QuorateError("LEASE_LOST", message), this.options.shard);
+      // A holder that was only disconnected may still excuse its attempt.
+      await sleep(clock, Math.min(leftMs, pollMs), signal);
+      return this.begin(lease, signal, waitedMs + pollMs);
+    }
+    const next = { ...this.stored, term: lease.term, retryMs: clock.wallMs() + delayMs(crashes + 1) };
+    const unchanged = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
     try {
-      if (before.terms.length >= this.maxAttempts) return await this.#suspend(before, lease, signal);
-      const next = { ...before, terms: [...before.terms, lease.term], reason: unrecordedReason };
-      const unchanged = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
-      await kv.put(this.#key, next, { ...request, ...unchanged, fence: lease, ttlMs: resetAfterMs });
-      this.#excused = [];
+      await kv.put(key, next, { ...request, ...unchanged, fence: lease, ttlMs: recordTtlMs.retried });
     } catch (error) {
-      // After an outage, the previous holder excuses its attempt at the same time.
-      if (errorCode(error) === "CONFLICT") return this.begin(lease, signal);
+      if (errorCode(error) === "CONFLICT") return this.begin(lease, signal, waitedMs);
       // A full store must not stop the work, because the work may be what frees space.
       if (errorCode(error) !== "QUOTA_EXCEEDED") throw error;
       this.#task.meter.count("uncounted");
       logger.warn({ lease: lease.name }, "The store is full, so this attempt is not counted.");
     }
-    return undefined;
+    this.#cancelTimer = clock.after(healthyAfterMs, () => {
+      this.#isHealthy = lease.remainingMs() > 0;
+      if (this.#isHealthy) void this.#record(lease, { kind: "healthy" });
+    });
   }
 
   /** Records how an attempt ended. Waits at most a second, and then continues in the background. Never rejects. */
-  async end(lease: Lease, verdict: Verdict): Promise<void> {
-    const { clock, logger } = this.#ports;
-    if (verdict.kind === "excused") this.#excused = [...this.#excused, lease.term].slice(-this.maxAttempts);
-    const recording = this.#record(lease, verdict).catch((error: unknown) =>
-      logger.debug({ lease: lease.name, error: String(error) }, "Failed to record the end of an attempt."),
-    );
-    await withTimeout(clock, recordWaitMs, recording);
-  }
-
-  /** Reports `error` as a problem until the suspension ends or `signal` aborts. */
-  async untilResumed(error: QuorateError, signal: AbortSignal): Promise<void> {
-    const { clock, kv } = this.#ports;
-    const untrack = this.#task.meter.track("suspended");
-    try {
-      do this.#task.setProblem(this, error, 0, this.#options.shard);
-      while ((await sleep(clock, resumePollMs, signal)) && (await kv.get(this.#suspendedKey, { signal })));
-    } finally {
-      untrack();
-      this.#task.clearProblem(this);
-    }
-  }
-
-  /** Leaves room for one attempt after the cool-down. If that attempt fails, the next cool-down is longer. */
-  async #suspend(before: Attempts, lease: Lease, signal: AbortSignal): Promise<QuorateError> {
-    const { shard = null } = this.#options;
-    const { recipe, name } = this.#task.options;
-    const { terms, reason, suspensions } = before;
-    const cooldownMs = Math.round(backoffMs(this.#ports.random, cooldown, suspensions));
-    const suspension = { recipe, name, shard, attempts: terms.length + suspensions, reason, cooldownMs };
-    const next = {
-      terms: terms.slice(terms.length - this.maxAttempts + 1),
-      reason,
-      suspensions: suspensions + 1,
-    };
-    await this.#ports.kv
-      .txn()
-      .if({ holds: lease })
-      .then(
-        { put: this.#suspendedKey, value: suspension, ttlMs: cooldownMs },
-        { put: this.#key, value: next, ttlMs: cooldownMs + resetAfterMs },
-      )
-      .commit({ signal });
-    return this.#errorFor(suspension);
+  async end(lease: Lease, verdict: Verdict, hasTimedOut: boolean = false): Promise<void> {
+    const { clock, random } = this.#ports;
+    this.#cancelTimer?.();
+    this.#last = { term: lease.term, verdict };
+    if (this.#isHealthy && !hasTimedOut) this.failures = 0;
+    this.#isHealthy = false;
+    if (verdict.kind === "failed")
+      this.#dueMs = clock.nowMs() + retryWaitMs(random, this.options, ++this.failures, maxRetryDelayMs);
+    await withTimeout(clock, recordWaitMs, this.#record(lease, verdict));
   }
 
   /** The write is conditional instead of fenced, because a holder that was disconnected must excuse its attempt. */
-  async #record({ term }: Lease, verdict: Verdict): Promise<void> {
-    const { kv } = this.#ports;
-    const key = this.#key;
-    const request = { signal: this.#task.ended, timeoutMs: resetAfterMs };
-    for (let isDone = false; !isDone; ) {
-      const entry = await kv.get(key, request);
-      const before = attemptsIn(entry?.value);
-      const isLatest = before.terms.at(-1) === term;
-      if (entry === undefined || !(verdict.kind === "excused" ? before.terms.includes(term) : isLatest))
-        return;
-      const value =
-        verdict.kind === "failed"
-          ? { ...before, reason: verdict.reason }
-          : { ...before, terms: before.terms.filter((each) => each !== term) };
-      const isClear = verdict.kind === "finished" || value.terms.length === 0;
-      const write = isClear ? { delete: key } : { put: key, value, ttlMs: resetAfterMs };
-      const condition = { key, modRevision: entry.modRevision };
-      isDone = (await kv.txn().if(condition).then(write).commit(request)).succeeded;
+  async #record({ name, term }: Lease, verdict: Verdict): Promise<void> {
+    const { kv, logger } = this.#ports;
+    const key = attemptsPrefix + name;
+    const request = { signal: this.#task.ended, timeoutMs: recordTtlMs.retried };
+    const ttlMs = recordTtlMs[this.isExhausted ? "exhausted" : "retried"];
+    try {
+      for (let isDone = false; !isDone; ) {
+        const entry = await kv.get(key, request);
+        let value = attemptsIn(entry?.value);
+        if (entry === undefined ? verdict.kind === "failed" : value.term === term)
+          value = after(value, verdict);
+        else if (value.crashedTerm !== term || verdict.kind === "crashed") return;
+        // The next holder has taken this attempt for a crash.
+        else
+          value = { ...after(value, verdict), term: value.term, crashes: value.crashes - 1, crashedTerm: 0 };
+        const write =
+          value.term + value.failures + value.crashes === 0 ? { delete: key } : { put: key, value, ttlMs };
+        const condition = { key, modRevision: entry?.modRevision ?? 0 };
+        isDone = (await kv.txn().if(condition).then(write).commit(request)).succeeded;
+      }
+    } catch (error) {
+      logger.debug({ lease: name, error: String(error) }, "Failed to record the end of an attempt.");
     }
-  }
-
-  #errorFor(suspension: Suspension): QuorateError {
-    const { attempts, cooldownMs, reason } = Object(suspension) as Suspension;
-    const { shard } = this.#options;
-    return new QuorateError(
-      "SUSPENDED",
-      `The work${shard === undefined ? "" : ` for shard ${JSON.stringify(shard)}`} is suspended for ` +
-        `${Math.round(cooldownMs / 1_000)} s, because ${attempts} attempts failed. To resume it now, delete the ` +
-        `key ${JSON.stringify(this.#suspendedKey)}. Last failure: ${reason}`,
-      { retryable: true },
-    );
   }
 }
 
-function attemptsIn(value: unknown): Attempts {
-  return Array.isArray(Object(value).terms) ? { ...none, ...(value as Attempts) } : none;
+function after(before: Attempts, verdict: Verdict): Attempts {
+  if (verdict.kind === "healthy") return attemptsIn(undefined);
+  const ended = { ...before, term: 0, ...("error" in verdict && { reason: failureText(verdict.error) }) };
+  if (verdict.kind === "crashed") return { ...ended, crashes: before.crashes + 1, crashedTerm: before.term };
+  return { ...ended, retryMs: 0, failures: before.failures + Number(verdict.kind === "failed") };
 }

@@ -2,6 +2,7 @@
  * Supervises the long-running work of one client: elections, schedules, shards, queue workers, groups and caches. It
  * restarts their loops, reports what keeps them from working, and stops them before the client closes.
  */
+
 import {
   AbortScope,
   type Backoff,
@@ -22,6 +23,7 @@ import {
   withTimeout,
 } from "@quorate/base";
 import type { RecipeProblem } from "../api/metrics.ts";
+import type { StopOptions } from "../api/recipes.ts";
 import type { HealthMonitor } from "../healthCheck.ts";
 import type { RecipeMeter, RecipeMeters } from "./meters.ts";
 
@@ -36,7 +38,7 @@ const probeIntervalMs = 2_000;
 /** The number of problems and of failures that `health()` and `metrics()` list. */
 const maxListed = 100;
 /** By default, `close()` lets running attempts finish for this long before it aborts their signals. */
-const defaultCloseTimeoutMs = 3_000;
+const defaultCloseTimeoutMs = 5_000;
 /** How long closing waits for work whose signal has aborted. Both waits and a node's shutdown fit into 10 s. */
 const abandonAfterMs = 2_000;
 
@@ -85,6 +87,8 @@ interface Problem {
   readonly error: unknown;
   readonly sinceMs: number;
   readonly reportedMs: number | undefined;
+  /** The job is at fault, so the replica stays healthy. */
+  readonly isWarning?: boolean;
 }
 
 /** A stop that follows an uncaught exception within this time is not graceful. */
@@ -121,6 +125,7 @@ export class Supervisor {
   #outage: Problem | undefined;
   #watching: AbortScope | undefined;
   #closeReason: string | undefined;
+  #draining: Promise<unknown> | undefined;
   #warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
 
   constructor(ports: SupervisorPorts) {
@@ -157,12 +162,36 @@ export class Supervisor {
     return { task, done };
   }
 
-  /** Interrupts all tasks and waits a bounded time for them. Returns undefined if there is nothing to wait for. */
-  close(reason: string): Promise<unknown> | undefined {
+  /** Like `start`, for a job whose result the application awaits. */
+  async run<Result>(
+    options: TaskOptions<string>,
+    body: (task: SupervisedTask<string>) => Promise<Result>,
+  ): Promise<Result> {
+    const { task, done } = this.start({ ...options, isAwaited: true }, body);
+    try {
+      return await done;
+    } catch (error) {
+      const isAborted = errorCode(error) === "ABORTED" || Object(error).name === "AbortError";
+      if (this.#closeReason === undefined && !isAborted) task.reportStop(error);
+      // The rejection may end the process, so the other jobs must finish first.
+      await this.#draining;
+      throw error;
+    }
+  }
+
+  /** Drains all tasks, or interrupts them if the client `hasFailed`. Returns undefined if there are none. */
+  close(
+    reason: string,
+    { timeoutMs, signal }: StopOptions,
+    hasFailed: boolean = false,
+  ): Promise<unknown> | undefined {
     this.#closeReason = reason;
     this.#stopWatching();
     const active = [...this.#tasks].filter(({ options }) => !options.isPassive);
-    return active.length === 0 ? undefined : Promise.all(active.map((task) => task.close(0)));
+    if (active.length === 0) return undefined;
+    if (hasFailed) for (const task of active) task.reportStop(new QuorateError("CLOSED", reason));
+    this.#draining = Promise.all(active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal)));
+    return this.#draining;
   }
 
   /** Throws `CLOSED` if the client has started to close. */
@@ -175,13 +204,14 @@ export class Supervisor {
     this.#stopped.delete(task);
   }
 
-  /** What keeps recipes from working now. */
-  problems(): readonly RecipeProblem[] {
+  /** What keeps recipes from working now. `isWarning` selects the faults of the jobs, or those of this replica. */
+  problems(isWarning?: boolean): readonly RecipeProblem[] {
     const outage = this.#outage?.reportedMs === undefined ? [] : [this.#outage];
     const nowMs = this.ports.clock.nowMs();
     const found: RecipeProblem[] = [];
     for (const task of [...this.#stopped, ...this.#tasks]) {
-      const [problem] = [...task.problems(), ...(this.#tasks.has(task) ? outage : [])];
+      const all = [...task.problems(), ...(this.#tasks.has(task) ? outage : [])];
+      const problem = all.find((each) => isWarning === undefined || isWarning === (each.isWarning ?? false));
       if (problem === undefined) continue;
       const { recipe, name } = task.options;
       found.push({ recipe, name, message: errorText(problem.error), forMs: nowMs - problem.sinceMs });
@@ -263,7 +293,7 @@ export class SupervisedTask<Context = never> {
   readonly #interrupted: AbortScope;
   readonly #stopping: AbortScope;
   readonly #problems: Map<unknown, Problem> = new Map();
-  #failure: { readonly text: string; readonly atMs: number } | undefined;
+  #failure: { readonly error: unknown; readonly text: string; readonly atMs: number } | undefined;
   #warnedMs = Number.NEGATIVE_INFINITY;
   #attempts = 0;
   #isClosing = false;
@@ -351,6 +381,13 @@ export class SupervisedTask<Context = never> {
     if (shouldReport) this.#report("blocked", `The ${this.subject} cannot work`, error, context);
   }
 
+  /** Like `setProblem`, for a fault of the job, which must not fail a probe. */
+  setWarning(key: unknown, error: unknown, afterMs: number = 0): void {
+    const known = this.#problems.get(key) ?? { sinceMs: this.clock.nowMs(), reportedMs: undefined, error };
+    this.#problems.set(key, { ...known, isWarning: true });
+    this.setProblem(key, error, afterMs);
+  }
+
   clearProblem(key: unknown): void {
     this.#problems.delete(key);
   }
@@ -359,19 +396,26 @@ export class SupervisedTask<Context = never> {
     return [...this.#problems.values()].filter(({ reportedMs }) => reportedMs !== undefined);
   }
 
-  /** Waits until `health` passes or `signal` aborts. A wait of more than a few seconds is a problem. */
+  /** Waits until `health` passes or `signal` aborts. A wait of more than a few seconds is reported. */
   async untilHealthy(health: HealthMonitor, signal: AbortSignal): Promise<void> {
     const passing = health.until("healthy", signal);
     while ((await withTimeout(this.clock, reportAfterMs, passing)) === undefined)
-      this.setProblem(passing, new QuorateError("UNHEALTHY", "Its health check does not pass."));
+      this.setWarning(passing, new QuorateError("UNHEALTHY", "Its health check does not pass."));
     this.clearProblem(passing);
   }
 
   /** Reports that an attempt of the application's work has failed. */
   reportFailure(error: unknown, context?: Context): void {
     const summary = `An attempt of the ${this.subject} failed`;
-    this.#failure = { text: `${summary}: ${errorText(error)}`, atMs: this.clock.nowMs() };
+    this.#failure = { error, text: `${summary}: ${errorText(error)}`, atMs: this.clock.nowMs() };
     this.#report("attempt_failed", summary, error, context);
+  }
+
+  /** Reports that work has stopped for good. */
+  reportStop(error: unknown, context?: Context): void {
+    this.#warnedMs = Number.NEGATIVE_INFINITY;
+    if (this.options.onError === undefined || error !== this.#failure?.error)
+      this.#report("stopped", `Work of the ${this.subject} has stopped`, error, context);
   }
 
   recentFailure(): string | undefined {
@@ -410,7 +454,9 @@ export class SupervisedTask<Context = never> {
    * Stops the task. Interrupts it after `timeoutMs` or when `signal` aborts, and gives up on it 2 s later. Idempotent;
    * never rejects.
    */
-  async close(timeoutMs: number = defaultCloseTimeoutMs, signal?: AbortSignal): Promise<void> {
+  async close(given?: number, signal?: AbortSignal): Promise<void> {
+    // The default must not shorten the wait that an earlier call has chosen.
+    const timeoutMs = given ?? (this.#isClosing ? Infinity : defaultCloseTimeoutMs);
     const release = this.#supervisor.ports.hold();
     this.#isClosing = true;
     this.#stopping.abort();

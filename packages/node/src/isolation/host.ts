@@ -18,7 +18,13 @@ import {
 } from "@quorate/base";
 import { type ClientCluster, type ClusterPorts, createCluster, holdProcess } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
-import { type NodeCluster, type NodeControl, publicClient, withLoopback } from "../assembleNode.ts";
+import {
+  closeMethods,
+  type NodeCluster,
+  type NodeControl,
+  publicClient,
+  withLoopback,
+} from "../assembleNode.ts";
 import { stoppedMessage } from "../lifecycle.ts";
 import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
@@ -114,8 +120,7 @@ class IsolatedNode {
     for (const name of methods) {
       Reflect.set(node, name, (...args: unknown[]) => holding(this.#link.call(`node.${name}`, ...args)));
     }
-    const close = (...args: unknown[]): Promise<void> => holding(this.#close(args));
-    return { ...publicClient(client), node, close, [Symbol.asyncDispose]: () => close() };
+    return { ...publicClient(client), node, ...closeMethods(client, (leave) => holding(this.#close(leave))) };
   }
 
   readonly #dial: Network["dial"] = async (address, hello, { signal, timeoutMs }) => {
@@ -134,12 +139,12 @@ class IsolatedNode {
     throw new QuorateError("CONNECTION_FAILED", "The embedded node did not respond.", { retryable: true });
   };
 
-  async #close(args: unknown[]): Promise<void> {
+  async #close(leave: boolean): Promise<void> {
     const cancel = this.#ports.clock.after(closeTimeoutMs, () =>
       this.#crashed(new Error(`It did not close within ${closeTimeoutMs} ms and was killed.`)),
     );
     try {
-      await this.#link.call("close", ...args);
+      await this.#link.call("close", { leave });
     } catch (error) {
       // If the node has stopped on its own, `node.closed` reports the cause.
       if (!(this.#isStopped && error instanceof QuorateError && error.code === "CLOSED")) throw error;

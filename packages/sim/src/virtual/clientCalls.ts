@@ -235,11 +235,14 @@ export class ClientCalls {
     // A paused process does not notice when its lease ends.
     const check = (): void => {
       const leftMs = lease.remainingMs();
+      // A job's signal aborts before its lease ends, and nothing signals the release.
+      const waitMs = lease.signal.aborted ? Math.min(leftMs, 5) : leftMs;
+      cancel();
       if (leftMs === 0) end();
-      else if (leftMs < Infinity) cancel = run.world.scheduler.schedule(leftMs, undefined, check);
+      else if (waitMs < Infinity) cancel = run.world.scheduler.schedule(waitMs, undefined, check);
     };
     onEnd.add(end);
-    onAbort(lease.signal, end);
+    onAbort(lease.signal, check);
     check();
     run.onGrant?.(lease.remainingMs());
   }

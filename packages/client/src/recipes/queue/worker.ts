@@ -183,11 +183,11 @@ class Worker<Body> {
   /** Never rejects. */
   async #handle(message: QueueMessage<Body>, unhealthy: AbortSignal): Promise<void> {
     const task = this.#task;
-    const { timeoutMs = defaultTimeoutMs, retryDelayMs = 1_000 } = this.#options;
+    const { runTimeoutMs = defaultTimeoutMs, retryDelayMs = 1_000 } = this.#options;
     const held = new HeldMessage(this.#queue, message);
     this.#running.add(held);
     this.#unsettled += 1;
-    const limits = { signals: [unhealthy], timeoutMs };
+    const limits = { signals: [unhealthy], runTimeoutMs };
     const end = await runScopedAttempt(task, limits, async (scope) => {
       this.#calls += 1;
       try {

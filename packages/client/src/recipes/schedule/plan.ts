@@ -7,15 +7,7 @@ import { requireLeaseOptions } from "../../lease/options.ts";
 import type { RecipePorts } from "../recipe.ts";
 import { type NextAfter, parseCron } from "./cron.ts";
 
-type Defaulted =
-  | "timeZone"
-  | "missed"
-  | "maxDelayMs"
-  | "overlap"
-  | "retries"
-  | "retryDelayMs"
-  | "maxInterruptions"
-  | "historyLimit";
+type Defaulted = "timeZone" | "missed" | "maxDelayMs" | "overlap" | "maxAttempts" | "historyLimit";
 
 export type SchedulePlan = ScheduleOptions &
   Required<Pick<ScheduleOptions, Defaulted>> & {
@@ -46,9 +38,7 @@ export function planOf(
     // as missed.
     maxDelayMs: options.missed === "skip" ? 30_000 : Number.POSITIVE_INFINITY,
     overlap: "wait",
-    retries: 0,
-    retryDelayMs: 1_000,
-    maxInterruptions: 3,
+    maxAttempts: 1,
     historyLimit: 100,
     ...options,
     holder: options.holder ?? ports.holder,

@@ -132,7 +132,7 @@ class Runner {
     const dueMs = journal.state.nextMs ?? Number.POSITIVE_INFINITY;
     if (dueMs > journal.expressionEndMs) return journal.adoptExpression();
     const hasRoom = this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
-    const fresh = { startedMs: nowMs, attempts: 0, failures: 0, interruptions: 0 };
+    const fresh = { startedMs: nowMs, attempts: 0, failures: 0, crashes: 0 };
     const trigger = this.#waitingTrigger(nowMs);
     const hasProblem = [this.#checkClock(nowMs), this.#checkBlocked(!hasRoom, nowMs)].includes(true);
     if (trigger !== undefined) {
@@ -217,7 +217,7 @@ class Runner {
         `Occurrences up to ${new Date(cursorMs).toJSON()} are already recorded as handled, but the local clock ` +
         "shows an earlier time. Correct the clocks. To reset the schedule, stop every process that runs it, and " +
         "then remove it.";
-      task.setProblem("stalled", new QuorateError("INVALID_STATE", message));
+      task.setWarning("stalled", new QuorateError("INVALID_STATE", message));
     }
     return isStalled;
   }
@@ -232,11 +232,11 @@ class Runner {
       this.#blocking = "";
     }
     const isDue = nextMs !== null && nextMs <= nowMs && this.#request(pauseKey(plan.name)) === undefined;
-    if (isFull && !Number.isFinite(plan.timeoutMs) && (isDue || this.#waitingTrigger(nowMs)))
+    if (isFull && !Number.isFinite(plan.runTimeoutMs) && (isDue || this.#waitingTrigger(nowMs)))
       this.#blocking = ids;
     if (this.#blocking === "") return false;
-    const message = `Later runs cannot start until ${ids} has ended. Cancel that run, or set timeoutMs.`;
-    task.setProblem("blocked", new QuorateError("TIMED_OUT", message), reportBlockedAfterMs);
+    const message = `Later runs cannot start until ${ids} has ended. Cancel that run, or set runTimeoutMs.`;
+    task.setWarning("blocked", new QuorateError("TIMED_OUT", message), reportBlockedAfterMs);
     return true;
   }
 }

@@ -1,11 +1,13 @@
 /** Takes the active runs of a schedule through their attempts, until each has a result or the runner's term ends. */
-import { AbortScope, backoffMs, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
+
+import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
+import { crashDelayMs, maxCrashes } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import type { Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
-import { failureText, runAttempt } from "../../supervision/attempt.ts";
+import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import type { Journal, RunResult } from "./journal.ts";
 import type { SchedulePlan } from "./plan.ts";
@@ -14,8 +16,6 @@ import type { SchedulePorts } from "./shared.ts";
 const maxResultBytes = 1_024;
 /** After this many failed attempts in a row, a runner moves the schedule even if it must wait for other attempts. */
 const maxFailuresInRow = 3;
-/** How long the last attempt of an interrupted run waits for those of other runs. */
-const maxSeparationMs = 15_000;
 
 /** The time for which one replica holds the schedule's lease. */
 export interface Term {
@@ -89,7 +89,7 @@ export class Runs {
       run = await this.#interrupted(stored, error, cancelled, undefined);
     }
     while (run !== undefined) {
-      using _permit = await this.#untilDue(run, cancelled);
+      await this.#untilDue(run, cancelled);
       if (cancelled.aborted) return this.#cancelled(run);
       if (stop.ended) return;
       run = { ...run, attempts: run.attempts + 1, isRunning: true, retryMs: null };
@@ -98,21 +98,18 @@ export class Runs {
     }
   }
 
-  /**
-   * Waits until the next attempt may start. A crash interrupts every run of the process, so the last attempts run one
-   * at a time if possible. The runs that did not cause the crash can then complete.
-   */
-  async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<Disposable | undefined> {
+  async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<void> {
     const { ports, plan, stop } = this.#term;
     using waiting = new AbortScope(stop.signal, cancelled);
-    if (run.retryMs !== null) {
-      // The limit applies if another clock has set `retryMs`.
-      const delayMs = Math.min(run.retryMs - ports.clock.wallMs(), retryDelayMs(plan, run));
-      await sleep(ports.clock, Math.max(0, delayMs), waiting);
-    }
-    if (run.interruptions === 0 || run.interruptions + 1 < plan.maxInterruptions) return undefined;
-    waiting.onEnd(ports.clock.after(maxSeparationMs, () => waiting.abort()));
-    return await ports.lastAttempts.enter(waiting.signal);
+    // The limit applies if another clock has set `retryMs`.
+    const limitMs = Math.max(retryWaitMs(undefined, plan, run.failures), this.#crashDelayMs(run));
+    const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
+    if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
+  }
+
+  #crashDelayMs({ id, crashes }: ActiveRun): number {
+    const { ports, plan } = this.#term;
+    return crashDelayMs(plan.name + id, crashes, plan.ttlMs ?? ports.sessionTtlMs);
   }
 
   /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
@@ -150,9 +147,9 @@ export class Runs {
     const removeListener = onAbort(handover.signal, recordHandover);
     let context: ScheduleRun | undefined;
     let running: unknown;
-    const { timeoutMs, job } = plan;
+    const { runTimeoutMs, job } = plan;
     this.#attempting += 1;
-    const end = await runAttempt(task, { signals: [interrupt.signal, cancelled], timeoutMs }, (signal) => {
+    const end = await runAttempt(task, { signals: [interrupt.signal, cancelled], runTimeoutMs }, (signal) => {
       context = this.#runOf(run, signal, unsettled.signal);
       context.check();
       running = job(context);
@@ -172,8 +169,11 @@ export class Runs {
   async #failed(before: ActiveRun, error: unknown): Promise<ActiveRun | undefined> {
     const { ports, plan, task, journal } = this.#term;
     const failed = { ...before, failures: before.failures + 1, isRunning: false };
-    const run = { ...failed, retryMs: ports.clock.wallMs() + retryDelayMs(plan, failed) };
-    const isFinal = run.failures > plan.retries;
+    const run = {
+      ...failed,
+      retryMs: ports.clock.wallMs() + retryWaitMs(ports.random, plan, failed.failures),
+    };
+    const isFinal = run.failures >= plan.maxAttempts;
     await (isFinal
       ? journal.finish(run, { status: "failed", error: failureText(error) })
       : journal.update(run));
@@ -213,15 +213,16 @@ export class Runs {
     cancelled: AbortSignal,
     context: ScheduleRun | undefined,
   ): Promise<ActiveRun | undefined> {
-    const { plan, task, journal } = this.#term;
+    const { ports, task, journal } = this.#term;
     if (cancelled.aborted) return { ...before, isRunning: false };
-    const run = { ...before, interruptions: before.interruptions + 1, isRunning: false };
-    const isFinal = run.interruptions >= plan.maxInterruptions;
-    const text = `The run reached maxInterruptions (${plan.maxInterruptions}). ${errorText(error)}`;
+    const crashed = { ...before, crashes: before.crashes + 1, isRunning: false };
+    const run = { ...crashed, retryMs: ports.clock.wallMs() + this.#crashDelayMs(crashed) };
+    const isFinal = run.crashes >= maxCrashes;
+    const text = `The run crashed ${maxCrashes} times. ${failureText(error)}`;
     await (isFinal
       ? journal.finish(run, { status: "failed", error: failureText(text) })
       : journal.update(run));
-    task.meter.count("interrupted");
+    task.meter.count("crashed");
     task.reportFailure(error, context);
     return isFinal ? undefined : run;
   }
@@ -250,11 +251,6 @@ export class Runs {
         journal.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
     };
   }
-}
-
-/** Only the runner of a schedule runs its job, so the delay needs no jitter. */
-function retryDelayMs({ retryDelayMs: firstMs }: SchedulePlan, { failures }: ActiveRun): number {
-  return backoffMs(undefined, { firstMs, capMs: 64 * firstMs }, failures - 1);
 }
 
 /** A run completes even if its value cannot be stored, because many jobs return a value by accident. */

@@ -4,8 +4,6 @@ import type { RecipePorts } from "../recipe.ts";
 
 export interface SchedulePorts extends RecipePorts {
   readonly requests: ConcurrencyLimit;
-  /** Separates the last attempts of interrupted runs. */
-  readonly lastAttempts: ConcurrencyLimit;
   readonly clockChanges: ClockChanges;
 }
 
@@ -15,12 +13,7 @@ const minClockChangeMs = 50;
 
 export function schedulePorts(ports: RecipePorts): SchedulePorts {
   const requests = new ConcurrencyLimit(maxConcurrentRequests);
-  return {
-    ...ports,
-    requests,
-    lastAttempts: new ConcurrencyLimit(1),
-    clockChanges: new ClockChanges(ports.clock),
-  };
+  return { ...ports, requests, clockChanges: new ClockChanges(ports.clock) };
 }
 
 /** Grants a limited number of permits, in arrival order. */
@@ -32,17 +25,11 @@ class ConcurrencyLimit {
     this.#free = limit;
   }
 
-  /** Returns undefined if `signal` aborts during the wait. */
-  async enter(signal: AbortSignal): Promise<Disposable | undefined> {
-    if (this.#free > 0) this.#free -= 1;
-    else if (!(await cancellable<true>(signal, (grant) => addTo(this.#waiters, grant)))) return undefined;
-    return { [Symbol.dispose]: () => this.#leave() };
-  }
-
   async run<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
-    using permit = await this.enter(signal);
-    if (permit === undefined)
+    if (this.#free > 0) this.#free -= 1;
+    else if (!(await cancellable<true>(signal, (grant) => addTo(this.#waiters, grant))))
       throw new QuorateError("ABORTED", "The request was aborted.", { cause: signal.reason });
+    using _permit = { [Symbol.dispose]: () => this.#leave() };
     return await work();
   }
 

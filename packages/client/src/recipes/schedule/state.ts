@@ -72,13 +72,7 @@ export function isScheduleState(value: unknown): value is ScheduleState {
   const numbers = [
     ...[state.cursorMs, state.firstRecord, state.nextRecord, state.consecutiveFailures],
     ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
-    ...runs.flatMap((run) => [
-      run?.scheduledMs,
-      run?.startedMs,
-      run?.attempts,
-      run?.failures,
-      run?.interruptions,
-    ]),
+    ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
     ...active.map((run) => run?.retryMs ?? 0),
     ...runStatuses.map((status) => totals?.[status]),
   ];

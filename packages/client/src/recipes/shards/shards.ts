@@ -22,10 +22,11 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   requireRecipeName("shard set name", name);
   const {
     keys,
+    ttlMs = ports.sessionTtlMs,
     holder = ports.holder,
     maxPerWorker = maxShardsPerWorker,
   } = checkOptions("cluster.shards", options);
-  requireLeaseOptions({ holder });
+  requireLeaseOptions({ holder, ttlMs });
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
   const store = new AssignmentStore(ports, name);
   const tasks = new Set<SupervisedTask<string>>();
@@ -34,7 +35,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   async function serve(worker: WorkerOptions): Promise<void> {
     const { task, health } = worker;
     const signal = task.stopping;
-    const membership = { capacity: maxLeaseCapacity, holder, priority: maxPerWorker, signal };
+    const membership = { capacity: maxLeaseCapacity, holder, ttlMs, priority: maxPerWorker, signal };
     const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
     let joinedCluster: string | undefined;
@@ -70,9 +71,9 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       const { signal, onError, healthCheck } = run;
       const subject = `shards ${JSON.stringify(name)}`;
       const health = healthCheck === undefined ? undefined : new HealthMonitor(ports, subject, healthCheck);
-      const supervision = { recipe: "shards", name, signal, onError, isAwaited: true };
+      const supervision = { recipe: "shards", name, signal, onError };
       if (isClosed) return;
-      await ports.supervisor.start(supervision, (task) => serve({ ...run, holder, work, task, health })).done;
+      await ports.supervisor.run(supervision, (task) => serve({ ...run, holder, ttlMs, work, task, health }));
     },
     async setKeys(newKeys, given = {}) {
       const request = checkOptions("shards.setKeys", given);

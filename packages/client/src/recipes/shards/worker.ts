@@ -5,16 +5,7 @@
  * assignment balanced.
  */
 
-import {
-  AbortScope,
-  type Backoff,
-  backoffMs,
-  errorCode,
-  QuorateError,
-  sleep,
-  TaskSet,
-  whenAborted,
-} from "@quorate/base";
+import { AbortScope, QuorateError, sleep, TaskSet, whenAborted } from "@quorate/base";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import type { HealthMonitor } from "../../healthCheck.ts";
@@ -22,7 +13,7 @@ import { checkOptions } from "../../options.ts";
 import { AttemptLog } from "../../supervision/attemptLog.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
-import { isCountedLoss, isInterruption, type LeasedEnd, runLeasedAttempt } from "../leasedAttempt.ts";
+import { runLeasedAttempt } from "../leasedAttempt.ts";
 import { retryWhileHeld } from "../once.ts";
 import type { RecipePorts } from "../recipe.ts";
 import {
@@ -37,11 +28,10 @@ export interface WorkerOptions extends ShardRunOptions {
   readonly task: SupervisedTask<string>;
   readonly health: HealthMonitor | undefined;
   readonly holder: string;
+  readonly ttlMs: number;
   readonly work: (shard: Shard) => unknown;
 }
 
-/** The delay after a failure grows with the failures on all workers, so a shard that fails everywhere moves slowly. */
-const failureBackoff: Backoff = { firstMs: 100, capMs: 10_000 };
 const failuresBeforeMove = 2;
 /** If a shard has not moved after this time, no other worker has room for it. */
 const moveWaitMs = 2_000;
@@ -56,6 +46,8 @@ export class ShardWorker {
   readonly #meter: RecipeMeter;
   /** One controller for each assigned shard. Aborting a controller hands its shard over. */
   readonly #assigned: Map<string, AbortController> = new Map();
+  /** The logs of the shards that have failed here, which may come back. */
+  readonly #failing: Map<string, AttemptLog> = new Map();
   readonly #tasks: TaskSet = new TaskSet();
   /** The shards that this worker wants to give away. */
   readonly #moves: Map<string, Move> = new Map();
@@ -89,8 +81,6 @@ export class ShardWorker {
       );
       this.#meter.count("unhealthy");
       this.#options.task.reportFailure(error);
-      // The reason makes the attempts count, because the work may be what makes each worker unhealthy in turn.
-      for (const controller of this.#assigned.values()) controller.abort(error);
     }
     this.#scope.abort();
     this.#changed.abort();
@@ -115,6 +105,8 @@ export class ShardWorker {
     const apply = (assignment: StoredAssignment): void => {
       if (signal.aborted) return;
       this.#assignment = assignment;
+      const known = new Set(assignment.keys);
+      for (const key of this.#failing.keys()) if (!known.has(key)) this.#failing.delete(key);
       const runners = runnersOf(assignment);
       this.#assign(new Set(assignment.keys.filter((_, at) => runners[at] === this.#member.term)));
       this.#changed.abort();
@@ -161,28 +153,25 @@ export class ShardWorker {
   }
 
   #serve(key: string, unassigned: AbortSignal): void {
-    const { clock, random } = this.#ports;
-    const { task, maxAttempts } = this.#options;
-    const name = this.#store.shardPrefix + key;
-    const log = new AttemptLog(this.#ports, task, { lease: name, shard: key, maxAttempts });
-    let failures = 0;
+    const { clock } = this.#ports;
+    const { task } = this.#options;
+    const log = this.#failing.get(key) ?? new AttemptLog(this.#ports, task, { ...this.#options, shard: key });
     const step = async (): Promise<void> => {
-      const end = await this.#own(key, name, log, unassigned);
-      if (end.kind === "suspended") return log.untilResumed(end.error, unassigned);
-      const failure = failureIn(end, task.interrupted.aborted);
-      if (failure !== undefined) task.reportFailure(failure.error, key);
+      await (log.isExhausted ? whenAborted(unassigned) : log.untilDue(unassigned));
+      const { failures } = log;
+      await this.#own(key, log, unassigned);
+      if (log.failures > 0) this.#failing.set(key, log);
+      else this.#failing.delete(key);
+      if (log.isExhausted) {
+        const message = `Shard ${JSON.stringify(key)} has reached maxAttempts, so this worker no longer runs it.`;
+        task.reportStop(new QuorateError("INVALID_STATE", message), key);
+      }
+      if (log.failures > failures && (log.failures >= failuresBeforeMove || log.isExhausted))
+        this.#move(key, "next");
       // Delete a removed shard's checkpoint again, because the work may have written a new checkpoint after the shard
       // was removed.
       if (!this.#assignment.keys.includes(key))
         await this.#store.deleteCheckpoints([key], this.#assignment, {});
-      if (failure === undefined) return;
-      failures = log.failedTerms.length === 0 ? 1 : failures + 1;
-      const hasWaited = await sleep(
-        clock,
-        backoffMs(random, failureBackoff, log.failedTerms.length + 1),
-        unassigned,
-      );
-      if (hasWaited && failures >= failuresBeforeMove) this.#move(key, "next");
     };
     this.#repeat(unassigned, step, key);
     void sleep(clock, substituteForMs, unassigned).then((hasWaited) => {
@@ -196,19 +185,17 @@ export class ShardWorker {
     this.#changed.abort();
   }
 
-  async #own(key: string, name: string, log: AttemptLog, stop: AbortSignal): Promise<LeasedEnd<unknown>> {
-    const { holder, work, handoverTimeoutMs = 30_000 } = this.#options;
+  async #own(key: string, log: AttemptLog, stop: AbortSignal): Promise<void> {
+    const { holder, ttlMs, work, handoverTimeoutMs = 30_000 } = this.#options;
     const lease = await this.#ports.lease
-      .acquire(name, { holder, signal: stop })
+      .acquire(this.#store.shardPrefix + key, { holder, ttlMs, signal: stop })
       .finally(this.#meter.track("waiting"));
     this.#meter.count("acquired");
-    using handover = new AbortScope(stop, lease.signal, lease.handoverSignal);
-    const shard = this.#shardOf(key, lease, handover.signal);
     const options = { ...this.#options, log, stop, handoverTimeoutMs, keepsLease: true };
     const untrack = this.#meter.track("owned");
     try {
-      return await runLeasedAttempt(this.#ports, lease, options, async () => {
-        if (!(await this.#movesFirst(key, log, handover.signal))) await work(shard);
+      await runLeasedAttempt(this.#ports, lease, options, async () => {
+        if (!(await this.#movesFirst(key, log, lease.signal))) await work(this.#shardOf(key, lease));
       });
     } finally {
       untrack();
@@ -217,23 +204,18 @@ export class ShardWorker {
   }
 
   /**
-   * A worker that joined after a shard's failures may be the restart of the process that the shard crashed. A crashed
-   * worker cannot move a shard, so this one does, if half of the attempts are used. Returns true after a move.
+   * A worker that joined after a shard's crash may be the restart of the process that the shard crashed. A crashed
+   * worker cannot move a shard, so this one does, after the second crash. Returns true after a move.
    */
-  async #movesFirst(
-    key: string,
-    { failedTerms, maxAttempts }: AttemptLog,
-    handover: AbortSignal,
-  ): Promise<boolean> {
+  async #movesFirst(key: string, { stored }: AttemptLog, handover: AbortSignal): Promise<boolean> {
     const { keys, owners } = this.#assignment;
     const { term } = this.#member;
-    const isSuspect = failedTerms.length >= maxAttempts / 2 && failedTerms.every((each) => each < term);
-    if (!isSuspect || owners[keys.indexOf(key)] !== term) return false;
+    if (stored.crashes < 2 || stored.crashedTerm > term || owners[keys.indexOf(key)] !== term) return false;
     this.#move(key, "next");
     return !(await sleep(this.#ports.clock, moveWaitMs, handover));
   }
 
-  #shardOf(key: string, lease: Lease, handoverSignal: AbortSignal): Shard {
+  #shardOf(key: string, lease: Lease): Shard {
     const { kv } = this.#ports;
     const { name, term, clusterId, signal } = lease;
     const checkpointKey = this.#store.checkpointPrefix + key;
@@ -243,7 +225,6 @@ export class ShardWorker {
       term,
       clusterId,
       signal,
-      handoverSignal,
       check: () => lease.check(),
       remainingMs: () => lease.remainingMs(),
       sequencer: () => lease.sequencer(),
@@ -258,14 +239,4 @@ export class ShardWorker {
       },
     };
   }
-}
-
-/** Returns the work's own error, or else a loss of the lease that the work may have caused. */
-function failureIn(end: LeasedEnd<unknown>, isClosing: boolean): { readonly error: unknown } | undefined {
-  if (end.kind === "overdue") return end;
-  if (end.kind === "failed") return isClosing && errorCode(end.error) === "CLOSED" ? undefined : end;
-  if (end.kind !== "lost") return undefined;
-  const { cause } = end.error;
-  if (cause !== undefined && !isInterruption(cause)) return { error: cause };
-  return isCountedLoss(end.error) ? end : undefined;
 }
