@@ -1,6 +1,6 @@
 import { QuorateError, silentLogger, systemRandom, whenAborted } from "@quorate/base";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { runAttempt } from "../../packages/client/src/supervision/attempt.ts";
+import { failureText, runAttempt } from "../../packages/client/src/supervision/attempt.ts";
 import { RecipeMeters } from "../../packages/client/src/supervision/meters.ts";
 import { Supervisor } from "../../packages/client/src/supervision/supervisor.ts";
 import { advance } from "./fakeCluster.ts";
@@ -98,14 +98,14 @@ it("lists a task that has died until it is closed", async () => {
   expect(supervisor.problems()).toEqual([]);
 });
 
-it("interrupts work after 3 s, gives up 2 s later, and leaves no timer or hold", async () => {
+it("interrupts work after 5 s, gives up 2 s later, and leaves no timer or hold", async () => {
   const { supervisor, state, pass } = setUp();
   const { task, done } = supervisor.start(job, (each) => runAttempt(each, { runTimeoutMs: 60_000 }, never));
   const stages = () => [task.stopping, task.interrupted, task.ended].filter(({ aborted }) => aborted).length;
   const closing = task.close();
   await pass(2_900);
   expect(stages()).toBe(1);
-  await pass(2_000);
+  await pass(4_000);
   expect(stages()).toBe(2);
   await pass(200);
   await closing;
@@ -121,4 +121,20 @@ it("neither holds the process for a passive task nor waits for it, and starts no
   expect([state.holds, supervisor.close("Closed.", { timeoutMs: 0 }), state.timers]).toEqual([0, undefined, 0]);
   await supervisor.start(job, (task) => whenAborted(task.interrupted)).done;
   expect(() => supervisor.requireOpen()).toThrow("Closed.");
+});
+
+const refused = Object.assign(new Error("connect"), { code: "ECONNREFUSED" });
+const cyclic = new Error("loop");
+cyclic.cause = cyclic;
+
+it.each([
+  [new TypeError("fetch failed", { cause: refused }), /^TypeError: fetch failed; caused by Error \[ECONNREFUSED\]: connect$/],
+  [new AggregateError([new Error("first"), refused]), /first.*ECONNREFUSED/],
+  [new Error("long ".repeat(500), { cause: refused }), /^.{400,480}ECONNREFUSED.{0,15}$/],
+  [{ status: 502, message: "upstream" }, /^upstream$/],
+  [{ status: 502 }, /"status":502/],
+  [cyclic, /^Error: loop$/],
+  [undefined, /^undefined$/],
+])("stores an error with its code, cause and inner errors (%#)", (error, text) => {
+  expect(failureText(error)).toMatch(text);
 });

@@ -297,6 +297,7 @@ export class SupervisedTask<Context = never> {
   #warnedMs = Number.NEGATIVE_INFINITY;
   #attempts = 0;
   #isClosing = false;
+  #idleSinceMs = 0;
 
   constructor(supervisor: Supervisor, options: TaskOptions<Context>) {
     this.options = options;
@@ -437,6 +438,7 @@ export class SupervisedTask<Context = never> {
     return {
       [Symbol.dispose]: () => {
         this.#attempts -= 1;
+        if (this.#isClosing) this.#idleSinceMs = this.clock.nowMs();
         this.#endIfCutOff();
       },
     };
@@ -459,15 +461,15 @@ export class SupervisedTask<Context = never> {
     const timeoutMs = given ?? (this.#isClosing ? Infinity : defaultCloseTimeoutMs);
     const release = this.#supervisor.ports.hold();
     this.#isClosing = true;
+    this.#idleSinceMs = this.clock.nowMs();
     this.#stopping.abort();
     this.#endIfCutOff();
     if (timeoutMs === Infinity) await within(whenAborted(this.#interrupted), signal);
     else if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
     this.interrupt();
-    if (await sleep(this.clock, abandonAfterMs, this.#ended)) {
-      this.#supervisor.isCutOff ||= this.#attempts === 0;
+    if (await sleep(this.clock, abandonAfterMs, this.#ended)) 
       this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);
-    }
+    this.#supervisor.isCutOff ||= this.#attempts === 0 && this.clock.nowMs() - this.#idleSinceMs >= abandonAfterMs;
     this.end();
     this.#supervisor.forget(this as SupervisedTask<never>);
     release();
