@@ -194,6 +194,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "roles.remove": ["a"],
   "roles.grant": ["a"],
   "roles.revoke": ["a", "all"],
+  "cluster.close": [],
   "cluster.status": [],
   "cluster.health": [],
   "cluster.snapshot": [],

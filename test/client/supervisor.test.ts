@@ -118,19 +118,26 @@ it("interrupts work after 5 s, gives up 2 s later, and leaves no timer or hold",
 it("neither holds the process for a passive task nor waits for it, and starts no work after closing", async () => {
   const { supervisor, state } = setUp();
   supervisor.start({ ...job, isPassive: true }, never);
-  expect([state.holds, supervisor.close("Closed.", { timeoutMs: 0 }), state.timers]).toEqual([0, undefined, 0]);
+  expect([state.holds, supervisor.close("Closed.", { timeoutMs: 0 }), state.timers]).toEqual([
+    0,
+    undefined,
+    0,
+  ]);
   await supervisor.start(job, (task) => whenAborted(task.interrupted)).done;
   expect(() => supervisor.requireOpen()).toThrow("Closed.");
 });
 
-const refused = Object.assign(new Error("connect"), { code: "ECONNREFUSED" });
+const inner = Object.assign(new Error("connect"), { code: "ECONNREFUSED" });
 const cyclic = new Error("loop");
 cyclic.cause = cyclic;
 
 it.each([
-  [new TypeError("fetch failed", { cause: refused }), /^TypeError: fetch failed; caused by Error \[ECONNREFUSED\]: connect$/],
-  [new AggregateError([new Error("first"), refused]), /first.*ECONNREFUSED/],
-  [new Error("long ".repeat(500), { cause: refused }), /^.{400,480}ECONNREFUSED.{0,15}$/],
+  [
+    new TypeError("fetch failed", { cause: inner }),
+    /^TypeError: fetch failed; caused by Error \[ECONNREFUSED\]: connect$/,
+  ],
+  [new AggregateError([new Error("first"), inner]), /first.*ECONNREFUSED/],
+  [new Error("long ".repeat(500), { cause: inner }), /^.{400,480}ECONNREFUSED.{0,15}$/],
   [{ status: 502, message: "upstream" }, /^upstream$/],
   [{ status: 502 }, /"status":502/],
   [cyclic, /^Error: loop$/],

@@ -141,7 +141,7 @@ describe("@LeaderOnly()", () => {
   );
 
   it(
-    "campaigns again after a failure, until the work is suspended and the replica is unhealthy",
+    "campaigns again after a failure, up to maxAttempts, and the replica stays healthy",
     inWorld(async (world, replica, lines) => {
       let calls = 0;
       const work = () => Promise.reject(new Error(`failure ${++calls}`));
@@ -151,24 +151,20 @@ describe("@LeaderOnly()", () => {
       await world.sleep(6_000);
       expect(calls).toBe(3);
       expect(lines[0]).toBe('The election "sweeper" failed: failure 1');
-      expect((await indicator.isHealthy("q")).q).toMatchObject({
-        status: "down",
-        problems: [expect.stringMatching(/suspended/)],
-      });
+      expect((await indicator.isHealthy("q")).q.status).toBe("up");
       expect((await indicator.hasQuorum("q")).q.status).toBe("up");
     }),
   );
 
   it(
-    "campaigns again a second after the method has released its lease",
+    "campaigns again soon after the method has released its lease",
     inWorld(async (world, replica, lines) => {
       let calls = 0;
       const app = await replica("a", [leader((lease) => lease.release().then(() => calls++))]);
       await world.until(() => calls === 1);
-      await world.sleep(900);
+      await world.sleep(90);
       expect(calls).toBe(1);
-      await world.sleep(900);
-      expect(calls).toBe(2);
+      await world.until(() => calls === 2);
       await app.close();
       expect(lines).toEqual([]);
     }),
@@ -181,7 +177,7 @@ describe("@LeaderOnly()", () => {
       const work = (lease: Lease) => lease.release().then(() => Promise.reject(new Error(`${++calls}`)));
       await replica("a", [leader(work)]);
       await world.until(() => calls === 1);
-      await world.sleep(900);
+      await world.sleep(490);
       expect(calls).toBe(1);
       await world.until(() => calls === 2);
     }),

@@ -2,9 +2,10 @@
  * Shares a cluster among all evaluations of a module. Hot reloading evaluates a module again, and a bundler can put a
  * copy of it, and of this package, into several bundles. Only `globalThis` is common to all of them.
  */
-import type { StopOptions } from "./api/recipes.ts";
+
 import { errorText, invalidArgument, invalidOptions, QuorateError, whenAborted, within } from "@quorate/base";
 import type { Cluster } from "./api/cluster.ts";
+import type { StopOptions } from "./api/recipes.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { checkOptions } from "./options.ts";
 

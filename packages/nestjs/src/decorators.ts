@@ -55,8 +55,8 @@ export function Processor(
 }
 
 /**
- * Calls the method with a `Lease` each time this replica wins the election `name`. The method must
- * stop when `lease.signal` aborts, which happens on a lost lease, a handover request and shutdown.
+ * Calls the method with a `Lease` and its `signal` each time this replica wins the election `name`. The method must
+ * stop when the signal aborts, which happens on a lost lease, a handover request and shutdown.
  *
  * If the method returns, the replica stays the leader. If it throws or releases the lease, the replica campaigns again,
  * as with `election.lead()`. The application fails to start if the name is taken or an option is invalid.

@@ -23,7 +23,7 @@ export async function prepareLeader(
   const limits = { maxAttempts, exitOnLossMs, exit, onError };
   const election = cluster.election(name, electionOptions);
   async function work(lease: Lease): Promise<void> {
-    await call(lease);
+    await call(lease, lease.signal);
     if (!lease.signal.aborted) await once(lease.signal, "abort");
     // A return would end `lead` if the method has released the lease.
     throw lease.signal.reason;

@@ -390,7 +390,7 @@ export const nodeOptions: OptionsByCall = {
 
 /** Returns a frozen copy of the options, with their defaults. Throws `INVALID_OPTIONS` if an option is invalid. */
 export function checkNodeOptions<Options>(call: string, given: Options): Options {
-  return checkOptionsIn({ ...nodeOptions, ...clientOptions }, call, given);
+  return checkOptionsIn({ ...clientOptions, ...nodeOptions }, call, given);
 }
 
 export interface ResolvedJoin {

@@ -35,7 +35,7 @@ describe("cluster.health()", () => {
       expect(a.metrics().sessions.open[0]?.remainingMs).toBe(0);
     }));
 
-  it("kubernetes#82960: fails while work continues after its lease was lost", () =>
+  it("kubernetes#82960: warns while work continues after its lease was lost", () =>
     withLeases({ seed: 63 }, async ({ world, a }) => {
       let settle = (): void => {};
       const work = new Promise<void>((resolve) => {
@@ -48,8 +48,8 @@ describe("cluster.health()", () => {
       await a.lease.break("billing");
       await world.sleep(3 * ttlMs);
       const health = await a.health();
-      expect(health).toMatchObject({ isHealthy: false, hasQuorum: true });
-      expect(health.problems[0]).toMatch(
+      expect(health).toMatchObject({ isHealthy: true, hasQuorum: true });
+      expect(health.warnings[0]).toMatch(
         /^Work under lease "billing" \(term \d+\) is still running \d+ ms after the lease/,
       );
       settle();

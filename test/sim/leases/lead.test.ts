@@ -4,13 +4,16 @@ import { fast, ttlMs, untilLost, withLeases } from "../harness/leases.ts";
 import { metWithin, within } from "../harness/stage.ts";
 
 describe("election.lead()", () => {
-  it("rejects with the work's error, and does not campaign again", () =>
+  it("rejects with the work's error after maxAttempts, and does not campaign again", () =>
     withLeases({ seed: 51 }, async ({ world, a }) => {
       let runs = 0;
-      const failed = a.election("x", fast).lead(() => {
-        runs += 1;
-        return Promise.reject(new Error("no money"));
-      });
+      const failed = a.election("x", fast).lead(
+        () => {
+          runs += 1;
+          return Promise.reject(new Error("no money"));
+        },
+        { maxAttempts: 1, onError() {} },
+      );
       await expect(failed).rejects.toThrow("no money");
       await world.sleep(3 * ttlMs);
       expect(runs).toBe(1);

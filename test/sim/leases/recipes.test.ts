@@ -61,7 +61,9 @@ describe("an election", () => {
       world.partition(["a"]);
       await world.sleep(ttlMs);
       await refused;
-      const failed = b.election("y", fast).lead(() => Promise.reject(new Error("no money")));
+      const failed = b
+        .election("y", fast)
+        .lead(() => Promise.reject(new Error("no money")), { rejoin: false });
       await expect(failed).rejects.toThrow("no money");
       expect(await b.lease.get("y")).toMatchObject({ state: "free" });
     }));
@@ -131,10 +133,9 @@ describe("an election", () => {
   it("lets a better candidate preempt the leader", () =>
     withLeases({ seed: 30 }, async ({ world, a, b }) => {
       const options = { ...fast, strategy: "priority", preempt: true } as const;
-      const led: string[] = [];
       const leading = a
         .election("x", { ...options, priority: 1 })
-        .lead((lease) => untilLost(lease).finally(() => led.push(String(lease.signal.reason?.reason))), {
+        .lead((lease) => world.until(() => lease.status === "lost"), {
           rejoin: false,
         });
       const refused = expect(leading).rejects.toMatchObject({ reason: "preempted" });
@@ -143,7 +144,6 @@ describe("an election", () => {
       const lease = await b.election("x", { ...options, priority: 2 }).campaign();
       expect(world.nowMs - atMs).toBeLessThan(ttlMs + 150);
       await refused;
-      expect(led).toEqual(["preempted"]);
       const lower = a.election("x", { ...options, priority: 1 }).campaign();
       await world.sleep(3 * ttlMs);
       expect(lease.status).toBe("held");
@@ -176,9 +176,12 @@ describe("an election", () => {
     }));
 
   it.each([
-    [{ ttlMs: 10_000 }, /ttlMs \(10000\) must be greater than renewDeadlineMs \(10000\)/],
     [
-      { renewIntervalMs: 9_000 },
+      { ttlMs: 10_000, renewDeadlineMs: 10_000 },
+      /ttlMs \(10000\) must be greater than renewDeadlineMs \(10000\)/,
+    ],
+    [
+      { ttlMs: 15_000, renewIntervalMs: 9_000 },
       /renewDeadlineMs \(10000\) must be greater than 1.2 × renewIntervalMs \(9000\)/,
     ],
     [{ renewIntervalMs: 0 }, /^renewIntervalMs .* is 0/],

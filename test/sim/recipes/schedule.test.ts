@@ -390,7 +390,8 @@ describe("a job that misbehaves", () => {
         ["job", "other"].map((name) => a.schedule(name).trigger({ wait: true })),
       );
       expect(records).toMatchObject([{ status: "failed" }, { status: "completed" }]);
-    }));
+    }),
+  );
 
   it("runs again if it returns after close() has aborted its signal", () =>
     inWorld(async (world, a) => {

@@ -184,7 +184,7 @@ describe("shards", () => {
       expect(errors).toEqual([
         "k Error: boom",
         expect.stringContaining("is still running"),
-        expect.stringContaining("did not return within 500 ms"),
+        expect.stringContaining("did not stop in time"),
       ]);
       await Promise.all([expect(b.done).rejects.toMatchObject({ code: "CLOSED" }), b.cluster.close()]);
     }));
@@ -212,7 +212,9 @@ describe("shards", () => {
       for (const keys of [["a", "a"], [""], ["a#"], keysOf(10_001), "abc" as never]) {
         await expect(shards.setKeys(keys)).rejects.toThrow(/shard (key|set)/);
       }
-      await expect(owners.start("b", { keys: ["other"] }).done).rejects.toThrow(/different keys/);
+      await expect(owners.start("b", { keys: ["other"] }, undefined, { onError() {} }).done).rejects.toThrow(
+        /different keys/,
+      );
       expect(await shards.status()).toEqual(before);
     }));
 });

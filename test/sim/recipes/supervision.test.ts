@@ -32,10 +32,12 @@ describe("a leader's work", () => {
       const starts: number[] = [];
       const errors: string[] = [];
       world.process("a", ({ cluster }) =>
-        cluster.election("job", fast).lead(() => (starts.push(world.nowMs) <= 10 ? process.exit(1) : never()), {
-          maxAttempts: 1,
-          onError: (error) => errors.push(String(error)),
-        }),
+        cluster
+          .election("job", fast)
+          .lead(() => (starts.push(world.nowMs) <= 10 ? process.exit(1) : never()), {
+            maxAttempts: 1,
+            onError: (error) => errors.push(String(error)),
+          }),
       );
       while (starts.length <= 10) {
         await world.sleep(500);
@@ -76,7 +78,8 @@ describe("a leader's work", () => {
   ])("that throws after %i ms ends with %s, if it has two attempts", (afterMs, result, errorCount) =>
     inWorld(async (world) => {
       let starts = 0;
-      const work = () => world.sleep(afterMs).then(() => (++starts > 3 ? "done" : Promise.reject({ code: "DEADLOCK" })));
+      const work = () =>
+        world.sleep(afterMs).then(() => (++starts > 3 ? "done" : Promise.reject({ code: "DEADLOCK" })));
       const { done, errors } = lead(world, "a", work, { maxAttempts: 2 });
       expect([await done, errors.length]).toEqual([result, errorCount]);
     })(),
@@ -150,6 +153,16 @@ describe("a leader's work", () => {
         { reason: expect.stringMatching(/within 1000 ms/) },
       ]);
       expect(blocked(a.cluster)).toEqual([expect.stringContaining("still running")]);
+    }),
+  );
+
+  it(
+    "has not succeeded if it returns because of a handover",
+    inWorld(async (world) => {
+      const { cluster, done } = lead(world, "a", untilHandover, { rejoin: false });
+      await world.sleep(500);
+      await cluster.lease.requestHandover("job");
+      expect(await done).toBe("ABORTED");
     }),
   );
 
@@ -283,20 +296,26 @@ describe("shards", () => {
   it.each([
     [Infinity, 15, 40],
     [2, 6, 6],
-  ])("retry a shard that fails on every worker, and leave the others alone (maxAttempts: %s)", (maxAttempts, min, max) =>
-    inWorld(async (world) => {
-      const failedOn: string[] = [];
-      const workers = [..."abc"].map((name) =>
-        start(world, name, ({ key }) => key === "1" && failedOn.push(name) && Promise.reject("poison"), { maxAttempts }),
-      );
-      await world.sleep(120_000);
-      expect(failedOn.length).toBeGreaterThanOrEqual(min);
-      expect(failedOn.length).toBeLessThanOrEqual(max);
-      expect(new Set(failedOn).size).toBe(3);
-      expect(await stored(workers[0]!.cluster, "attempts")).toMatchObject([{ failures: failedOn.length, reason: "poison" }]);
-      expect(workers.flatMap((each) => blocked(each.cluster))).toEqual([]);
-      expect(await workers[0]!.owners()).toMatch(/^-\w{5}$/);
-    })(),
+  ])(
+    "retry a shard that fails on every worker, and leave the others alone (maxAttempts: %s)",
+    (maxAttempts, min, max) =>
+      inWorld(async (world) => {
+        const failedOn: string[] = [];
+        const workers = [..."abc"].map((name) =>
+          start(world, name, ({ key }) => key === "1" && failedOn.push(name) && Promise.reject("poison"), {
+            maxAttempts,
+          }),
+        );
+        await world.sleep(120_000);
+        expect(failedOn.length).toBeGreaterThanOrEqual(min);
+        expect(failedOn.length).toBeLessThanOrEqual(max);
+        expect(new Set(failedOn).size).toBe(3);
+        expect(await stored(workers[0]!.cluster, "attempts")).toMatchObject([
+          { failures: failedOn.length, reason: "poison" },
+        ]);
+        expect(workers.flatMap((each) => blocked(each.cluster))).toEqual([]);
+        expect(await workers[0]!.owners()).toMatch(/^-\w{5}$/);
+      })(),
   );
 
   it(
@@ -385,7 +404,9 @@ describe.each(["connect", "node"] as const)("closing a client from world.%s()", 
       const cluster = world[kind](kind === "node" ? "n1" : "a");
       const events: string[] = [];
       const work = () => events.push("start") && world.sleep(workMs).then(() => events.push("end"));
-      const leading = cluster.election("job").lead((lease) => untilHandover(lease).then(() => events.push("resign")));
+      const leading = cluster
+        .election("job")
+        .lead((lease) => untilHandover(lease).then(() => events.push("resign")));
       leading.catch((error) => events.push(error.code));
       await cluster.schedule("job", "@yearly", work).trigger();
       for (const body of [1, 2]) await admin.queue("q").send(body);
@@ -401,21 +422,23 @@ describe.each(["connect", "node"] as const)("closing a client from world.%s()", 
   });
 });
 
-it(
-  "reports to every job that the embedded node has stopped",
-  async () =>
-    void (await virtualCluster({}, async (world) => {
-      const cluster = world.node("n3");
-      const heard = new Set<string>();
-      const options = (job: string) => ({ onError: (error: unknown) => /node stopped/.test(`${error}`) && heard.add(job) });
-      cluster.schedule("job", "@yearly", never, options("schedule"));
-      cluster.queue("q").process(never, options("queue"));
-      void cluster.election("job").lead(untilHandover, options("lead")).catch(errorCode);
-      void cluster.shards("set", { keys: ["k"] }).run(untilHandover, options("shards")).catch(errorCode);
-      await world.connect("admin").members.remove("n3");
-      await world.until(() => heard.size === 4);
-    })),
-);
+it("reports to every job that the embedded node has stopped", async () =>
+  void (await virtualCluster({}, async (world) => {
+    const cluster = world.node("n3");
+    const heard = new Set<string>();
+    const options = (job: string) => ({
+      onError: (error: unknown) => /node stopped/.test(`${error}`) && heard.add(job),
+    });
+    cluster.schedule("job", "@yearly", never, options("schedule"));
+    cluster.queue("q").process(never, options("queue"));
+    void cluster.election("job").lead(untilHandover, options("lead")).catch(errorCode);
+    void cluster
+      .shards("set", { keys: ["k"] })
+      .run(untilHandover, options("shards"))
+      .catch(errorCode);
+    await world.connect("admin").members.remove("n3");
+    await world.until(() => heard.size === 4);
+  })));
 
 describe("a process that closes its client after an uncaught exception", () => {
   const job = () => never();

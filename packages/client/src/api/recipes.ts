@@ -87,7 +87,7 @@ export interface LeadOptions extends JobOptions, WorkOptions {
   readonly signal?: AbortSignal;
   /**
    * Whether to campaign again after a failure, a loss, a handover or refused credentials. If this option
-   * is false, `lead` rejects with the error instead, or returns the work's result after a handover. Default: true.
+   * is false, `lead` rejects with the error instead, which is `ABORTED` after a handover. Default: true.
    */
   readonly rejoin?: boolean;
   /**

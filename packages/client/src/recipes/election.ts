@@ -139,7 +139,9 @@ async function conclude<Result>(
   isLast: boolean,
 ): Promise<{ readonly result: Result } | undefined> {
   const { rejoin = true, signal, onLost } = options;
-  const isCutShort = (isHandover && rejoin) || (task.stopping.aborted && !signal?.aborted);
+  if (isHandover && !rejoin && (end.kind === "done" || end.kind === "stopped"))
+    throw new QuorateError("ABORTED", "The work was asked to hand over.", { outcome: "unknown" });
+  const isCutShort = isHandover || (task.stopping.aborted && !signal?.aborted);
   if (end.kind === "done") return isCutShort ? undefined : end;
   if (end.kind === "stopped" && (isCutShort || end.error === undefined)) return undefined;
   if (end.kind === "lost") await onLost?.(end.error);

@@ -467,9 +467,10 @@ export class SupervisedTask<Context = never> {
     if (timeoutMs === Infinity) await within(whenAborted(this.#interrupted), signal);
     else if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
     this.interrupt();
-    if (await sleep(this.clock, abandonAfterMs, this.#ended)) 
+    if (await sleep(this.clock, abandonAfterMs, this.#ended))
       this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);
-    this.#supervisor.isCutOff ||= this.#attempts === 0 && this.clock.nowMs() - this.#idleSinceMs >= abandonAfterMs;
+    this.#supervisor.isCutOff ||=
+      this.#attempts === 0 && this.clock.nowMs() - this.#idleSinceMs >= abandonAfterMs;
     this.end();
     this.#supervisor.forget(this as SupervisedTask<never>);
     release();
