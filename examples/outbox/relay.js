@@ -31,24 +31,16 @@ async function relay(lease) {
     await database.connect();
     await database.query(fence.createTable);
     await fence.transaction(database, { resource: "outbox", term: lease.term });
-    while (!stop.signal.aborted && !lease.signal.aborted) await publishBatch(database, lease);
+    while (!lease.signal.aborted) await publishBatch(database, lease);
   } finally {
     await database.end();
   }
 }
 
-const election = cluster.election("outbox-relay", {
-  ttlMs: 4_000,
-  renewDeadlineMs: 3_000,
-  renewIntervalMs: 800,
-});
-while (!stop.signal.aborted) {
-  try {
-    await election.lead(relay, { signal: stop.signal });
-  } catch (error) {
-    if (stop.signal.aborted) break;
-    console.error(`The relay failed and restarts in one second: ${error.message}`);
-    await sleep(1_000);
-  }
+const onError = (error) => console.error(`The relay failed and will restart: ${error.message}`);
+try {
+  await cluster.election("outbox-relay", { ttlMs: 4_000 }).lead(relay, { signal: stop.signal, onError });
+} catch (error) {
+  if (!stop.signal.aborted) throw error;
 }
 await cluster.close();

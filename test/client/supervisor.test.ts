@@ -136,7 +136,7 @@ it.each([
     new TypeError("fetch failed", { cause: inner }),
     /^TypeError: fetch failed; caused by Error \[ECONNREFUSED\]: connect$/,
   ],
-  [new AggregateError([new Error("first"), inner]), /first.*ECONNREFUSED/],
+  [new AggregateError([new Error("first"), inner], "all failed"), /first.*ECONNREFUSED/],
   [new Error("long ".repeat(500), { cause: inner }), /^.{400,480}ECONNREFUSED.{0,15}$/],
   [{ status: 502, message: "upstream" }, /^upstream$/],
   [{ status: 502 }, /"status":502/],

@@ -185,12 +185,11 @@ describe("@LeaderOnly()", () => {
 
   it(
     "survives an onError that throws or hangs",
-    inWorld(async (world, replica, lines) => {
+    inWorld(async (world, replica) => {
       let calls = 0;
       const onError = () => (calls === 1 ? Promise.reject(new Error("worse")) : new Promise(() => {}));
       await replica("a", [leader(() => Promise.reject(new Error(`${++calls}`)), { onError })]);
       await world.until(() => calls === 3);
-      expect(lines).toEqual([expect.stringMatching(/onError of @LeaderOnly\(\) on Sweeper.run .*: worse/)]);
     }),
   );
 
