@@ -1,18 +1,15 @@
-import { itUnderFaults } from "./harness.ts";
-import { ttlMs } from "./userCode/application.ts";
+import { checkService } from "@quorate/sim/property";
+import { describe, it } from "vitest";
 import { recipes } from "./userCode/recipes.ts";
-import { lastingFaults, Scenario } from "./userCode/scenario.ts";
+import { lastingFaults, randomFaults } from "./userCode/scenario.ts";
 
-/** By default, a recipe gets one seed for each lasting fault. */
-const fewerSeeds: Readonly<Record<string, number>> = { group: 10, cache: 10, lock: 3, semaphore: 3, once: 3 };
+const range = (process.env.QUORATE_RECIPE_SEEDS ?? "3").split("..").map(Number);
+const [seed = 1, lastSeed = 1] = range.length === 1 ? [1, ...range] : range;
+const runs = lastSeed - seed + 1;
 
-for (const [name, recipe] of Object.entries(recipes)) {
-  itUnderFaults(`${name} survives failing user code`, (run) => new Scenario(run, recipe), {
-    seeds: fewerSeeds[name] ?? lastingFaults.length,
-    faultsMs: 6_000,
-    isOperated: true,
-    ttlMs,
-    // A single node is much cheaper, and each of its faults is an outage.
-    cluster: (seed) => ({ nodes: seed % 3 === 1 ? 3 : 1, heartbeatMs: ttlMs / 24, withinMs: 600_000 }),
-  });
-}
+describe.each(Object.entries(recipes))("%s", { timeout: 180_000 + 10_000 * runs }, (name, recipe) => {
+  it(`${name} survives random faults`, () => checkService({ ...randomFaults(recipe), seed, runs }));
+
+  for (const [title, options] of lastingFaults(name, recipe, seed))
+    it(`${name} survives ${title}`, () => checkService(options));
+});

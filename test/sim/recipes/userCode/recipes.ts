@@ -1,32 +1,31 @@
 /** Connects each recipe to the application of the scenario. */
 
-import { AbortScope, withTimeout } from "@quorate/base";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Lease, Lock, Registration, RunRecord, ScheduleRun, Shard } from "@quorate/client";
 import { expect } from "vitest";
-import { type Application, type Attempt, type Replica, ttlMs } from "./application.ts";
-import { name, type Recipe } from "./scenario.ts";
-
-const maxAttempts = 3;
-const timeoutMs = 2_000;
+import {
+  type Application,
+  type Attempt,
+  name,
+  type Recipe,
+  type Replica,
+  replicaNames,
+} from "./application.ts";
 
 function lead(application: Application): Recipe {
-  const durations = { ttlMs, renewDeadlineMs: 2_500, renewIntervalMs: 750 };
   return {
-    ...endless(application, [name]),
+    units: [name],
     start(replica) {
-      const { client, healthCheck, onError } = replica;
-      const election = client.cluster.election(name, durations);
-      const work = async (lease: Lease): Promise<void> => {
-        using until = new AbortScope(lease.signal, lease.handoverSignal);
-        await replica.work(under(lease), until.signal);
-      };
+      const { cluster, guard, onError } = replica;
       const stop = new AbortController();
-      const options = { signal: stop.signal, maxAttempts: 4, healthCheck, onError };
-      // If the work throws, `lead` rejects.
-      void retry(replica, () => election.lead(work, options));
+      const options = { ...guard, signal: stop.signal, onError };
+      cluster
+        .election(name)
+        .lead((lease) => replica.work(under(lease), true), options)
+        .catch(onError);
       return async () => stop.abort();
     },
-    participants: async () => (await application.run.observer.election(name).candidates()).length,
+    participants: async () => (await application.observer.election(name).candidates()).length,
   };
 }
 
@@ -34,47 +33,32 @@ function under(lease: Lease): Attempt {
   return { unit: name, signal: lease.signal, grant: lease, fence: lease };
 }
 
-/** Work that has no end is suspended instead of failing. */
-function endless(application: Application, units: readonly string[]) {
-  const failed = async () => units.filter((unit) => application.unit(unit).suspensions > 0);
-  return { units, maxAttempts: 4, failed };
-}
-
 function shards(application: Application): Recipe {
   const keys = ["a", "b", "c"];
   return {
-    ...endless(application, keys),
+    units: keys,
     start(replica) {
-      const { client, healthCheck, onError } = replica;
-      const worker = client.cluster.shards(name, { keys });
+      const { cluster, guard, onError } = replica;
+      const worker = cluster.shards(name, { keys });
       const work = (shard: Shard) =>
-        replica.work(
-          { unit: shard.key, signal: shard.signal, grant: shard, fence: shard },
-          shard.handoverSignal,
-        );
-      worker.run(work, { maxAttempts: 4, healthCheck, onError, handoverTimeoutMs: 2_000 }).catch(onError);
+        replica.work({ unit: shard.key, signal: shard.signal, grant: shard, fence: shard }, true);
+      worker.run(work, { ...guard, onError }).catch(onError);
       return (stop) => worker.close(stop);
     },
-    participants: async () => (await application.run.observer.shards(name).status())?.workers.length ?? 0,
+    participants: async () => (await application.observer.shards(name).status())?.workers.length ?? 0,
   };
 }
 
 function schedule(application: Application): Recipe {
-  const { observer, random } = application.run;
+  const { observer } = application;
   const control = observer.schedule(name);
   const history = async () => (await control.history({ limit: 1_000 })).toReversed();
-  const overlap = random.pick(["wait", "wait", "skip", "cancel", "allow"] as const);
-  const missed = random.pick(["latest", "latest", "all", "skip"] as const);
-  const limits = { maxInterruptions: 2, timeoutMs, retries: random.below(3), retryDelayMs: 200 };
-  const options = { ...limits, overlap, missed, historyLimit: 1_000 };
-  const isSerial = overlap === "wait" || overlap === "skip";
   return {
-    maxAttempts: limits.retries + limits.maxInterruptions,
     start(replica) {
       const job = ({ id, signal, lease }: ScheduleRun) =>
-        replica.work({ unit: id, slot: isSerial ? name : id, signal, grant: lease, fence: lease });
-      const own = replica.client.cluster.schedule(name, "*/2 * * * * *", job, {
-        ...options,
+        replica.work({ unit: id, slot: name, signal, grant: lease, fence: lease });
+      const own = replica.cluster.schedule(name, "*/10 * * * * *", job, {
+        ...replica.limit,
         onError: replica.onError,
       });
       return (stop) => own.close(stop);
@@ -83,13 +67,7 @@ function schedule(application: Application): Recipe {
       const info = await control.info();
       return info === undefined ? 0 : info.standbys + Number(info.runner !== null);
     },
-    failed: async () =>
-      (await history())
-        .filter(
-          ({ id, status }) =>
-            status === "failed" || (status === "cancelled" && application.unit(id).isFaulted),
-        )
-        .map(({ id }) => id),
+    failed: async () => (await history()).filter(({ status }) => status === "failed").map(({ id }) => id),
     async check() {
       const started = [...application.units.keys()].sort();
       let records: RunRecord[] = [];
@@ -98,7 +76,7 @@ function schedule(application: Application): Recipe {
         for (
           let ms = Date.parse(started[0] as string);
           ms <= Date.parse(started.at(-1) as string);
-          ms += 2_000
+          ms += 10_000
         )
           all.push(ms);
         return all.filter((ms) => {
@@ -129,43 +107,32 @@ function schedule(application: Application): Recipe {
 }
 
 function queue(application: Application): Recipe {
-  const { observer, random, world } = application.run;
-  const options = { maxAttempts, visibilityTimeoutMs: ttlMs };
-  const control = observer.queue<string>(name, options);
-  const concurrency = random.pick([1, 4, 4]);
-  const isOrdered = random.happens(0.3);
+  const { observer } = application;
+  const control = observer.queue<string>(name);
   const sent: string[] = [];
   const dead = () => control.peek("dead", { limit: 1_000 });
-  void (async () => {
-    // Messages are sent in bursts, so that one receive takes several.
-    for (let next = 0; ; await world.sleep(2_500)) {
-      const sends = [0, 1, 2].map(async (at) => {
-        const body = `m${next++}`;
-        await control.send(body, { timeoutMs: 120_000, ...(isOrdered ? { orderingKey: `k${at}` } : {}) });
-        sent.push(body);
-      });
-      await Promise.allSettled(sends);
-    }
-  })();
+  let next = 0;
   return {
-    // A last attempt that timed out beside other messages is repeated alone.
-    maxAttempts: maxAttempts + 1,
     start(replica) {
-      const worker = replica.client.cluster
-        .queue<string>(name, options)
-        .process((message) => replica.work({ unit: message.body, signal: message.signal, grant: message }), {
-          concurrency,
-          timeoutMs,
-          retryDelayMs: 200,
-          onError: replica.onError,
-        });
+      const own = replica.cluster.queue<string>(name);
+      void retry(replica, async () => {
+        const body = `m${next++}`;
+        application.unit(body).dueMs = Date.now();
+        await own.send(body, next % 10 > 7 ? { orderingKey: "key" } : {});
+        sent.push(body);
+        await sleep(5_000);
+      });
+      const worker = own.process(
+        (message) => replica.work({ unit: message.body, signal: message.signal, grant: message }),
+        { ...replica.limit, onError: replica.onError },
+      );
       return (stop) => worker.close(stop);
     },
     participants: async () => (await control.stats()).waiting,
     failed: async () => (await dead()).map(({ body }) => body),
     async check() {
       const expected = [...sent];
-      await application.eventually("each message is handled or becomes a dead letter", 120_000, async () => {
+      await application.eventually("each message is handled or becomes a dead letter", 360_000, async () => {
         const letters = await dead();
         for (const letter of letters) expect(letter.reason, letter.body).toBeTruthy();
         const isOpen = (body: string) =>
@@ -178,26 +145,25 @@ function queue(application: Application): Recipe {
 
 /** The application's code is the health check. */
 function group(application: Application): Recipe {
-  const { observer } = application.run;
+  const { observer } = application;
   return {
-    units: ["c1", "c2", "c3"],
-    isLocal: true,
+    units: replicaNames,
     start(replica) {
-      const { client, onError } = replica;
+      const { cluster, onError } = replica;
       let member: Registration | undefined;
       const check = async (signal: AbortSignal): Promise<void> => {
-        if (await replica.misbehave(client.name, signal)) return;
-        if (member !== undefined && member.lease.remainingMs() > 0) application.progress(client.name);
+        if (await replica.misbehave(replica.name, signal)) return;
+        if (member !== undefined && member.lease.remainingMs() > 0) application.progress(replica.name);
       };
       const stop = new AbortController();
-      const healthCheck = { check, intervalMs: 700, failures: 2 };
-      const options = { id: client.name, metadata: client.id, healthCheck, onError, signal: stop.signal };
-      void retry(replica, () => client.cluster.group(name).join(options)).then((joined) => {
+      const healthCheck = { check, intervalMs: 2_000 };
+      const options = { id: replica.name, metadata: replica.id, healthCheck, onError, signal: stop.signal };
+      void retry(replica, () => cluster.group(name).join(options)).then((joined) => {
         member = joined;
       });
-      return async ({ timeoutMs = 0 }) => {
+      return async (stopping) => {
         if (member === undefined) stop.abort();
-        await member?.leave({ timeoutMs: timeoutMs + 1 }).catch(onError);
+        await member?.leave(stopping).catch(onError);
       };
     },
     async participants() {
@@ -209,27 +175,20 @@ function group(application: Application): Recipe {
 
 /** The application's code is the listener. */
 function cache(application: Application): Recipe {
-  const { observer, world } = application.run;
   const seen = new Map<Replica, number>();
   let written = 0;
-  void (async () => {
-    for (let value = 1; ; value += 1) {
-      await observer.kv.put(`${name}/key`, value, { timeoutMs: 120_000 }).then(
-        () => (written = value),
-        () => {},
-      );
-      await world.sleep(1_000);
-    }
-  })();
+  let next = 0;
   return {
-    units: ["c1", "c2", "c3"],
-    isLocal: true,
-    // A cache does not wait for its listeners.
-    unreported: ["hang", "block", "ignoreSignal"],
+    units: replicaNames,
     start(replica) {
-      const { client, onError } = replica;
+      const { cluster, onError } = replica;
       const options = { onError };
-      const opening = retry(replica, () => client.cluster.kv.cache<number>(`${name}/`, options));
+      if (replica.name === "a")
+        void retry(replica, async () => {
+          await cluster.kv.put(`${name}/key`, ++next);
+          written = next;
+        });
+      const opening = retry(replica, () => cluster.kv.cache<number>(`${name}/`, options));
       void opening.then((opened) =>
         opened?.onChange(async ([change]) => {
           const value = change?.entry?.value ?? 0;
@@ -239,7 +198,7 @@ function cache(application: Application): Recipe {
             () => `${value}`,
           );
           seen.set(replica, value);
-          if (!(await replica.misbehave(client.name, undefined))) application.progress(client.name);
+          if (!(await replica.misbehave(replica.name, undefined))) application.progress(replica.name);
         }),
       );
       return async () => (await Promise.race([opening, undefined]))?.close();
@@ -250,9 +209,9 @@ function cache(application: Application): Recipe {
 }
 
 /** Repeats a call until it succeeds or the replica stops. */
-async function retry<T>({ client, onError }: Replica, call: () => Promise<T>): Promise<T | undefined> {
-  for (; !client.signal.aborted; await client.sleep(1_000)) {
-    const result = await call().catch(onError);
+async function retry<T>(replica: Replica, call: () => Promise<T>): Promise<T | undefined> {
+  for (; !replica.isStopping; await sleep(1_000)) {
+    const result = await call().catch(replica.onError);
     if (result !== undefined) return result;
   }
   return undefined;
@@ -261,22 +220,21 @@ async function retry<T>({ client, onError }: Replica, call: () => Promise<T>): P
 /** A recipe that runs the work once per call, and that the application calls in a loop. */
 function called(application: Application, call: (replica: Replica) => Promise<unknown>): Recipe {
   const returnedMs = new Map<Replica, number>();
-  const { world } = application.run;
   return {
     isUnsupervised: true,
     start(replica) {
-      void retry(replica, () => call(replica).then(() => void returnedMs.set(replica, world.nowMs)));
+      void retry(replica, () => call(replica).then(() => void returnedMs.set(replica, Date.now())));
       return async () => {};
     },
     participants: async () =>
       [...application.replicas.values()].filter(
-        (each) => (returnedMs.get(each) ?? -Infinity) > world.nowMs - 5_000,
+        (each) => (returnedMs.get(each) ?? -Infinity) > Date.now() - 5_000,
       ).length,
   };
 }
 
 function holding(replica: Replica, lock: Lock): Promise<void> {
-  return lock.run((lease) => replica.work(under(lease)), { healthCheck: replica.healthCheck });
+  return lock.run((lease) => replica.work(under(lease)), replica.guard);
 }
 
 /** All replicas ask for the same key, which changes every few seconds. */
@@ -284,16 +242,13 @@ function once(application: Application): Recipe {
   const results = new Map<string, string>();
   return called(application, async (replica) => {
     // Without this delay, the same replica could be the first to ask for every key.
-    await replica.client.sleep(application.run.random.below(3_000));
-    const unit = `${name}/${Math.floor(application.run.world.nowMs / 3_000)}`;
-    const { cluster } = replica.client;
-    const call = cluster.once(unit, async (lease) => {
+    await sleep(Math.random() * 3_000);
+    const unit = `${name}/${Math.floor(Date.now() / 3_000)}`;
+    const { cluster } = replica;
+    const { result } = await cluster.once(unit, async (lease) => {
       await replica.work({ ...under(lease), unit });
       return `${replica.id} in term ${lease.term}`;
     });
-    // `once` has no limit for the work, so the caller must have its own.
-    const result = (await withTimeout(replica.client.clock, 2 * ttlMs, call))?.result;
-    if (result === undefined) throw new Error(`No result for ${unit}.`);
     const first = results.get(unit) ?? result;
     application.require(result === first, "a key has one result", () => `${unit}: ${first}, and ${result}`);
     results.set(unit, first);
@@ -307,12 +262,9 @@ export const recipes: Readonly<Record<string, (application: Application) => Reci
   queue,
   group,
   cache,
-  lock: (application) =>
-    called(application, (replica) => holding(replica, replica.client.cluster.lock(name))),
+  lock: (application) => called(application, (replica) => holding(replica, replica.cluster.lock(name))),
   semaphore: (application) => ({
-    ...called(application, (replica) =>
-      holding(replica, replica.client.cluster.semaphore(name, { capacity: 2 })),
-    ),
+    ...called(application, (replica) => holding(replica, replica.cluster.semaphore(name, { capacity: 2 }))),
     capacity: 2,
   }),
   once,

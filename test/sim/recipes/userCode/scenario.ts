@@ -1,270 +1,187 @@
 /**
- * One scenario for all recipes. A seed has three parts:
+ * The scenarios of all recipes. Clients and recipes have their default options, and no operator helps.
  *
- * 1. One lasting fault in an otherwise healthy cluster, where the expected reaction is known exactly.
- * 2. Random faults of the application's code, together with the cluster faults, deploys and refused credentials.
- * 3. Recovery, and a shutdown that may have no quorum or stuck work.
+ * A lasting fault occurs in an otherwise healthy cluster, where the expected reaction is known exactly. Random faults of
+ * the work occur together with those of `checkService`. Each run ends with a recovery.
  */
 
-import { whenAborted } from "@quorate/base";
-import type { StopOptions } from "@quorate/client";
-import type { Clients, RecipeClient, RecipeRun, RecipeWorkload, WorkFault } from "../harness.ts";
-import { Application, type Limits, Replica, ttlMs, workFaults } from "./application.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { maxCrashDelayMs, maxCrashes } from "@quorate/protocol";
+import type { ServiceOptions } from "@quorate/sim/property";
+import { Application, pick, type Recipe, Replica, replicaNames, type WorkFault } from "./application.ts";
 
-/** The name of every recipe under test. */
-export const name = "subject";
+type Create = (application: Application) => Recipe;
+type Script = (application: Application) => Promise<unknown>;
+type Options = ServiceOptions<Application>;
 
-export interface Recipe extends Limits {
-  /** Starts the recipe in one process. Returns the function that stops it. */
-  start(replica: Replica): (options: StopOptions) => Promise<unknown>;
+const minuteMs = 60_000;
 
-  /** Counts the replicas that work or are ready to. */
-  participants(): Promise<number>;
-  /** Returns the units that the recipe has given up on. */
-  failed?(): Promise<readonly string[]>;
-  /** Checks the recipe's own invariants after the recovery. */
-  check?(): Promise<void>;
-  /** The faults of the work that the recipe need not report. */
-  readonly unreported?: readonly WorkFault[];
-  /** Each call returns its errors to the caller, so there is no `onError`, and `health()` need not name the recipe. */
-  readonly isUnsupervised?: boolean;
-  /** The units belong to one replica each, so they cannot move. */
-  readonly isLocal?: boolean;
+/** `script` runs after the faults of `checkService` have ended. */
+function service(create: Create, initial: Partial<Application>, script?: Script): Options {
+  return {
+    // A single node is much cheaper, and each of its faults is an outage.
+    nodes: 1,
+    heartbeatMs: 500,
+    withinMs: 60 * minuteMs,
+    state: () => Object.assign(new Application(), initial),
+    setup(application, cluster) {
+      application.observer = cluster;
+      application.recipe = create(application);
+    },
+    replica: ({ state, cluster }) => new Replica(state, cluster),
+    always: {
+      "the invariants of the application"({ violation }) {
+        if (violation !== undefined) throw new Error(violation);
+        return true;
+      },
+    },
+    async endLoad(application) {
+      await script?.(application);
+      await recovers(application);
+    },
+    sometimes: { "work succeeds": ({ progressMs }) => progressMs > 0 },
+  };
 }
 
-type LastingFault =
-  | { readonly kind: "noQuorum" | "role" | "token" | "deploys" }
-  /** The work fails on every replica, on one replica, or for one unit. */
-  | { readonly kind: "everywhere" | "oneReplica" | "oneUnit"; readonly fault: WorkFault };
+export function randomFaults(create: Create): Options {
+  const faults = ["throw", "throw", "crash", "hang", "block", "ignoreSignal", "deploy"] as const;
+  const faultOf = () => (Math.random() < 0.1 ? pick(faults) : undefined);
+  return { ...service(create, { faultOf }), nodes: 3, heartbeatMs: 250, durationMs: 20_000 };
+}
 
-/** Consecutive seeds take turns. */
-export const lastingFaults: readonly LastingFault[] = [
-  ...(["noQuorum", "role", "token", "deploys"] as const).map((kind) => ({ kind })),
-  ...(["oneUnit", "everywhere", "oneReplica"] as const).flatMap((kind) =>
-    workFaults.map((fault) => ({ kind, fault })),
-  ),
-];
-
-const reportWithinMs = 15_000;
-const recoverWithinMs = 60_000;
-/** `close()` waits 2 s for interrupted work, and Docker waits 10 s for a process. */
-const [abandonAfterMs, exitWithinMs] = [2_000, 10_000];
-
-export class Scenario implements RecipeWorkload {
-  readonly #run: RecipeRun;
-  readonly #application: Application;
-  readonly #recipe: Recipe;
-  #closeTimeoutMs = 100;
-
-  constructor(run: RecipeRun, create: (application: Application) => Recipe) {
-    this.#run = run;
-    this.#application = new Application(run);
-    this.#recipe = create(this.#application);
-    this.#application.limits = this.#recipe;
+export function* lastingFaults(recipe: string, create: Create, seed: number): Generator<[string, Options]> {
+  const run = (script: Script, initial: Partial<Application> = {}, faults = ""): Options => ({
+    ...service(create, initial, script),
+    replay: `${seed}/12000${faults}`,
+  });
+  const isEndless = recipe === "lead" || recipe === "shards";
+  const isJob = isEndless || recipe === "schedule" || recipe === "queue";
+  const noQuorum = "/clusterCrash:30000:a:10000";
+  if (isJob || recipe === "group" || recipe === "cache")
+    yield ["a lost quorum", run((each) => isReported(each, "every"), {}, noQuorum)];
+  const stuck = { faultOf: () => "ignoreSignal" as const };
+  yield [
+    "a deploy with stuck work and no quorum",
+    run(async () => {}, stuck, `${noQuorum}/deploy:1:a:11000`),
+  ];
+  yield ["an outage of its dependency", run((each) => outage(each, isEndless ? 15 * minuteMs : 0))];
+  if (!isJob) return;
+  for (const fault of ["throw", "crash", "hang", "ignoreSignal"] as const) {
+    const detectsHangs = fault === "hang" || fault === "ignoreSignal";
+    yield [`${fault} on one replica`, run((each) => oneReplica(each, fault), { detectsHangs })];
   }
+  for (const fault of ["crash", "block"] as const)
+    yield [`${fault} for one unit`, run((each) => (isEndless ? backsOff : fails)(each, fault))];
+  yield ["many deploys during one unit", run(deploys)];
+  if (recipe === "shards" || recipe === "queue") yield ["failing neighbours", run(neighbours)];
+}
 
-  async client(client: RecipeClient): Promise<void> {
-    const close = this.#recipe.start(new Replica(this.#application, client));
-    await whenAborted(client.signal);
-    await client.sleep(0);
-    const timeoutMs = this.#closeTimeoutMs;
-    let leftMs = exitWithinMs;
-    if (this.#run.random.happens(0.7))
-      leftMs -= await this.#bounded(client, "The recipe", timeoutMs + abandonAfterMs, close({ timeoutMs }));
-    await this.#bounded(client, "The client", leftMs, client.cluster.close());
-  }
+async function outage(application: Application, forMs: number): Promise<void> {
+  application.faultOf = () => "throw";
+  await isReported(application, "some");
+  await sleep(forMs);
+  for (const [unit, { faults }] of application.units)
+    application.require(faults.length < 30 + forMs / 4_000, "attempts are bounded", () => unit);
+  application.faultOf = () => undefined;
+  await progresses(application, "work runs within 60 s after an outage of its dependency");
+}
 
-  async begin(clients: Clients): Promise<void> {
-    const { seed, world, random } = this.#run;
-    const application = this.#application;
-    application.clients = clients;
-    await this.#resumes("the start");
-    const lasting = lastingFaults[(seed - 1) % lastingFaults.length] as LastingFault;
-    world.note(`lasting fault: ${JSON.stringify(lasting)}`);
-    await this.#inject(lasting, clients);
-    application.faultOf = () => undefined;
-    await this.#resumes(JSON.stringify(lasting));
+async function oneReplica(application: Application, fault: WorkFault): Promise<void> {
+  let sick: string | undefined;
+  application.faultOf = ({ name }) => {
+    sick ??= name;
+    return name === sick ? fault : undefined;
+  };
+  while (sick === undefined) await sleep(1_000);
+  // A process that has died cannot report anything.
+  if (fault !== "crash") await isReported(application, "some");
+  await progresses(application, "failing work moves to another replica", recoveryMs(application));
+}
 
-    world.note("random faults");
-    this.#closeTimeoutMs = random.pick([0, 500, 3_000]);
-    const enabled = random.shuffled(workFaults).slice(random.below(workFaults.length));
-    const canEnd = this.#recipe.failed !== undefined && this.#recipe.units === undefined;
-    const poisons = new Map<string, WorkFault | undefined>();
-    const sometimes = (share: number) => (random.happens(share) ? random.pick(enabled) : undefined);
-    application.faultOf = (_, unit) => {
-      if (!poisons.has(unit)) poisons.set(unit, sometimes(canEnd ? 0.15 : 0));
-      return poisons.get(unit) ?? sometimes(0.15);
-    };
-    // A poison stays one after the other faults have ended.
-    this.calm = () => {
-      application.faultOf = (_, unit) => poisons.get(unit);
-    };
-  }
+/** Makes the next unit fail up to `times` times, and returns it. */
+async function poison(application: Application, fault: WorkFault, times = Infinity): Promise<string> {
+  let chosen: string | undefined;
+  application.faultOf = (_, unit) => {
+    chosen ??= unit;
+    return unit === chosen && application.unit(unit).faults.length < times ? fault : undefined;
+  };
+  while (chosen === undefined) await sleep(1_000);
+  return chosen;
+}
 
-  calm(): void {}
+async function fails(application: Application, fault: WorkFault): Promise<void> {
+  const unit = await poison(application, fault);
+  const { faults } = application.unit(unit);
+  await application.eventually("work ends or fails", maxCrashes * maxCrashDelayMs, async () => {
+    application.require(faults.length <= maxCrashes, "attempts are bounded", () => `${unit}: ${faults}`);
+    return (faults.length === maxCrashes && (await application.recipe.failed?.())?.includes(unit)) || unit;
+  });
+}
 
-  async settle(clients: Clients): Promise<void> {
-    const { world, random } = this.#run;
-    world.note("recovery");
-    await this.#resumes("the random faults");
-    await this.#recipe.check?.();
-    await this.#application.eventually("problems are cleared", recoverWithinMs, async () => {
-      const healths = await Promise.all(this.#replicas().map((replica) => replica.health()));
-      return healths.flatMap((health) => health?.problems ?? "A replica is down.").join(" ") || true;
-    });
-    world.note("shutdown");
-    const fault = random.pick([undefined, "hang", "ignoreSignal"] as const);
-    this.#application.faultOf = () => fault;
-    if (fault !== undefined) await world.sleep(1_000);
-    if (random.happens(0.3)) world.partition(clients.names);
-  }
+async function backsOff(application: Application, fault: WorkFault): Promise<void> {
+  const { faults } = application.unit(await poison(application, fault));
+  await sleep(5 * minuteMs);
+  application.require(faults.length < 10, "attempts are bounded", () => `${faults}`);
+}
 
-  async #inject(lasting: LastingFault, clients: Clients): Promise<void> {
-    const { world, random } = this.#run;
-    const application = this.#application;
-    switch (lasting.kind) {
-      case "noQuorum": {
-        const down = random.shuffled(world.nodes).slice(world.nodes.length >> 1);
-        for (const node of down) world.crash(node, { silent: random.happens(0.5) });
-        await this.#isReported("every");
-        for (const node of down) world.start(node);
-        return;
-      }
-      case "role":
-      case "token": {
-        const { kind } = lasting;
-        const admits = await Promise.all(clients.names.map((each) => clients.refuse(each, kind)));
-        await this.#isReported("some");
-        await world.sleep(random.below(4_000));
-        await Promise.all(admits.map((admit) => admit()));
-        return;
-      }
-      case "everywhere":
-        // A process that is always blocked cannot respond to `health()`, so the blocking ends with the first report.
-        application.faultOf = ({ errorMs }) =>
-          lasting.fault === "block" && errorMs >= 0 ? undefined : lasting.fault;
-        // A process that has died cannot report anything.
-        if (lasting.fault === "crash" || this.#recipe.unreported?.includes(lasting.fault))
-          await world.sleep(4_000);
-        // Four handlers that have started can block one after another before any other code runs.
-        else await this.#isReported("work", lasting.fault === "block" ? 4 * 1.5 * ttlMs : 0);
-        return;
-      case "oneReplica": {
-        let sick: string | undefined;
-        application.faultOf = ({ client }) => {
-          sick ??= client.name;
-          return client.name === sick ? lasting.fault : undefined;
-        };
-        await world.until(() => sick !== undefined);
-        await world.sleep(500);
-        return this.#progresses(
-          "failing work moves to another replica",
-          this.#recipe.isLocal ? [] : undefined,
-        );
-      }
-      case "oneUnit":
-        return this.#poison(lasting.fault);
-      case "deploys":
-        return this.#poison("deploy");
+async function deploys(application: Application): Promise<void> {
+  const unit = application.unit(await poison(application, "deploy", maxCrashes + 1));
+  const sinceMs = Date.now();
+  const problem = async () => unit.doneMs > sinceMs || `${unit.faults}`;
+  await application.eventually("a deploy uses up no attempt", 2 * minuteMs, problem);
+}
+
+/** Most units always throw. The others must keep their pace. */
+async function neighbours(application: Application): Promise<void> {
+  const isHealthy = (unit: string): boolean => /[a0]$/.test(unit);
+  application.faultOf = (_, unit) => (isHealthy(unit) ? undefined : "throw");
+  for (let second = 0; second < 60; second += 1) {
+    await sleep(1_000);
+    for (const [unit, { dueMs, doneMs }] of application.units) {
+      // A shard is due five seconds after its last step.
+      const lateMs = Date.now() - (dueMs ?? doneMs + 5_000);
+      if (isHealthy(unit) && (dueMs === undefined || doneMs < 0))
+        application.require(lateMs < 2_000, "healthy work is not delayed by failing work", () => unit);
     }
   }
+}
 
-  /** One unit always fails, or is interrupted by more deploys than it has attempts. No other unit may suffer. */
-  async #poison(fault: WorkFault | "deploy"): Promise<void> {
-    const application = this.#application;
-    const { failed, maxAttempts = 2, units } = this.#recipe;
-    let poison: string | undefined;
-    let left = fault === "deploy" ? maxAttempts + 1 : Number.POSITIVE_INFINITY;
-    // A recipe that never gives up on a unit gets a single fault.
-    if (failed === undefined) left = 1;
-    application.isPoisoned = true;
-    application.faultOf = (_, unit) => {
-      poison ??= unit;
-      return unit === poison && left-- > 0 ? fault : undefined;
-    };
-    await application.eventually("work ends or fails", 2 * recoverWithinMs, async () => {
-      if (poison === undefined) return "no work has started";
-      return left <= 0 || (await failed?.())?.includes(poison) || `${poison} has neither ended nor failed`;
-    });
-    if (units === undefined) await this.#progresses("work resumes after a poison");
-    application.isPoisoned = false;
-    // The shards of one process all lose an attempt if the process crashes or is blocked.
-    if (units !== undefined && (fault === "crash" || fault === "block")) return;
-    const innocent = (await failed?.())?.filter((unit) => !application.unit(unit).isFaulted) ?? [];
-    application.require(
-      innocent.length === 0,
-      "good work does not fail",
-      () => `${innocent} beside ${poison}`,
-    );
-  }
+function isReported(application: Application, by: "every" | "some"): Promise<void> {
+  const problem = async () =>
+    [...application.replicas.values()][by]((each) => each.hasReported) || "no report";
+  return application.eventually("work progresses or is reported", 15_000, problem);
+}
 
-  /**
-   * Waits until the replicas report that they cannot work. A standby need not notice refused credentials, and only
-   * the replica that runs failing work can report it.
-   */
-  async #isReported(by: "every" | "some" | "work", blockedMs = 0): Promise<void> {
-    const withinMs = reportWithinMs + blockedMs;
-    const sinceMs = this.#run.world.nowMs;
-    const { isUnsupervised } = this.#recipe;
-    const reports = async (replica: Replica): Promise<boolean> => {
-      const isHeard = replica.errorMs >= sinceMs;
-      if (isUnsupervised) return isHeard || (await replica.health())?.isHealthy === false;
-      const { problems = [], warnings = [] } = (isHeard ? await replica.health() : undefined) ?? {};
-      return [...problems, ...(by === "work" ? warnings : [])].some((text) => text.includes(name));
-    };
-    await this.#application.eventually("work progresses or is reported", withinMs, async () => {
-      const replicas = this.#replicas();
-      const results = await Promise.all(replicas.map(reports));
-      if (by === "every" ? results.every(Boolean) : results.some(Boolean)) return true;
-      const { nowMs } = this.#run.world;
-      if (nowMs > sinceMs + withinMs && this.#application.progressMs > nowMs - 3_000) return true;
-      const missing = (replica: Replica): string => (replica.errorMs < sinceMs ? "onError" : "health()");
-      return replicas
-        .flatMap((each, at) => (results[at] ? [] : `nothing in ${missing(each)} of ${each.id}`))
-        .join(", ");
-    });
-  }
+function progresses(application: Application, invariant: string, withinMs = minuteMs): Promise<void> {
+  const sinceMs = Date.now();
+  return application.eventually(invariant, withinMs, async () => {
+    const stalled =
+      application.recipe.units?.filter((unit) => application.unit(unit).doneMs <= sinceMs) ?? [];
+    return (application.progressMs > sinceMs && stalled.length === 0) || `no progress ${stalled}`;
+  });
+}
 
-  async #resumes(after: string): Promise<void> {
-    await this.#progresses(`work resumes after ${after}`);
-    await this.#application.eventually(
-      `every replica takes part after ${after}`,
-      recoverWithinMs,
-      async () => {
-        const count = await this.#recipe.participants().catch(String);
-        return count === this.#application.replicas.size || `found ${count}`;
-      },
-    );
-  }
+/** Work may wait for the delay after a crash. */
+function recoveryMs({ starts, units }: Application): number {
+  const hasBlocked = [...units.values()].some(({ faults }) => faults.includes("block"));
+  const hasCrashed = [...units.values()].some(({ faults }) => faults.includes("crash"));
+  return minuteMs + (hasBlocked || hasCrashed || starts > replicaNames.length ? maxCrashDelayMs : 0);
+}
 
-  #progresses(invariant: string, units = this.#recipe.units ?? []): Promise<void> {
-    const application = this.#application;
-    const sinceMs = this.#run.world.nowMs;
-    return this.#application.eventually(invariant, recoverWithinMs, async () => {
-      const stalled = units.filter((unit) => application.unit(unit).doneMs <= sinceMs);
-      return (application.progressMs > sinceMs && stalled.length === 0) || `no progress ${stalled}`;
-    });
-  }
-
-  /** Returns how long `closing` took. Counts timers instead of reading a clock, so that a pause does not count. */
-  async #bounded(
-    client: RecipeClient,
-    what: string,
-    maxMs: number,
-    closing: Promise<unknown>,
-  ): Promise<number> {
-    const tickMs = 250;
-    const closed = closing.then(() => true);
-    let tookMs = 0;
-    while (!(await Promise.race([closed, client.sleep(tickMs)]))) {
-      tookMs += tickMs;
-      const detail = (): string => `${what} of ${client.id} is not closed after ${tookMs} ms`;
-      this.#application.require(tookMs <= maxMs + 2 * tickMs, "close() is bounded", detail);
-    }
-    return tookMs;
-  }
-
-  #replicas(): Replica[] {
-    return [...this.#application.replicas.values()];
-  }
+async function recovers(application: Application): Promise<void> {
+  const { recipe, replicas } = application;
+  application.faultOf = () => undefined;
+  await progresses(application, "work resumes", recoveryMs(application));
+  await application.eventually("every replica takes part", minuteMs, async () => {
+    const count = await recipe.participants().catch(String);
+    return count === replicas.size || `found ${count}`;
+  });
+  await recipe.check?.();
+  const isInnocent = (unit: string) => application.unit(unit).faults.every((fault) => fault === "deploy");
+  const innocent = (await recipe.failed?.())?.filter(isInnocent) ?? [];
+  application.require(innocent.length === 0, "good work does not fail", () => `${innocent}`);
+  await application.eventually("problems are cleared", minuteMs, async () => {
+    const problems = await Promise.all([...replicas.values()].map((each) => each.problems()));
+    return problems.flat().join(" ") || true;
+  });
 }
