@@ -50,6 +50,7 @@ describe.each(["a", "n1"])("the process %s", (name) => {
       });
   });
 
+  const { nextTick } = process;
   const error = new Error("Oops.");
   const fail = (): never => {
     throw error;
@@ -58,6 +59,11 @@ describe.each(["a", "n1"])("the process %s", (name) => {
     ["an error of main", fail, { code: 1, error }],
     ["an error in a timer", () => setTimeout(fail, 5), { code: 1, error }],
     ["an error in a tick", () => process.nextTick(fail), { code: 1, error }],
+    [
+      "an error in a tick while the test runner puts back the original function",
+      () => Object.assign(process, { nextTick }).nextTick(fail),
+      { code: 1, error },
+    ],
     ["an error in a microtask", () => queueMicrotask(fail), { code: 1, error }],
     [
       "an error in a listener",

@@ -144,6 +144,9 @@ export function virtualizeGlobals(): Cancel {
     // A test framework may have replaced some functions since this module was loaded.
     wrapTimeAndChance();
     replace(processAndIo());
+    // Vitest assigns the original function whenever it reports progress, and may never put the wrapper back.
+    const { nextTick } = process;
+    redefine(process, "nextTick", { get: () => nextTick, set() {} });
     wrapDate();
     // In Jest, built-in modules return the promises of another realm.
     for (const builtIn of new Set([Promise, realPromise])) wrapPromises(builtIn);
