@@ -22,13 +22,17 @@ const program = `
   cluster.queue("mail").process((message) => work("message " + message.body), { concurrency: 5 });
   ${/^.*"SIGTERM", "SIGINT".*$/m.exec(readFileSync(join(root, "README.md"), "utf8"))}`;
 
-it("repeats and drops no job in ten rolling deploys with the README's shutdown code", { timeout: 240_000 }, async () => {
+it("repeats and drops no job in ten rolling deploys with the README's shutdown code", {
+  timeout: 240_000,
+}, async () => {
   await using cluster = await RealCluster.start({ size: 3 });
   const client = await cluster.client();
   const queue = client.queue("mail");
   const lines: string[] = [];
   const ids = (prefix: string): number[] =>
-    lines.flatMap((line) => (line.startsWith(prefix) ? Number(line.slice(prefix.length)) : [])).sort((a, b) => a - b);
+    lines
+      .flatMap((line) => (line.startsWith(prefix) ? Number(line.slice(prefix.length)) : []))
+      .sort((a, b) => a - b);
   let sent = 0;
   async function start(): Promise<(signal: NodeJS.Signals) => Promise<void>> {
     const child = spawn(process.execPath, ["--input-type=module", "-e", program, ...cluster.endpoints], {
@@ -58,7 +62,10 @@ it("repeats and drops no job in ten rolling deploys with the README's shutdown c
       await stop(deploy % 2 === 0 ? "SIGTERM" : "SIGINT");
     }
   }
-  await until("the backlog is gone", async () => (await queue.stats()).ready === 0 && ids("end message").length >= sent);
+  await until(
+    "the backlog is gone",
+    async () => (await queue.stats()).ready === 0 && ids("end message").length >= sent,
+  );
   await Promise.all(stops.map((stop) => stop("SIGTERM")));
   const messages = Array.from({ length: sent }, (_, at) => at);
   const runs = ids("start run");

@@ -142,8 +142,8 @@ export const commandTable: readonly CommandSpec[] = [
         notes: "STATE is ready (default), delayed, inFlight or dead.",
       },
       {
-        usage: "redrive <NAME>",
-        about: "Make dead letters ready again",
+        usage: "redrive <NAME> [ID]",
+        about: "Make one or all dead letters ready again",
         options: connection,
         example: "mail",
       },

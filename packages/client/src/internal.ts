@@ -41,16 +41,9 @@ export {
   resolveClientOptions,
   stopOptions,
 } from "./options.ts";
-export { listQueues } from "./queueRequests.ts";
+export { listAlarms, listQueues } from "./queueRequests.ts";
 export { listGroups } from "./recipes/group/group.ts";
 export { listSchedules } from "./recipes/schedule/control.ts";
-export {
-  isScheduleState,
-  pauseKey,
-  runStatuses,
-  type ScheduleState,
-  scheduleKey,
-} from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
 export type { SessionListener } from "./session/sessionWriter.ts";
 export { onClose, processWide } from "./shared.ts";

@@ -66,7 +66,14 @@ import type {
   LeaseListOptions,
   LeaseOptions,
 } from "./api/lease.ts";
-import type { NackOptions, ProcessOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
+import type {
+  NackOptions,
+  ProcessOptions,
+  QueueOptions,
+  ReceiveOptions,
+  RedriveOptions,
+  SendOptions,
+} from "./api/queue.ts";
 import type {
   ElectionOptions,
   LeadOptions,
@@ -379,7 +386,7 @@ export const clientOptions: OptionsByCall = {
   "queue.resume": request,
   "queue.stats": request,
   "queue.peek": listing,
-  "queue.redrive": request,
+  "queue.redrive": optionSet<RedriveOptions>({ ...timed, id: text }),
   "queue.purge": request,
   "message.extend": request,
   "message.ack": request,

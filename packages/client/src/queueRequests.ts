@@ -51,10 +51,10 @@ function fullError(command: Command, result: CommandResult): QuorateError | unde
   );
 }
 
-/** The queue requests of each client, for `listQueues`. The key is the client's `queue` method. */
+/** The queue requests of each client, for the functions below. The key is the client's `queue` method. */
 export const requestsByMethod: WeakMap<Cluster["queue"], QueueRequests> = new WeakMap();
 
-/** Returns the names of the queues that have messages or are paused. `cluster` must not be a namespace. */
+/** Returns the names of the queues that have messages or workers or are paused. `cluster` must not be a namespace. */
 export async function listQueues(
   cluster: Pick<Cluster, "queue">,
   options: RequestOptions & { readonly prefix?: string; readonly limit?: number | undefined } = {},
@@ -65,4 +65,10 @@ export async function listQueues(
   const query = { prefix: keyBytes(prefix, "prefix", 0), from: "", limit: Math.min(limit, maxListLimit) };
   const { queues } = await requests.request({ kind: "listQueues", ...query }, "queues", request);
   return queues.map(({ name }) => textOfByteString(name));
+}
+
+/** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */
+export async function listAlarms(cluster: Pick<Cluster, "queue">, tries = 50): Promise<readonly string[]> {
+  const found = await requestsByMethod.get(cluster.queue)?.request({ kind: "listAlarms" }, "alarms", {});
+  return found?.isComplete === false && tries > 1 ? listAlarms(cluster, tries - 1) : (found?.alarms ?? []);
 }

@@ -44,6 +44,7 @@ import {
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, onBehalfOf, peerRole } from "@quorate/transport/links";
 import { membershipService } from "./autopilot/requests.ts";
+import { AlarmScan } from "./http/jobAlarms.ts";
 import { NodeLifecycle, type Replica } from "./lifecycle.ts";
 import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
 import { retryAtStartup } from "./startupRetry.ts";
@@ -249,12 +250,14 @@ function startReplica(
       mayBootstrap: mayBootstrap && options.bootstrap !== false,
     },
   );
+  const alarms = new AlarmScan({ host, clock });
   const server = createClientServer(
     { node: raft, host, membership, network, clock, logger },
     {
       pid: options.pid,
       isVolatile: options.isVolatile,
       warnings: ports.warnings,
+      listAlarms: (guard) => alarms.list(guard),
       minRevision: options.minRevision,
       revisionFromClock: options.revisionFromClock,
       address,

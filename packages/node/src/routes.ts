@@ -25,7 +25,6 @@ import {
   schedulesView,
   sessionsView,
   shardsView,
-  suspendedView,
   type View,
 } from "./dashboard/views.ts";
 import { AlarmScan } from "./http/jobAlarms.ts";
@@ -73,7 +72,7 @@ function view(access: AccessLevel, rows: View<unknown>): Route {
 
 function action(
   access: AccessLevel,
-  name: "transfer" | "breakLease" | "control" | "schedule" | "queue" | "resumeWork",
+  name: "transfer" | "breakLease" | "control" | "schedule" | "queue",
 ): Route {
   return {
     access,
@@ -129,8 +128,6 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/ui/api/shards": view("user", shardsView),
     "/ui/api/queues": view("user", queuesView),
     "/ui/api/dead": view("user", deadLettersView),
-    "/ui/api/suspended": view("user", suspendedView),
-    "/ui/api/resume": action("user", "resumeWork"),
     "/ui/api/schedule": action("user", "schedule"),
     "/ui/api/queue": action("user", "queue"),
     "/ui/api/transfer": action("admin", "transfer"),

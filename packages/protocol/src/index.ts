@@ -24,4 +24,5 @@ export * from "./rpc/queue.ts";
 export * from "./rpc/requests.ts";
 export * from "./rpc/responses.ts";
 export * from "./rpc/watch.ts";
+export * from "./schedules.ts";
 export * from "./types.ts";

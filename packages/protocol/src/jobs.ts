@@ -1,4 +1,4 @@
-/** The rule for crashes that all jobs share, and the record of a leader's or a shard's attempts. */
+/** The rule for crashes that all jobs share, and the records of leaders and shards. */
 import { recipeKey } from "./recipeKeys.ts";
 
 /** A run or a message fails after this many attempts that recorded no end. */
@@ -44,3 +44,18 @@ export function attemptsIn(value: unknown): Attempts {
   const isValid = Object.entries(none).every(([key, each]) => typeof Object(value)[key] === typeof each);
   return isValid ? (value as Attempts) : none;
 }
+
+/** The record of a shard set. It is stored with `total` and `keys` first, so that a node can parse only its start. */
+export type Assignment = {
+  /** The shard keys, sorted. */
+  readonly keys: readonly string[];
+  /** The worker id for each key, or 0 if every worker has reached its `maxPerWorker`. */
+  readonly owners: readonly number[];
+  /** For each key, the worker that runs the shard because the work failed on its owner, or 0. */
+  readonly substitutes: readonly number[];
+  /** True until `setKeys` is called. */
+  readonly isInitial: boolean;
+};
+
+/** Matches the number of shards of a stored assignment, and its first 64 keys as JSON strings. */
+export const assignmentHead: RegExp = /^\{"total":(\d{1,9}),"keys":\[((?:,?"(?:[^"\\]|\\.)*"){0,64})/;

@@ -18,7 +18,9 @@ export function recipeKey(kind: string, name: string, part?: string): string {
 /** The kinds of recipe whose keys hold the application's own data. */
 const dataKinds = ["checkpoint", "counter", "once", "queue"];
 
-/** Returns true for a key in which a recipe keeps its own records. A full store has headroom for such keys. */
-export function isRecipeRecord(key: string): boolean {
-  return key.startsWith(recipeRoot) && !dataKinds.some((kind) => key.startsWith(recipeKey(kind, "")));
+/** Returns the part of a full store's headroom that a write of `key` may use. Only a recipe's own records have one. */
+export function headroomShare(key: string): number {
+  if (!key.startsWith(recipeRoot) || dataKinds.some((kind) => key.startsWith(recipeKey(kind, "")))) return 0;
+  // The history of schedules keeps growing, so it must leave room for the other records.
+  return key.startsWith(recipeKey("run", "")) ? 0.5 : 1;
 }

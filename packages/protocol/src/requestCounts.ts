@@ -107,6 +107,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "transfer":
     case "listMembers":
     case "listAccess":
+    case "listAlarms":
     case "changeMembers":
     case "joinCluster":
     case "takeSnapshot":

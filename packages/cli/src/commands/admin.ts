@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { errorText } from "@quorate/base";
 import type {
   Cluster,
   ClusterMember,
@@ -7,6 +8,7 @@ import type {
   MemberList,
   StoreLimits,
 } from "@quorate/client";
+import { listAlarms } from "@quorate/client/internal";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { checkAddress, integerOption, textOption } from "../optionValues.ts";
@@ -16,9 +18,18 @@ import { connectionOptions, withCluster } from "./connection.ts";
 
 export async function runStatus(options: ParsedOptions): Promise<number> {
   const connection = connectionOptions(options);
-  const status = await withCluster(connection, (cluster) => cluster.status());
-  if (options.json) process.stdout.write(`${JSON.stringify(statusAsJson(status))}\n`);
-  else process.stdout.write(`${statusLines(status).join("\n")}\n`);
+  const { status, alarms } = await withCluster(connection, async (cluster) => {
+    const status = await cluster.status();
+    const unknown = (error: unknown) => [`The alarms could not be read. ${errorText(error)}`];
+    const hasLeader = status.nodes.some(({ role }) => role === "leader");
+    return { status, alarms: hasLeader ? await listAlarms(cluster).catch(unknown) : null };
+  });
+  const lines = [
+    ...statusLines(status),
+    ...(alarms?.length ? ["", "ALARMS", ...alarms.map(escapeControls)] : []),
+  ];
+  const text = options.json ? JSON.stringify({ ...statusAsJson(status), alarms }) : lines.join("\n");
+  process.stdout.write(`${text}\n`);
   const reason = unavailableReason(status, connection.endpoints);
   if (reason !== undefined) throw new CommandFailure(exitCodes.unavailable, reason);
   return exitCodes.done;

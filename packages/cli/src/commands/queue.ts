@@ -29,7 +29,11 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     const queue = cluster.queue(name);
     if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);
     if (action === "send") return queue.send(body, sending).then((sent) => print(sent, sent.id));
-    if (action === "redrive") return queue.redrive().then((redriven) => print({ redriven }, redriven));
+    if (action === "redrive") {
+      const redriven = await queue.redrive(argument === undefined ? {} : { id: argument });
+      if (redriven > 0 || argument === undefined) return print({ redriven }, redriven);
+      throw new CommandFailure(exitCodes.notFound, `There is no dead letter ${argument}.`);
+    }
     if (action === "purge")
       return queue.purge(argument as MessageState).then((purged) => print({ purged }, purged));
     if (action === "cancel") {
@@ -79,8 +83,11 @@ async function printStats(cluster: Cluster, names: readonly string[], options: P
       DELAYED: ({ delayed }) => delayed,
       "IN FLIGHT": ({ inFlight }) => inFlight,
       DEAD: ({ dead }) => dead,
-      WAITING: ({ waiting }) => waiting,
+      OLDEST: ({ oldestReadyAgeMs }) => `${Math.floor(oldestReadyAgeMs / 1_000)}s`,
+      WORKERS: ({ workers }) => workers,
+      "ACKS/MIN": ({ ackedPerMinute }) => ackedPerMinute,
       PAUSED: ({ isPaused }) => isPaused,
+      "LAST ERROR": ({ lastError }) => lastError ?? "",
     },
     options,
   );
@@ -101,9 +108,10 @@ async function printMessages(
     messages,
     {
       ID: ({ id }) => id,
+      TIME: ({ atMs }) => new Date(atMs).toISOString(),
       ATTEMPTS: ({ attempts }) => attempts,
       HOLDER: ({ holder }) => holder ?? "",
-      REASON: ({ reason }) => reason?.slice(0, 200) ?? "",
+      REASON: ({ reason }) => reason ?? "",
       BODY: ({ body }) => JSON.stringify(body).slice(0, 200),
     },
     options,

@@ -8,11 +8,11 @@ export interface QueueOptions {
   /** How long a received message is hidden from other receivers. At least 100. Default: 30,000. */
   readonly visibilityTimeoutMs?: number;
   /**
-   * The number of failed deliveries after which a message becomes a dead letter. If the last one times out while the
-   * client has other messages of the queue, the message gets one more. Pass `Infinity` for no limit. Default: 10.
+   * The number of failed deliveries after which a message becomes a dead letter. A delivery that times out does
+   * not count. Pass `Infinity` for no limit. Default: 45, which takes a worker about a day.
    */
   readonly maxAttempts?: number;
-  /** How long a `deduplicationId` is remembered. Default: 5 minutes. */
+  /** How long a `deduplicationId` is remembered after the ack of its message. Default: 5 minutes. */
   readonly deduplicationWindowMs?: number;
   /** How long a dead letter is kept. Default: 14 days. */
   readonly deadLetterRetentionMs?: number;
@@ -34,8 +34,8 @@ export interface NackOptions extends DelayOptions {
 
 export interface SendOptions extends DelayOptions {
   /**
-   * An id of at most 1,024 bytes. If another message with the same `deduplicationId` was sent within the deduplication
-   * window, the new message is dropped.
+   * An id of at most 1,024 bytes. If another message with the same `deduplicationId` exists, or was acknowledged
+   * within the deduplication window, the new message is dropped.
    */
   readonly deduplicationId?: string;
   /** When the message can be received, on the leader's wall clock. Excludes `delayMs`. */
@@ -54,6 +54,11 @@ export interface SentMessage {
 }
 
 export interface ReceiveOptions extends RequestOptions, Pick<QueueOptions, "visibilityTimeoutMs"> {}
+
+export interface RedriveOptions extends RequestOptions {
+  /** Selects one dead letter. Default: all. */
+  readonly id?: string;
+}
 
 /** One delivery of a message. Disposing it calls `nack()`, unless the delivery has ended. */
 export interface QueueMessage<Body = unknown> extends AsyncDisposable {
@@ -136,6 +141,14 @@ export interface QueueStats extends Readonly<Record<MessageState, number>> {
   /** The number of clients that wait for a message. */
   readonly waiting: number;
   readonly isPaused: boolean;
+  /** How long the oldest ready message has been due, or 0. */
+  readonly oldestReadyAgeMs: number;
+  /** The number of open clients that have asked for a message or worked on one in the last minute. */
+  readonly workers: number;
+  /** A moving average over about a minute. */
+  readonly ackedPerMinute: number;
+  /** Why a delivery last failed. A node may forget this if it restarts. */
+  readonly lastError: string | null;
 }
 
 export interface MessageInfo<Body = unknown> {
@@ -143,6 +156,8 @@ export interface MessageInfo<Body = unknown> {
   readonly body: Body;
   /** The number of deliveries so far. */
   readonly attempts: number;
+  /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
+  readonly atMs: number;
   /** Why the latest failed delivery failed. Omitted if none has failed, or if no reason was given. */
   readonly reason?: string;
   /** Who has the message. Omitted unless it is in flight. */
@@ -179,7 +194,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    * Moves the current dead letters to the back of the queue and resets their attempt counts. Returns the number of
    * messages that it moved. The operation is not atomic.
    */
-  redrive(options?: RequestOptions): Promise<number>;
+  redrive(options?: RedriveOptions): Promise<number>;
   /**
    * Deletes the messages that are currently in the given state, and returns how many it deleted. The operation is not
    * atomic.

@@ -1,6 +1,9 @@
+import type { RunRecord, ScheduleInfo } from "@quorate/protocol";
 import type { Lease, LeaseOptions } from "./lease.ts";
 import type { JobOptions, StopOptions, WorkOptions } from "./recipes.ts";
 import type { LimitOptions, RequestOptions, Value } from "./types.ts";
+
+export type { ActiveRun, RunProgress, RunRecord, RunStatus, ScheduleInfo } from "@quorate/protocol";
 
 /** `ttlMs` and `holder` apply to the lease of the runner, which is the replica that runs the job. */
 export interface ScheduleOptions extends JobOptions, WorkOptions, Pick<LeaseOptions, "ttlMs" | "holder"> {
@@ -62,73 +65,6 @@ export interface ScheduleRun {
   checkpoint(data: Value, options?: RequestOptions): Promise<void>;
   /** Returns the last checkpoint of this occurrence, or undefined if there is none. */
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
-}
-
-/**
- * How an occurrence ended. For the status `missed`, see the `missed` option. For `skipped` and `cancelled`, see the
- * `overlap` option, `pause()` and `cancel()`.
- */
-export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipped";
-
-/** Times are in ms since 1970, on the runner's clock. */
-export interface RunProgress {
-  readonly id: string;
-  readonly scheduledMs: number;
-  readonly startedMs: number;
-  readonly attempts: number;
-  /** The number of attempts in which the job threw or timed out. */
-  readonly failures: number;
-  /** The number of attempts that ended with their process or its lease. The sixth fails the run. */
-  readonly crashes: number;
-}
-
-/** A run that has started and has no result yet. */
-export interface ActiveRun extends RunProgress {
-  /** True from the start of an attempt until its end is recorded. */
-  readonly isRunning: boolean;
-  /** When the next attempt is due, if the run waits for a retry. */
-  readonly retryMs: number | null;
-}
-
-/** The result of an occurrence. */
-export interface RunRecord extends RunProgress {
-  readonly status: RunStatus;
-  readonly finishedMs: number;
-  /** The lease term of the runner that recorded the result. */
-  readonly term: number;
-  /** The `holder` of the runner that recorded the result. */
-  readonly holder: string;
-  /** For `failed`: the first 500 characters of the last error. */
-  readonly error?: string;
-  /** For `completed`: the value that the job returned, if any. */
-  readonly result?: unknown;
-  /** Says that a pause caused a skip, or why `result` is missing. */
-  readonly reason?: string;
-  /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this time. */
-  readonly throughMs?: number;
-}
-
-export interface ScheduleInfo {
-  readonly name: string;
-  /** The cron expression that the latest runner was configured with. */
-  readonly cron: string;
-  /** The time zone that the latest runner was configured with. */
-  readonly timeZone: string;
-  /** The `holder` of the current runner, or null if there is no runner. */
-  readonly runner: string | null;
-  /** The number of replicas that wait to become the runner. */
-  readonly standbys: number;
-  /** The time of the first occurrence that has not started, or null if there are no more occurrences. */
-  readonly nextMs: number | null;
-  readonly isPaused: boolean;
-  readonly lastCompletedMs: number | null;
-  /** The latest run that completed or failed. */
-  readonly lastRun: RunRecord | null;
-  /** The number of runs that have failed since a run last completed. */
-  readonly consecutiveFailures: number;
-  readonly active: readonly ActiveRun[];
-  /** The number of history records ever written, by status. */
-  readonly totals: Readonly<Record<RunStatus, number>>;
 }
 
 export interface TriggerOptions extends RequestOptions {

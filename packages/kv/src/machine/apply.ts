@@ -17,6 +17,7 @@ import {
   decodeBatch,
   decodeProposal,
   type EntryResult,
+  type Proposal,
   peekCommandKind,
 } from "@quorate/protocol";
 import { accessHandlers } from "./access/handlers.ts";
@@ -31,7 +32,7 @@ import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
-import { queueHandlers, timeSuspects } from "./queue/handlers.ts";
+import { queueHandlers } from "./queue/handlers.ts";
 import { sessionHandlers, sessionsEndedBy } from "./sessions.ts";
 import {
   type AppliedEntry,
@@ -57,8 +58,8 @@ export interface Applied {
   /** The number of sessions that expired. */
   readonly expired: number;
   /** See `ApplyContext.queues`. */
-  readonly queues?: ReadonlySet<ByteString> | undefined;
-  readonly receiver?: number | undefined;
+  readonly queues?: ReadonlyMap<ByteString, ByteString> | undefined;
+  readonly proposal?: Proposal;
   /** The application-defined machine that the command was sent to. */
   readonly machine?: string | undefined;
 }
@@ -157,9 +158,9 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Appl
   }
   const run = runCommand(context, command);
   const result = yield* origin.kind === "anonymous" ? run : deduplicate(context, origin, run);
-  const { touched: leases, sessions, ended, expired, queues, receiver } = context;
+  const { touched: leases, sessions, ended, expired, queues } = context;
   const machine = command.kind === "machineCommand" ? command.name : undefined;
-  return { result, leases, sessions, ended, expired, queues, receiver, machine };
+  return { result, leases, sessions, ended, expired, queues, proposal: decoded.proposal, machine };
 }
 
 function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {
@@ -178,7 +179,6 @@ function* runCommand(context: ApplyContext, command: Command): Work<CommandResul
   chargeKeys(context, keyBytes);
   refundHeadroom(context, bytes);
   settleQueues(context);
-  timeSuspects(context);
   recordWrites(context);
   return result ?? nothing;
 }

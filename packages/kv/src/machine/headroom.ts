@@ -3,7 +3,7 @@
  * is charged to the sender's account `headroomBytes`. The accounts have a total limit, so the store stays bounded even
  * though a client can write any key. Callers with full access share the account 0.
  */
-import { type CommandResult, isRecipeRecord, recipeKey } from "@quorate/protocol";
+import { type CommandResult, headroomShare } from "@quorate/protocol";
 import { heldBy, limitOf, usedHeadroom, userShare } from "./accounts.ts";
 import { quotaRefusal } from "./limits.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
@@ -15,15 +15,14 @@ export function admitWrites(
   growth: number,
 ): CommandResult | undefined {
   const refusal = quotaRefusal(context, growth);
-  if (refusal === undefined || writes.some(({ key, put }) => put !== undefined && !isRecipeRecord(key)))
-    return refusal;
+  if (refusal === undefined) return undefined;
   const { state, user, isLimited } = context;
   const accounts = state.accounts.headroomBytes;
-  // The history of schedules keeps growing, so it must leave room for the other records.
-  const addsHistory = writes.some(
-    ({ key, put }) => put !== undefined && key.startsWith(recipeKey("run", "")),
+  const share = writes.reduce(
+    (least, { key, put }) => (put ? Math.min(least, headroomShare(key)) : least),
+    1,
   );
-  const limit = limitOf(state, "headroomBytes") / (addsHistory ? 2 : 1);
+  const limit = limitOf(state, "headroomBytes") * share;
   const held = (accounts.get(user) ?? 0) + growth;
   if (usedHeadroom(state) + growth > limit || (isLimited && held > limit * userShare)) return refusal;
   accounts.set(user, held);

@@ -14,7 +14,6 @@ import {
   maxLeases,
   maxWaitersPerName,
   plainCandidacy,
-  recipeKey,
   sessionWindow,
   type TimerProgress,
 } from "@quorate/protocol";
@@ -83,8 +82,6 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
   const leases = command.names.map((name) => leaseOf(context.state, name));
   const acquisition = acquisitionOf(sender, command, leases);
   const { names, priority, candidate, capacity } = acquisition;
-  const conflict = capacityConflict(leases[0] as LeaseState, capacity);
-  if (conflict !== undefined) return conflict;
   if (command.downgrades !== undefined) return downgrade(context, acquisition, command.downgrades);
   const reason = limitProblem(context, sender.session, leases) ?? tooManyHolders(command, leases);
   if (reason !== undefined) return { kind: "refused", reason };
@@ -137,18 +134,6 @@ function acquisitionOf(sender: Sender, command: Acquire, leases: readonly LeaseS
     breakAfterMs: undefined,
     handover: false,
   };
-}
-
-/** The participants of a double barrier must agree on the capacity. Otherwise they could deadlock. */
-function capacityConflict({ name, grants, queue }: LeaseState, capacity: number): CommandResult | undefined {
-  if (capacity === 0 || !name.startsWith(recipeKey("double-barrier", ""))) return undefined;
-  const isShared = (other: Acquisition): boolean => other.capacity > 0;
-  const inUse = (grants.find(isShared) ?? queue.find(isShared))?.capacity ?? capacity;
-  if (inUse === capacity) return undefined;
-  const reason =
-    `The lease is in use with capacity ${inUse}, but this request has capacity ${capacity}. ` +
-    "The capacity can change only while the lease has no shared holder or waiter.";
-  return { kind: "malformed", reason };
 }
 
 /** Replaces an exclusive grant with a shared one. The new term invalidates the exclusive fencing token. */

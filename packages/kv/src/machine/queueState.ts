@@ -5,7 +5,13 @@
  *                 ▲          ▲         │
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
  */
-import type { ByteString, Format, MessageState } from "@quorate/protocol";
+import {
+  type ByteString,
+  type CommandOf,
+  type Format,
+  type MessageState,
+  maxCrashes,
+} from "@quorate/protocol";
 import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
 import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
@@ -22,42 +28,32 @@ export interface Message {
   readonly hash: number;
   readonly state: MessageState;
   readonly orderingKey: ByteString | undefined;
+  readonly deduplication: CommandOf<"sendMessage">["deduplication"];
   /** Orders the messages of one `orderingKey`: the revision of the send or of the latest redrive. */
   readonly keyPosition: number;
-  /** Orders the deliveries of the queue. Like `keyPosition`, but also raised when a suspect times out. */
+  /** Orders the deliveries of the queue: the revision at which the message became due. */
   readonly position: number;
   readonly attempts: number;
-  /** The number of deliveries that timed out since the last one that was answered. */
-  readonly timeouts: number;
-  /** A `suspect` may have crashed its receivers. An `overdue` suspect no longer waits for an idle session. */
-  readonly suspicion: "none" | "suspect" | "overdue";
+  /** How many of the attempts have timed out. */
+  readonly crashes: number;
   /** Why the latest failed delivery failed, or "". */
   readonly reason: ByteString;
-  /** When a delayed message is due, in Unix milliseconds. */
+  /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** Set exactly if the message is in flight. */
   readonly delivery: Delivery | undefined;
-  /** Ends the current state. For a ready suspect, it ends the wait for an idle session. */
+  /** Ends the current state. */
   readonly timer: MessageTimer | undefined;
 }
 
 export interface Delivery {
   /** The fencing token, which is the revision of the receive. */
   readonly term: number;
-  readonly session: number;
   readonly holder: ByteString;
   readonly maxAttempts: number;
   readonly retentionMs: number;
   /** The serial of the latest extension. */
   readonly serial: number;
-  /** True if the message is a suspect, or if its session has had no other message of the queue at the same time. */
-  readonly isAlone: boolean;
-}
-
-/** What one session has in flight from one queue. `aloneId` is the id of its message that is alone, or 0. */
-interface Holding {
-  readonly count: number;
-  readonly aloneId: number;
 }
 
 export interface QueueState {
@@ -73,7 +69,9 @@ export interface QueueState {
   readonly available: OrderedMap<Message, undefined>;
   /** The messages that have an `orderingKey` and are not dead. Only the first of each key can be delivered. */
   readonly keyed: OrderedMap<Message, undefined>;
-  readonly holdings: OrderedMap<number, Holding>;
+  /** Replaces `available` for the messages that one more crash would end. Only one of them can be in flight. */
+  readonly lastChance: OrderedMap<Message, undefined>;
+  lastChanceInFlight: number;
 }
 
 export interface Queues {
@@ -106,8 +104,10 @@ export function queuesView({ byName, delayed, bytes }: Queues): Queues {
   return { byName: byName.clone(), delayed: delayed.clone(), bytes };
 }
 
-export function bytesOfMessage({ name, value, orderingKey = "" }: Message): number {
-  return messageOverheadBytes + name.length + value.length + orderingKey.length;
+export function bytesOfMessage({ name, value, orderingKey = "", deduplication }: Message): number {
+  return (
+    messageOverheadBytes + name.length + value.length + orderingKey.length + (deduplication?.id.length ?? 0)
+  );
 }
 
 /** Hashes the parts of a message that never change. */
@@ -117,10 +117,9 @@ export function hashOfContent(message: Pick<Message, "name" | "value" | "format"
 }
 
 function hashOfMessage(message: Message): number {
-  const { id, state, keyPosition, position, attempts, timeouts, suspicion, reason, delivery, timer } =
-    message;
-  const counts = [id, keyPosition, position, attempts, timeouts, message.atMs, timer?.dueMs ?? 0];
-  const others = [hashOfKey(state), hashOfKey(suspicion), hashOfKey(reason), delivery?.term ?? 0];
+  const { id, state, keyPosition, position, attempts, crashes, reason, delivery, timer } = message;
+  const counts = [id, keyPosition, position, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
+  const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0];
   return others.reduce(mixNumber, counts.reduce(mixNumber, message.hash));
 }
 
@@ -166,7 +165,8 @@ function mutableQueue(store: Store, name: ByteString): QueueState {
     },
     available: found?.available.clone() ?? createOrderedMap(byPosition),
     keyed: found?.keyed.clone() ?? createOrderedMap(byOrderingKey),
-    holdings: found?.holdings.clone() ?? createNumberMap(),
+    lastChance: found?.lastChance.clone() ?? createOrderedMap(byPosition),
+    lastChanceInFlight: found?.lastChanceInFlight ?? 0,
   };
   queues.byName.set(name, queue);
   if (found === undefined) countBytes(store, queueOverheadBytes);
@@ -198,12 +198,16 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
   const queue = mutableQueue(store, message.name);
   const isKeyed = message.orderingKey !== undefined;
   const oldFirst = isKeyed ? firstOfKey(queue, message) : before;
-  if (oldFirst?.state === "ready") queue.available.delete(oldFirst);
+  if (oldFirst?.state === "ready") queue[lineOf(oldFirst)].delete(oldFirst);
   if (before !== undefined) index(store, queue, before, -1);
   if (after !== undefined) index(store, queue, after, 1);
   const newFirst = isKeyed ? firstOfKey(queue, message) : after;
-  if (newFirst?.state === "ready") queue.available.set(newFirst, undefined);
+  if (newFirst?.state === "ready") queue[lineOf(newFirst)].set(newFirst, undefined);
   removeIfUnused(store, queue);
+}
+
+function lineOf({ crashes }: Message): "available" | "lastChance" {
+  return crashes + 1 < maxCrashes ? "available" : "lastChance";
 }
 
 function firstOfKey({ keyed }: QueueState, message: Message): Message | undefined {
@@ -213,18 +217,13 @@ function firstOfKey({ keyed }: QueueState, message: Message): Message | undefine
 
 /** Adds a message to the maps and counts if `sign` is 1, or removes it if `sign` is -1. */
 function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1): void {
-  const { id, state, timer, delivery } = message;
+  const { id, state, timer } = message;
   const { pending, running } = store.keyTimers;
   update(queue.messages[state], id, message, sign);
   if (state === "delayed") update(store.queues.delayed, message, undefined, sign);
   if (state !== "dead" && message.orderingKey !== undefined) update(queue.keyed, message, undefined, sign);
   if (timer !== undefined) update(timer.dueMs === 0 ? pending : running, timer, undefined, sign);
-  if (delivery !== undefined) {
-    const held = queue.holdings.get(delivery.session) ?? { count: 0, aloneId: 0 };
-    const count = held.count + sign;
-    const aloneId = delivery.isAlone ? Math.max(0, sign * id) : held.aloneId;
-    update(queue.holdings, delivery.session, { count, aloneId }, count);
-  }
+  if (state === "inFlight" && lineOf(message) === "lastChance") queue.lastChanceInFlight += sign;
   addToDigest(store.digest, hashOfMessage(message), sign);
   const bytes = sign * bytesOfMessage(message);
   queue.bytes += bytes;

@@ -406,10 +406,8 @@ export interface ApplyContext {
   readonly touched: Set<ByteString>;
   /** Sessions that ended or whose acquisitions changed. */
   readonly sessions: Set<number>;
-  /** The queues that changed or were received from, if any. */
-  queues: Set<ByteString> | undefined;
-  /** The session that tried to receive messages. */
-  receiver: number | undefined;
+  /** The queues that changed or were received from, each with the reason of a delivery that failed, or "". */
+  queues: Map<ByteString, ByteString> | undefined;
 }
 
 export function createContext(
@@ -433,7 +431,6 @@ export function createContext(
     touched: new Set(),
     sessions: new Set(),
     queues: undefined,
-    receiver: undefined,
   };
 }
 

@@ -34,7 +34,7 @@ import { ClientConnection } from "./connections/clientConnection.ts";
 import { Relays } from "./connections/relays.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
 import { WatchService } from "./connections/watchService.ts";
-import { RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
+import { type HandlerOptions, RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
 import type { MembershipService } from "./handlers/members.ts";
 import { QueueLines } from "./handlers/queues.ts";
@@ -58,18 +58,8 @@ export interface ServerPorts {
   readonly logger: Logger;
 }
 
-export interface ServerOptions {
-  readonly pid: number;
-  /** This node's advertised address. */
-  readonly address: string;
-  readonly configuredPeers: Readonly<Record<string, string>>;
+export interface ServerOptions extends Omit<HandlerOptions, "minSessionTtlMs"> {
   readonly isVolatile?: boolean | undefined;
-  /** See `JoinOptions.minRevision`. */
-  readonly minRevision?: number | undefined;
-  /** See `NodeOptions.revisionFromClock`. */
-  readonly revisionFromClock?: boolean | undefined;
-  /** See `NodePorts.warnings`. */
-  readonly warnings?: (() => readonly string[]) | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;

@@ -34,9 +34,11 @@ import {
   viewOf,
   writeContent,
 } from "../machine/index.ts";
+import { QueueMonitor } from "./queueMonitor.ts";
 
 export interface MachineHost {
   readonly store: StoreState;
+  readonly queues: QueueMonitor;
   readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
   readonly features: Features;
   /**
@@ -76,6 +78,7 @@ export function createMachineHost(
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
     if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
     if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
+    host.queues.applied(applied);
     if (applied.queues !== undefined) host.onQueuesChanged(applied);
     if (applied.machine !== undefined) host.onMachineChanged(applied.machine);
     host.onApplied(entry);
@@ -83,6 +86,7 @@ export function createMachineHost(
   };
   const host: MachineHost = {
     store,
+    queues: new QueueMonitor(store),
     features,
     machine: {
       versions: {

@@ -2,7 +2,6 @@
 
 import { invalidArgument, onAbort, QuorateError } from "@quorate/base";
 import type { Cluster, ClusterStatus } from "@quorate/client";
-import { suspendedPrefix } from "@quorate/client/internal";
 import type { Guard } from "@quorate/kv";
 import { notCaughtUp } from "@quorate/kv";
 import {
@@ -19,7 +18,7 @@ import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
 import type { AlarmScan } from "../http/jobAlarms.ts";
 import type { MetricSources } from "../http/metrics.ts";
-import type { JobAlarms, Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
+import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
 import { processSupervision } from "./supervision.ts";
 import { readRows, type View, type ViewRequest } from "./views.ts";
 
@@ -45,7 +44,6 @@ const processActions: readonly ProcessAction[] = [
 ];
 const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000 };
 const maxShownAlarms = 50;
-const alarmTabs = { schedule: "schedules", queue: "queues", lead: "workers", shards: "workers" };
 
 export class Dashboard {
   readonly #sources: DashboardSources;
@@ -80,26 +78,8 @@ export class Dashboard {
     return this.#read(request, guard, "monitor", loadOf(this.#sources));
   }
 
-  /** Returns the alarms of the jobs that the caller may read. A monitor gets all alarms, as in `/metrics`. */
   alarms(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
-    const scan = this.#alarms;
-    const isReadable = (key: string) => guard.lacks([mayRead(key)]) === undefined;
-    const isShown = (key: string) => guard.lacks("monitor") === undefined || isReadable(key);
-    function* read(): Steps<JobAlarms> {
-      const filter = guard.lacks("monitor") === undefined ? undefined : isReadable;
-      const { alarms, total, isComplete } = yield* scan.read(maxShownAlarms, filter);
-      // Check again, because a permission may have been revoked between two steps.
-      const shown = alarms
-        .filter(({ key }) => isShown(key))
-        .map(({ key, kind, name, lease, message, error }) => ({
-          tab: alarmTabs[kind],
-          name: lease ?? name,
-          message,
-          error: isReadable(key) ? error : undefined,
-        }));
-      return { alarms: shown, total, isComplete };
-    }
-    return this.#read(request, guard, "user", read());
+    return this.#read(request, guard, "user", this.#alarms.read(maxShownAlarms, guard));
   }
 
   list(view: View<unknown>, request: HttpRequest, guard: Guard): Promise<HttpResponse> {
@@ -112,6 +92,7 @@ export class Dashboard {
     const asked: ViewRequest = {
       prefix: range.from,
       query,
+      host,
       nowMs: clock.wallMs(),
       mayWrite: (key) => guard.lacks([mayWrite(key)]) === undefined,
     };
@@ -148,15 +129,12 @@ export class Dashboard {
 
   queue(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query, signal } = request;
-    return this.#act(request, guard, (cluster) =>
-      cluster.queue(query.get("name") ?? "")[chosen(query, ["pause", "resume", "redrive"])]({ signal }),
-    );
-  }
-
-  resumeWork(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
-    const { query, signal } = request;
-    const key = suspendedPrefix + query.get("name");
-    return this.#act(request, guard, async ({ kv }) => (await kv.delete(key, { signal })).deleted);
+    return this.#act(request, guard, (cluster) => {
+      const [queue, id] = [cluster.queue(query.get("name") ?? ""), query.get("id")];
+      const action = chosen(query, ["pause", "resume", "redrive", "cancel"]);
+      if (action === "cancel") return queue.cancel(id ?? "", { signal });
+      return queue[action]({ signal, ...(id !== null && { id }) });
+    });
   }
 
   control({ query, signal }: HttpRequest, guard: Guard): HttpResponse {

@@ -3,17 +3,17 @@
  * store. The rows come from this node's copy of the store, so the lists also work without a quorum. The store may
  * change after one row is read and before the next.
  */
-import { scheduleKey, suspendedPrefix } from "@quorate/client/internal";
+import type { MachineHost } from "@quorate/kv";
 import {
   type Acquisition,
   getLease,
-  getQueue,
   listPairs,
   listSessions,
   peekMessages,
   type StoreState,
 } from "@quorate/kv/machine";
 import {
+  assignmentHead,
   type ByteString,
   decodeUtf8,
   isUtf8,
@@ -24,11 +24,12 @@ import {
   recipeRoot,
   recipeSeparator,
   type StoredKeyValue,
+  scheduleKey,
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
-import { firstQueueKey, queueRoot, scheduleAlarms, suspensionOf } from "../http/jobAlarms.ts";
+import { firstQueueKey, queueRoot, scheduleAlarms } from "../http/jobAlarms.ts";
 import { scheduleOf } from "../http/scheduleMetrics.ts";
 import { countOf, parseJson, textOf } from "../http/userData.ts";
 import type {
@@ -43,7 +44,6 @@ import type {
   ScheduleRow,
   SessionRow,
   ShardsRow,
-  SuspendedRow,
 } from "./browser/model.ts";
 
 export interface View<Row> {
@@ -63,6 +63,7 @@ export interface ViewRequest {
   /** The view's root followed by the requested prefix. */
   readonly prefix: ByteString;
   readonly query: URLSearchParams;
+  readonly host: MachineHost;
   readonly nowMs: number;
   mayWrite(key: ByteString): boolean;
 }
@@ -77,14 +78,9 @@ const previewBytes = 160;
 const detailBytes = 16_384;
 const maxErrorLength = 1_024;
 const maxCandidates = 16;
-const maxShards = 64;
 const maxMembers = 64;
 /** An assignment can be large, so only this many bytes are read. */
 const assignmentHeadBytes = 32_768;
-/** Matches the start of an assignment: the number of shards, and the first keys as JSON strings. */
-const assignmentHead = new RegExp(
-  String.raw`^\{"total":(\d{1,9}),"keys":\[((?:,?"(?:[^"\\]|\\.)*"){0,${maxShards}})`,
-);
 
 export function* readRows<Row>(
   store: StoreState,
@@ -299,16 +295,13 @@ export const groupsView: View<GroupRow> = recipeView("group", 10, (store, base, 
 export const queuesView: View<QueueRow> = {
   root: queueRoot,
   pageSize: 25,
-  first(store, { from, to }, request) {
+  first(_store, { from, to }, { host, query, nowMs, mayWrite }) {
     // The store keeps no record of an empty queue, but the page can still show one by name.
-    const key = request.query.has("exact") ? from : firstQueueKey(store, from);
+    const key = query.has("exact") ? from : firstQueueKey(host, from, nowMs);
     if (key === undefined || key >= to) return undefined;
-    const name = key.slice(queueRoot.length);
-    const isWritable = request.mayWrite(key);
-    return {
-      next: keyAfter(key),
-      row: () => ({ ...getQueue(store, name), name: textOfByteString(name), isWritable }),
-    };
+    const queue = host.queues.report(key.slice(queueRoot.length), nowMs);
+    const texts = { name: textOfByteString(queue.name), lastError: textOfByteString(queue.lastError) };
+    return { next: keyAfter(key), row: () => ({ ...queue, ...texts, isWritable: mayWrite(key) }) };
   },
 };
 
@@ -316,30 +309,15 @@ export const queuesView: View<QueueRow> = {
 export const deadLettersView: View<DeadLetterRow> = {
   root: queueRoot,
   pageSize: 25,
-  first(store, { from }, { prefix }) {
+  first(store, { from }, { prefix, mayWrite }) {
     if (!prefix.endsWith(recipeSeparator)) return undefined;
     const name = prefix.slice(queueRoot.length, -1);
     const query = { name, state: "dead", from: Number(from.slice(prefix.length)) || 0, limit: 1 } as const;
     const [message] = peekMessages(store, query).messages;
     if (message === undefined) return undefined;
-    const { id, attempts, reason } = message;
-    const row = () => ({
-      id,
-      attempts,
-      reason: textOfByteString(reason),
-      body: preview(message, maxErrorLength),
-    });
+    const { id, attempts, atMs } = message;
+    const [reason, body] = [textOfByteString(message.reason), preview(message, maxErrorLength)];
+    const row = () => ({ id, attempts, atMs, reason, body, isWritable: mayWrite(prefix) });
     return { next: `${prefix}${id + 1}`, row };
-  },
-};
-
-export const suspendedView: View<SuspendedRow> = {
-  root: suspendedPrefix,
-  pageSize: 25,
-  first(store, range, request) {
-    const pair = firstPair(store, range);
-    if (pair === undefined) return undefined;
-    const row = () => ({ ...suspensionOf(pair), isWritable: request.mayWrite(pair.key) });
-    return { next: keyAfter(pair.key), row };
   },
 };

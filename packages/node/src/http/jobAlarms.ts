@@ -1,41 +1,39 @@
 /**
- * Finds the jobs that need an operator. The dashboard and the metric `quorate_job_alarm` both use these definitions.
+ * Finds the jobs that need an operator. The dashboard, `quorate status` and the metrics all use these definitions.
  * The node looks for alarms only while one of them asks.
  */
 
 import type { Clock } from "@quorate/base";
-import { type Metric, type Suspension, scheduleKey, suspendedPrefix } from "@quorate/client/internal";
-import { getQueue, listPairs, listQueues, peekMessages, type StoreState } from "@quorate/kv/machine";
+import type { Metric } from "@quorate/client/internal";
+import type { Guard, MachineHost } from "@quorate/kv";
+import { listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
 import {
+  attemptsIn,
+  attemptsPrefix,
   type ByteString,
   maxLeaseNameBytes,
+  mayRead,
+  type ResponseBody,
   recipeKey,
-  type StoredKeyValue,
+  scheduleKey,
   textOfByteString,
 } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
 import { maxStateBytes, type Schedule, scheduleOf } from "./scheduleMetrics.ts";
-import { countOf, parseJson, selectNames, textOf } from "./userData.ts";
+import { parseJson, selectNames, textOf } from "./userData.ts";
 
 export interface Alarm {
   readonly kind: "schedule" | "queue" | "lead" | "shards";
   readonly name: string;
-  /** The lease of suspended work. */
-  readonly lease?: string;
-  readonly problem: "failing" | "overdue" | "deadLetters" | "suspended";
+  readonly problem: "failing" | "overdue" | "deadLetters" | "backlog";
   /** Contains no data of the job except its name, so the `monitor` role may read it. */
   readonly message: string;
   /** Requires read permission for the job. */
-  readonly error?: string;
-}
-
-interface SuspendedWork extends Pick<Suspension, "name" | "attempts" | "reason"> {
-  readonly lease: string;
-  readonly shard: string | undefined;
+  readonly error?: string | undefined;
 }
 
 interface Alarms {
-  readonly alarms: readonly (Alarm & { readonly key: ByteString })[];
+  readonly alarms: readonly Alarm[];
   readonly total: number;
   readonly isComplete: boolean;
 }
@@ -43,13 +41,15 @@ interface Alarms {
 /** One kind of job. The key of a job is the name for which a user needs read permission. */
 interface Source {
   readonly root: ByteString;
-  firstFrom(store: StoreState, from: ByteString): ByteString | undefined;
-  alarms(store: StoreState, key: ByteString, nowMs: number): readonly Alarm[];
+  firstFrom(host: MachineHost, from: ByteString, nowMs: number): ByteString | undefined;
+  alarms(host: MachineHost, key: ByteString, nowMs: number): readonly Alarm[];
 }
 
 export const queueRoot: ByteString = recipeKey("queue", "");
 const shardLease = new RegExp(`^${recipeKey("shards", "([^#]*)", "shard/(.*)")}$`, "s");
 const overdueMs = 60_000;
+/** The age of a ready message that raises an alarm. Without workers, `overdueMs` applies. */
+const backlogMs = 900_000;
 /** The number of jobs of each kind that a pass checks. */
 const maxJobs = 25_000;
 /** The cost that one request may add to a pass. Finding a job costs 1, and so does each KiB that is parsed. */
@@ -76,7 +76,7 @@ export function scheduleAlarms(
   const failures = state.consecutiveFailures;
   if (failures > 0) {
     const text = failures === 1 ? "failed in its last run" : `failed in its last ${failures} runs`;
-    alarms.push({ ...alarm("failing", text), error: textOf(state.lastRun?.error) });
+    alarms.push({ ...alarm("failing", text), error: textOf(state.lastRun?.error, 500) });
   }
   if (state.nextMs === null) return alarms;
   const { grants = [], past = [] } = store.leases.get(key) ?? {};
@@ -88,53 +88,57 @@ export function scheduleAlarms(
   return alarms;
 }
 
-function firstKey(store: StoreState, from: ByteString): ByteString | undefined {
+function firstKey({ store }: MachineHost, from: ByteString): ByteString | undefined {
   return listPairs(store, { from, to: "" }, { limit: 1, reverse: false, keysOnly: true }).pairs[0]?.key;
 }
 
-export function firstQueueKey(store: StoreState, from: ByteString): ByteString | undefined {
-  if (!from.startsWith(queueRoot)) return undefined;
-  const [queue] = listQueues(store, { prefix: "", from: from.slice(queueRoot.length), limit: 1 }).queues;
-  return queue && queueRoot + queue.name;
+export function firstQueueKey(
+  { queues }: MachineHost,
+  from: ByteString,
+  nowMs: number,
+): ByteString | undefined {
+  const name = from.startsWith(queueRoot) ? queues.firstName(from.slice(queueRoot.length), nowMs) : undefined;
+  return name && queueRoot + name;
 }
 
-function queueAlarms(store: StoreState, key: ByteString): Alarm[] {
-  const { dead, name: stored } = getQueue(store, key.slice(queueRoot.length));
-  if (dead === 0) return [];
-  const name = textOfByteString(stored);
-  const [oldest] = peekMessages(store, { name: stored, state: "dead", from: 0, limit: 1 }).messages;
-  const message = `The queue ${JSON.stringify(name)} has ${dead === 1 ? "a dead letter" : `${dead} dead letters`}.`;
-  const error = textOf(textOfByteString(oldest?.reason ?? ""));
-  return [{ kind: "queue", name, problem: "deadLetters", message, error }];
+function queueAlarms({ store, queues }: MachineHost, key: ByteString, nowMs: number): Alarm[] {
+  const queue = queues.report(key.slice(queueRoot.length), nowMs);
+  const { dead, workers, oldestReadyAgeMs: ageMs } = queue;
+  const name = textOfByteString(queue.name);
+  const alarms: Alarm[] = [];
+  const raise = (problem: Alarm["problem"], text: string, error: ByteString): void => {
+    const message = `The queue ${JSON.stringify(name)} has ${text}.`;
+    alarms.push({ kind: "queue", name, problem, message, error: textOfByteString(error) });
+  };
+  const [oldest] = peekMessages(store, { name: queue.name, state: "dead", from: 0, limit: 1 }).messages;
+  if (oldest) raise("deadLetters", dead === 1 ? "a dead letter" : `${dead} dead letters`, oldest.reason);
+  const backlog = `a backlog of ${Math.floor(ageMs / 60_000)} min${workers > 0 ? "" : " and no workers"}`;
+  if (!queue.isPaused && ageMs > (workers > 0 ? backlogMs : overdueMs))
+    raise("backlog", backlog, queue.lastError);
+  return alarms;
 }
 
 /** Takes the name from the key, because the writer of the value could claim to be any other job. */
-export function suspensionOf({ key, value }: StoredKeyValue): SuspendedWork {
-  const lease = textOfByteString(
-    key.slice(suspendedPrefix.length, suspendedPrefix.length + maxLeaseNameBytes),
-  );
-  const [, name = lease, shard] = shardLease.exec(lease) ?? [];
-  const { attempts, reason }: Suspension = Object(parseJson(value, maxStateBytes));
-  return { lease, name, shard, attempts: countOf(attempts), reason: textOf(reason, 1_024) };
-}
-
-function suspensionAlarms(store: StoreState, key: ByteString): Alarm[] {
+function attemptAlarms({ store }: MachineHost, key: ByteString): Alarm[] {
   const pair = store.pairs.get(key);
-  if (pair === undefined) return [];
-  const { lease, name, shard, reason } = suspensionOf(pair);
+  const { failures, crashes, reason } = attemptsIn(pair && parseJson(pair.value, maxStateBytes));
+  // One crash is an ordinary failover.
+  if (failures < 1 && crashes < 2) return [];
+  const lease = textOfByteString(key.slice(attemptsPrefix.length).slice(0, maxLeaseNameBytes));
+  const [, name = lease, shard] = shardLease.exec(lease) ?? [];
   const subject = shard === undefined ? "the leader" : `shard ${JSON.stringify(shard)}`;
-  const message = `The work of ${subject} of ${JSON.stringify(name)} is suspended, because it keeps failing.`;
+  const message = `The work of ${subject} of ${JSON.stringify(name)} is failing.`;
   const kind = shard === undefined ? "lead" : "shards";
-  return [{ kind, name, lease, problem: "suspended", message, error: textOf(reason) }];
+  return [{ kind, name, problem: "failing", message, error: textOf(reason, 500) }];
 }
 
 const sources: readonly Source[] = [
-  { root: suspendedPrefix, firstFrom: firstKey, alarms: suspensionAlarms },
+  { root: attemptsPrefix, firstFrom: firstKey, alarms: attemptAlarms },
   { root: queueRoot, firstFrom: firstQueueKey, alarms: queueAlarms },
   {
     root: scheduleKey(""),
     firstFrom: firstKey,
-    alarms(store, key, nowMs) {
+    alarms({ store }, key, nowMs) {
       const pair = store.pairs.get(key);
       const schedule = pair && scheduleOf(store, pair);
       return schedule === undefined ? [] : scheduleAlarms(store, schedule, nowMs);
@@ -152,7 +156,7 @@ interface Finding {
  * every job. A pass only selects jobs. Their alarms are read again for each response.
  */
 export class AlarmScan {
-  readonly #host: { readonly store: StoreState };
+  readonly #host: MachineHost;
   readonly #clock: Clock;
   #findings = new Map<ByteString, Finding>();
   #pass: Generator<unknown, void> | undefined;
@@ -160,13 +164,23 @@ export class AlarmScan {
   /** The start of the last pass that checked every job. */
   #checkedMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ host, clock }: { readonly host: { readonly store: StoreState }; readonly clock: Clock }) {
+  constructor({ host, clock }: { readonly host: MachineHost; readonly clock: Clock }) {
     this.#host = host;
     this.#clock = clock;
   }
 
-  /** Returns about `limit` alarms of the jobs that `isShown` accepts, and the number of all alarms of those jobs. */
-  *read(limit: number, isShown: (key: ByteString) => boolean = () => true): Steps<Alarms> {
+  /** Answers the request `listAlarms`. */
+  *list(guard: Guard): Steps<ResponseBody> {
+    const { alarms, total, isComplete } = yield* this.read(100, guard);
+    const texts = alarms.map(({ message, error }) => (error ? `${message} ${error}` : message));
+    if (total > texts.length) texts.push(`And ${total - texts.length} more.`);
+    return { kind: "alarms", alarms: texts, isComplete };
+  }
+
+  /** Returns about `limit` alarms of the jobs that the caller may read, and their total. A monitor gets all alarms. */
+  *read(limit: number, guard?: Guard): Steps<Alarms> {
+    const isReadable = (key: string) => guard?.lacks([mayRead(key)]) === undefined;
+    const isShown = (key: string) => guard?.lacks("monitor") === undefined || isReadable(key);
     yield* this.#advance();
     const alarms: (Alarm & { readonly key: ByteString })[] = [];
     let total = 0;
@@ -180,12 +194,16 @@ export class AlarmScan {
         continue;
       }
       examined += 1;
-      const current = source.alarms(this.#host.store, key, this.#clock.wallMs());
+      const current = source.alarms(this.#host, key, this.#clock.wallMs());
       total += current.length;
       alarms.push(...current.map((alarm) => ({ ...alarm, key })));
       yield;
     }
-    return { alarms, total, isComplete: this.#clock.nowMs() - this.#checkedMs < maxAgeMs };
+    // Check again, because a permission may have been revoked between two steps.
+    const shown = alarms
+      .filter(({ key }) => isShown(key))
+      .map(({ key, error, ...alarm }) => ({ ...alarm, error: isReadable(key) ? error : undefined }));
+    return { alarms: shown, total, isComplete: this.#clock.nowMs() - this.#checkedMs < maxAgeMs };
   }
 
   *#advance(): Steps {
@@ -203,13 +221,13 @@ export class AlarmScan {
     let pauseMs = pause.minMs;
     let isComplete = true;
     for (const source of sources) {
-      const firstFrom = (from: ByteString) => source.firstFrom(this.#host.store, from);
+      const firstFrom = (from: ByteString) => source.firstFrom(this.#host, from, this.#clock.wallMs());
       const keys = yield* selectNames(this.#host.store, [source.root], maxJobs, firstFrom);
       isComplete &&= keys.length < maxJobs;
       pauseMs += keys.length * pause.perJobMs;
       for (const key of keys) {
         const { store } = this.#host;
-        const finding = { source, count: source.alarms(store, key, this.#clock.wallMs()).length };
+        const finding = { source, count: source.alarms(this.#host, key, this.#clock.wallMs()).length };
         if (finding.count > 0) for (const each of [found, this.#findings]) each.set(key, finding);
         yield Math.ceil(Math.min(maxStateBytes, store.pairs.get(key)?.value.length ?? 1) / 1_024) || 1;
       }
@@ -221,12 +239,12 @@ export class AlarmScan {
 }
 
 export function alarmMetric(alarms: readonly Alarm[]): Metric {
-  // Several shards of one set can be suspended, and Prometheus rejects duplicate series.
+  // Several shards of one set can fail, and Prometheus rejects duplicate series.
   const distinct = new Map(alarms.map((alarm) => [`${alarm.kind} ${alarm.problem} ${alarm.name}`, alarm]));
   return {
     name: "job_alarm",
     kind: "gauge",
-    help: "1 for each job that is failing, overdue or suspended, or has dead letters",
+    help: "1 for each job that is failing or overdue, or has dead letters or an old backlog",
     samples: [...distinct.values()].map(({ kind, name, problem }) => ({
       labels: { kind, name, problem },
       value: 1,

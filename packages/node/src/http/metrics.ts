@@ -11,8 +11,14 @@ import {
   type Sample,
 } from "@quorate/client/internal";
 import type { ClientServer, MachineHost } from "@quorate/kv";
-import { createKeyMap, getLease, getQueue, revision } from "@quorate/kv/machine";
-import { type ByteString, type CommandResult, recipeKey, textOfByteString } from "@quorate/protocol";
+import { createKeyMap, getLease, revision } from "@quorate/kv/machine";
+import {
+  type ByteString,
+  type CommandResult,
+  messageStates,
+  recipeKey,
+  textOfByteString,
+} from "@quorate/protocol";
 import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from "@quorate/raft";
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
@@ -98,7 +104,7 @@ export class NodeMetrics {
       ...diskSpace(status),
       ...leases,
       ...scheduleMetrics(schedules),
-      queues,
+      ...queues,
       alarmMetric(alarms),
       ...metricsOf(this.#sources.metrics()),
     ];
@@ -245,17 +251,26 @@ export class NodeMetrics {
     ];
   }
 
-  *#queues(limit: number): Steps<Metric> {
-    const { host } = this.#sources;
-    const samples: Sample[] = [];
-    const firstFrom = (from: ByteString) => firstQueueKey(host.store, from);
+  *#queues(limit: number): Steps<Metric[]> {
+    const { host, clock } = this.#sources;
+    const [messages, ages, workers, rates]: [Sample[], Sample[], Sample[], Sample[]] = [[], [], [], []];
+    const firstFrom = (from: ByteString) => firstQueueKey(host, from, clock.wallMs());
     for (const key of yield* selectNames(host.store, [queueRoot], limit, firstFrom)) {
-      const queue = getQueue(host.store, key.slice(queueRoot.length));
-      for (const state of ["ready", "delayed", "inFlight", "dead"] as const)
-        samples.push({ labels: { name: textOfByteString(queue.name), state }, value: queue[state] });
+      const queue = host.queues.report(key.slice(queueRoot.length), clock.wallMs());
+      const labels = { name: textOfByteString(queue.name) };
+      for (const state of messageStates) messages.push({ labels: { ...labels, state }, value: queue[state] });
+      ages.push({ labels, value: queue.oldestReadyAgeMs / 1_000 });
+      workers.push({ labels, value: queue.workers });
+      rates.push({ labels, value: queue.ackedPerMinute / 60 });
       yield;
     }
-    return { name: "queue_messages", kind: "gauge", help: "Messages in a queue that is not empty", samples };
+    const kind = "gauge";
+    return [
+      { name: "queue_messages", kind, help: "Messages in a queue that is in use", samples: messages },
+      { name: "queue_oldest_ready_seconds", kind, help: "Age of the oldest ready message", samples: ages },
+      { name: "queue_workers", kind, help: "Clients that received in the last minute", samples: workers },
+      { name: "queue_ack_rate", kind, help: "Acks per second, averaged over a minute", samples: rates },
+    ];
   }
 
   *#leases(limit: number): Steps<readonly Metric[]> {

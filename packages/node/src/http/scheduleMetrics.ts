@@ -2,16 +2,18 @@
  * Metrics for the stored state of schedules. The nodes export these metrics, so that an alert can fire even if all
  * application replicas that could run a schedule are down.
  */
+import type { Metric } from "@quorate/client/internal";
+import { listPairs, type StoreState } from "@quorate/kv/machine";
 import {
   isScheduleState,
-  type Metric,
+  maxLeaseNameBytes,
   pauseKey,
   runStatuses,
   type ScheduleState,
+  type StoredKeyValue,
   scheduleKey,
-} from "@quorate/client/internal";
-import { listPairs, type StoreState } from "@quorate/kv/machine";
-import { maxLeaseNameBytes, type StoredKeyValue, textOfByteString } from "@quorate/protocol";
+  textOfByteString,
+} from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
 import { parseJson, selectNames } from "./userData.ts";
 

@@ -38,6 +38,7 @@ export const queueNameField = where(byteString(1, maxQueueNameBytes), (name) =>
   name.includes(recipeSeparator) ? `a queue's name must not contain "${recipeSeparator}"` : undefined,
 );
 export const messageKeyField = byteString(1, maxMessageKeyBytes);
+export const deduplicationField = struct({ id: messageKeyField, windowMs: keyTtlField });
 export const reasonField = byteString(0, maxReasonBytes);
 export const bodyFields = { value: byteArray(maxMessageBytes), format: valueFormat };
 
@@ -71,7 +72,7 @@ export const queueCommands = {
       ...bodyFields,
       maxMessages: positive,
       orderingKey: optional(messageKeyField),
-      deduplication: optional(struct({ id: messageKeyField, windowMs: keyTtlField })),
+      deduplication: optional(deduplicationField),
       delayMs: optional(keyTtlField),
       /** Unix milliseconds. Ignored if `delayMs` is set. */
       atMs: optional(nonNegative),

@@ -44,6 +44,7 @@ export const requestRules: RequestRules = {
   // To route its requests, every client must know the members and the leader.
   status: "user",
   listMembers: "user",
+  listAlarms: "user",
   listAccess: "admin",
   transfer: "admin",
   changeMembers: "admin",

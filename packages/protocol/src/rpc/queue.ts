@@ -38,6 +38,10 @@ const queueReport = struct({
   dead: nonNegative,
   waiting: nonNegative,
   isPaused: boolean,
+  oldestReadyAgeMs: nonNegative,
+  workers: nonNegative,
+  ackedPerMinute: nonNegative,
+  lastError: reasonField,
 });
 export type QueueReport = ValueOf<typeof queueReport>;
 
@@ -46,6 +50,7 @@ const messageReport = struct({
   ...bodyFields,
   attempts: nonNegative,
   reason: reasonField,
+  atMs: nonNegative,
   holder: holderField,
 });
 export type MessageReport = ValueOf<typeof messageReport>;

@@ -153,6 +153,8 @@ export const requestBody = union({
    * query. `position` is that of the previous response, or -1.
    */
   awaitMachine: { ...machineQuery, position: integer(-1) },
+  /** A local read of the alarms of the jobs that the caller may see. */
+  listAlarms: {},
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;

@@ -134,6 +134,8 @@ export const responseBody = union({
   ...queueResponses,
   /** `position` grows with each command of the machine. `result` is undefined if the client's position is current. */
   machineState: { position: nonNegative, result: orUndefined(resultField) },
+  /** If `isComplete` is false, another request checks more jobs. */
+  alarms: { alarms: listOf(truncatedText(maxMessageChars), maxListLimit, 0), isComplete: boolean },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

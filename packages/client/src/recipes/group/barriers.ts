@@ -5,10 +5,10 @@
  * participant writes the keys `present/TERM` and `waiting/TERM`, where TERM is its lease term. A round is one set of
  * participants that enter the barrier together. The oldest waiter starts a round by deleting the `waiting` keys of all
  * the round's participants in one transaction. A slow participant cannot miss the start, because its `waiting` key
- * stays deleted. All keys are attached to sessions, so a crash leaves nothing behind.
+ * stays deleted. All keys are attached to sessions, so a crash leaves nothing behind. Their value is `parties`.
  */
 
-import { AbortScope, within } from "@quorate/base";
+import { AbortScope, invalidArgument, within } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
 import type { Lease } from "../../api/lease.ts";
@@ -89,12 +89,12 @@ async function enter(
   const meter = ports.meters.of("double_barrier", name);
   let acquiring: Promise<Lease> | undefined;
   const arrive = async (signal: AbortSignal): Promise<Participant> => {
-    acquiring = ports.lease.acquire(keyOf(name), { capacity: parties, signal });
+    acquiring = ports.lease.acquire(keyOf(name, `parties/${parties}`), { capacity: parties, signal });
     const lease = await acquiring;
     const keys = ["present", "waiting"].map((part) => keyOf(name, `${part}/${lease.term}`));
     const presence = new Presence(ports, lease, keys);
     using scope = new AbortScope(signal, lease.signal);
-    await within(presence.write(lease.term), scope);
+    await within(presence.write(parties), scope);
     const round = await untilStarted(ports, name, parties, lease, scope.signal).finally(() => lease.check());
     return participantOf(ports, name, lease, presence, round);
   };
@@ -121,7 +121,7 @@ function stateOf(
     entries
       .filter(({ key }) => key.startsWith(keyOf(name, part)))
       .sort((a, b) => a.createRevision - b.createRevision)
-      .map(({ value }) => value);
+      .map(({ key }) => Number(key.slice(keyOf(name, part).length)));
   const waiting = termsOf("waiting/");
   return { waiting, inside: termsOf("present/").filter((term) => !waiting.includes(term)) };
 }
@@ -137,9 +137,15 @@ async function untilStarted(
   signal: AbortSignal,
 ): Promise<readonly number[]> {
   for await (const entries of follow<number>(ports, keyOf(name, ""), signal)) {
-    const { waiting, inside } = stateOf(name, entries);
+    const { waiting, inside } = stateOf(
+      name,
+      entries.filter(({ value }) => value === parties),
+    );
     if (inside.includes(lease.term)) return inside;
     if (!waiting.includes(lease.term)) break;
+    const oldest = entries.reduce((a, b) => (a.createRevision <= b.createRevision ? a : b));
+    if (oldest.value !== parties)
+      throw invalidArgument(`The barrier is in use with ${oldest.value} parties, but parties is ${parties}.`);
     if (inside.length > 0 || waiting.length < parties || waiting[0] !== lease.term) continue;
     // If the transaction's conditions hold, they also prove that no other round has started, because starting a round
     // would have deleted this waiter's key.
@@ -165,7 +171,7 @@ function participantOf(
   async function untilAllLeft(signal: AbortSignal): Promise<void> {
     await presence.removed;
     for await (const entries of follow<number>(ports, keyOf(name, "present/"), signal)) {
-      if (!entries.some(({ value }) => round.includes(value))) return;
+      if (!stateOf(name, entries).inside.some((term) => round.includes(term))) return;
     }
   }
   return {

@@ -23,7 +23,7 @@ export interface QueueRequests {
   ): Promise<Extract<CommandResult, { kind: Kind }> & { readonly clusterId: string }>;
   /** Sends a read or a long poll to the leader. `awaitMessages` is sent for the client's session. */
   request<Kind extends ResponseBody["kind"]>(
-    body: QueueRequest,
+    body: QueueRequest | { readonly kind: "listAlarms" },
     expected: Kind,
     options: RequestOptions,
   ): Promise<Extract<ResponseBody, { kind: Kind }>>;

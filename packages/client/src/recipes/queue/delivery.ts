@@ -138,8 +138,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
     await this.#settle("fail", checkOptions("message.fail", options), encodeReason(reason));
   }
 
-  async release(options: RequestOptions = {}): Promise<void> {
-    await this.#settle("release", checkOptions("message.release", options));
+  async release(options: RequestOptions = {}, delayMs: number = 0): Promise<void> {
+    await this.#settle("release", checkOptions("message.release", options), "", delayMs);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

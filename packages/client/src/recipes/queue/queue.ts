@@ -23,6 +23,7 @@ import type {
   QueueStats,
   QueueWorker,
   ReceiveOptions,
+  RedriveOptions,
   SendOptions,
   SentMessage,
 } from "../../api/queue.ts";
@@ -63,7 +64,7 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
     };
     const own = receivers.get(name) ?? new Receivers(queue, () => receivers.delete(name));
     receivers.set(name, own);
-    return own.add(call) as Promise<QueueMessage<Body>[]>;
+    return own.add(call) as ReturnType<Receive<Body>>;
   };
   const setPaused = async (isPaused: boolean, request: RequestOptions): Promise<void> => {
     await requests.execute({ kind: "pauseQueue", name: nameBytes, isPaused }, "done", request);
@@ -89,7 +90,11 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
       requireSession(queue);
       return startWorker(queue, { receive, workers, closed: closed.signal }, handler, options);
     },
-    cancel: async (id, options = {}) => cancel(queue, id, checkOptions("queue.cancel", options)),
+    async cancel(id, options = {}) {
+      const request = checkOptions("queue.cancel", options);
+      const command = { kind: "cancelMessage", name: nameBytes, id: parseId(id) } as const;
+      return (await requests.execute(command, "messageChanged", request)).outcome === "done";
+    },
     pause: async (options = {}) => setPaused(true, checkOptions("queue.pause", options)),
     resume: async (options = {}) => setPaused(false, checkOptions("queue.resume", options)),
     stats: async (options = {}) => stats(queue, checkOptions("queue.stats", options)),
@@ -111,7 +116,7 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
 function resolveOptions(given: QueueOptions, defaultHolder: string): Required<QueueOptions> {
   const {
     visibilityTimeoutMs = 30_000,
-    maxAttempts = 10,
+    maxAttempts = 45,
     deduplicationWindowMs = 300_000,
     deadLetterRetentionMs = 14 * 86_400_000,
     maxMessages = 250_000,
@@ -223,16 +228,10 @@ function requireState(state: MessageState): MessageState {
   );
 }
 
-async function cancel(
-  { requests, nameBytes }: QueueContext,
-  text: string,
-  request: RequestOptions,
-): Promise<boolean> {
+function parseId(text: string): number {
   const id = typeof text === "string" && /^\d+$/.test(text) ? Number(text) : 0;
-  if (id === 0 || !Number.isSafeInteger(id))
-    throw invalidArgument(`The message id is ${showValue(text)}; pass an id that send() or peek() returned.`);
-  const command = { kind: "cancelMessage", name: nameBytes, id } as const;
-  return (await requests.execute(command, "messageChanged", request)).outcome === "done";
+  if (id > 0 && Number.isSafeInteger(id)) return id;
+  throw invalidArgument(`The message id is ${showValue(text)}; pass an id that send() or peek() returned.`);
 }
 
 async function stats(
@@ -241,9 +240,9 @@ async function stats(
 ): Promise<QueueStats> {
   const [report] = (await requests.request({ kind: "getQueue", name: nameBytes }, "queues", request)).queues;
   if (report === undefined) throw new QuorateError("PROTOCOL_MISMATCH", "The response describes no queue.");
-  const { name: _, ...counts } = report;
+  const { name: _, lastError, ...counts } = report;
   for (const state of ["ready", "delayed", "dead"] as const) meter.set(state, counts[state]);
-  return counts;
+  return { ...counts, lastError: textOfByteString(lastError) || null };
 }
 
 async function peek<Body>(
@@ -257,11 +256,12 @@ async function peek<Body>(
     const query = { name, state, from, limit: Math.min(limit - infos.length, maxListLimit) };
     const page = await requests.request({ kind: "peekMessages", ...query }, "messages", request);
     for (const message of page.messages) {
-      const { id, attempts, reason, holder } = message;
+      const { id, attempts, atMs, reason, holder } = message;
       infos.push({
         id: formatMessageId(id),
         body: decodeValue(message) as Body,
         attempts,
+        atMs,
         ...(reason !== "" && { reason: textOfByteString(reason) }),
         ...(state === "inFlight" && { holder: textOfByteString(holder) }),
       });
@@ -278,11 +278,12 @@ async function changeAll(
   action:
     | { readonly kind: "redriveMessages" }
     | { readonly kind: "purgeMessages"; readonly state: MessageState },
-  request: RequestOptions,
+  { id, ...request }: RedriveOptions,
 ): Promise<number> {
+  const only = id === undefined ? 0 : parseId(id);
   let changed = 0;
   try {
-    for (let range = { from: 0, to: 0 }, options = request; ; ) {
+    for (let range = { from: only, to: only }, options = request; ; ) {
       const done = await requests.execute({ ...action, name, ...range }, "messagesChanged", options);
       changed += done.count;
       if (done.next === 0) return changed;

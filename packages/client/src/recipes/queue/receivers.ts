@@ -219,7 +219,8 @@ export class Receivers {
       this.#ticket = ticket;
       this.#reportStall(undefined);
       if (isTurn) meter.count("woken");
-      return isTurn;
+      // An idle client also receives after each poll, so that all nodes count it as a worker.
+      return true;
     } catch (error) {
       if (signal.aborted) return true;
       // The leader answers a poll halfway through its timeout, unless it is unreachable or has too many waiters.

@@ -2,16 +2,14 @@
 
 import {
   AbortScope,
-  type Backoff,
-  backoffMs,
   type Cancel,
   errorText,
   onAbort,
   QuorateError,
   requireFunction,
-  sleep,
   Wakeup,
 } from "@quorate/base";
+import { maxReasonBytes } from "@quorate/protocol";
 import type { LeaseCheck } from "../../api/lease.ts";
 import type {
   NackOptions,
@@ -25,16 +23,17 @@ import type { StopOptions } from "../../api/recipes.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
-import { failureText, runScopedAttempt } from "../../supervision/attempt.ts";
+import { failureText, retryWaitMs, runScopedAttempt } from "../../supervision/attempt.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import type { QueueContext } from "./context.ts";
+import type { Delivery } from "./delivery.ts";
 import type { ReceiveCall } from "./receivers.ts";
 
 const defaultTimeoutMs = 900_000;
-const maxRetryDelayMs = 3_600_000;
-/** After this many failures in a row, a worker takes one message per pause, so that other workers get the rest. */
-const slowAfterFailures = 5;
-const slowBackoff: Backoff = { firstMs: 100, capMs: 2_000 };
+/** The delay of a message that its handler releases. The worker would otherwise receive only this message. */
+const releaseDelayMs = 1_000;
+/** The nodes count a client as a worker for a minute after each extension. */
+const maxExtensionGapMs = 30_000;
 /**
  * This many abandoned handlers take no slot, so that a message that hangs its handler does not stop one worker after
  * another. Each further one does.
@@ -48,7 +47,7 @@ export type Receive<Body> = (
   waits: boolean,
   options: ReceiveOptions,
   onStall?: ReceiveCall["onStall"],
-) => Promise<QueueMessage<Body>[]>;
+) => Promise<Delivery<Body>[]>;
 
 /** The queue object that starts a worker. */
 interface Owner<Body> {
@@ -99,7 +98,6 @@ class Worker<Body> {
   #unsettled = 0;
   /** The handlers that have not returned, including abandoned ones. */
   #calls = 0;
-  #failures = 0;
 
   constructor(
     queue: QueueContext,
@@ -148,18 +146,12 @@ class Worker<Body> {
 
   /** Keeps the slots filled until `signal` aborts. */
   async #fill(signal: AbortSignal, unhealthy: AbortSignal, recovered: () => void): Promise<void> {
-    const { clock, random } = this.#queue;
     const { concurrency = 1 } = this.#options;
     const onStall = (error?: QuorateError): void =>
       error === undefined ? this.#task.clearProblem(onStall) : this.#task.setProblem(onStall, error);
     for (; !signal.aborted; await this.#changed.wait(signal)) {
-      let count = concurrency - Math.max(this.#running.size, this.#calls - maxAbandoned);
+      const count = concurrency - Math.max(this.#running.size, this.#calls - maxAbandoned);
       if (count <= 0) continue;
-      if (this.#failures >= slowAfterFailures) {
-        count = 1;
-        this.#task.meter.count("slowed");
-        await sleep(clock, backoffMs(random, slowBackoff, this.#failures - slowAfterFailures), signal);
-      }
       const messages = await this.#receive(count, true, { signal }, onStall).finally(onStall);
       recovered();
       this.#wakeSoon();
@@ -181,9 +173,9 @@ class Worker<Body> {
   }
 
   /** Never rejects. */
-  async #handle(message: QueueMessage<Body>, unhealthy: AbortSignal): Promise<void> {
+  async #handle(message: Delivery<Body>, unhealthy: AbortSignal): Promise<void> {
     const task = this.#task;
-    const { runTimeoutMs = defaultTimeoutMs, retryDelayMs = 1_000 } = this.#options;
+    const { runTimeoutMs = defaultTimeoutMs } = this.#options;
     const held = new HeldMessage(this.#queue, message);
     this.#running.add(held);
     this.#unsettled += 1;
@@ -206,17 +198,16 @@ class Worker<Body> {
     this.#running.delete(held);
     this.#wakeSoon();
     if (end.kind === "done") {
-      this.#failures = held.wasReturned ? this.#failures + 1 : 0;
       await this.#settle(held, (request) => held.ack(request));
     } else if (end.kind === "interrupted" && task.interrupted.aborted) {
       await this.#release(held);
     } else {
       const error = end.kind === "failed" ? end.error : (held.loss ?? unhealthy.reason);
-      const backoff = { firstMs: retryDelayMs, capMs: Math.max(retryDelayMs, maxRetryDelayMs) };
-      const delayMs = Math.round(backoffMs(this.#queue.random, backoff, message.attempt - 1));
-      this.#failures += 1;
+      const delayMs = retryWaitMs(this.#queue.random, this.#options, message.attempt);
+      const reason = failureText(error, maxReasonBytes);
       task.reportFailure(error, held);
-      const reason = failureText(error);
+      // A lost delivery must time out, so that it counts as a crash and uses up no attempt.
+      if (message.remainingMs() === 0) held.abandon();
       await this.#settle(held, (request) => held.nack({ ...request, delayMs, reason }), error);
     }
     this.#unsettled -= 1;
@@ -259,15 +250,14 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   ending: Promise<void> | undefined;
   /** A call with invalid arguments that no valid call has followed. It fails the attempt, which prevents the ack. */
   refusal: Promise<void> | undefined;
-  wasReturned = false;
   readonly #queue: QueueContext;
-  readonly #message: QueueMessage<Body>;
+  readonly #message: Delivery<Body>;
   #scope: AbortScope | undefined;
   #unlink: Cancel | undefined;
   #visibilityMs: number;
   #cancelTimer: Cancel | undefined;
 
-  constructor(queue: QueueContext, message: QueueMessage<Body>) {
+  constructor(queue: QueueContext, message: Delivery<Body>) {
     this.id = message.id;
     this.body = message.body;
     this.attempt = message.attempt;
@@ -314,25 +304,25 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   }
 
   ack(options?: RequestOptions): Promise<void> {
-    return this.#end(false, () => this.#message.ack(options));
+    return this.#end(() => this.#message.ack(options));
   }
 
   fail(reason: string, options?: RequestOptions): Promise<void> {
-    return this.#end(false, () => this.#message.fail(reason, options));
+    return this.#end(() => this.#message.fail(reason, options));
   }
 
   nack(options?: NackOptions): Promise<void> {
-    return this.#end(true, () => this.#message.nack(options));
+    return this.#end(() => this.#message.nack(options));
   }
 
   release(options?: RequestOptions): Promise<void> {
-    return this.#end(true, () => this.#message.release(options));
+    return this.#end(() => this.#message.release(options, this.#scope && !this.#scope.ended ? releaseDelayMs : 0));
   }
 
   /** Does nothing, because the worker ends the delivery. */
   async [Symbol.asyncDispose](): Promise<void> {}
 
-  #end(isReturn: boolean, call: () => Promise<void>): Promise<void> {
+  #end(call: () => Promise<void>): Promise<void> {
     if (this.ending !== undefined) return call();
     this.#unlink?.();
     this.#unlink = undefined;
@@ -344,7 +334,6 @@ class HeldMessage<Body> implements QueueMessage<Body> {
     if (this.refusal !== undefined) this.#watch();
     else {
       this.#cancelTimer?.();
-      this.wasReturned = isReturn;
       this.ending = result;
     }
     return result;
@@ -367,7 +356,8 @@ class HeldMessage<Body> implements QueueMessage<Body> {
     const { clock, logger, name } = this.#queue;
     this.#cancelTimer?.();
     if (this.ending !== undefined || this.loss !== undefined) return;
-    this.#cancelTimer = clock.after(Math.ceil(this.#message.remainingMs() / 3), () => {
+    const gapMs = Math.min(maxExtensionGapMs, Math.ceil(this.#message.remainingMs() / 3));
+    this.#cancelTimer = clock.after(gapMs, () => {
       this.#watch();
       // A failed extension is repeated. If none succeeds in time, the worker reports the loss.
       this.extend().catch((error: unknown) => {

@@ -1,7 +1,18 @@
 /** The operations that any client can apply to a schedule. */
 
 import { AbortScope, afterEffect, invalidArgument, QuorateError, withTimeout } from "@quorate/base";
-import { maxRequestTimeoutMs } from "@quorate/protocol";
+import {
+  cancelKey,
+  cancelledTrigger,
+  isScheduleState,
+  manualRunId,
+  maxRequestTimeoutMs,
+  pauseKey,
+  runKey,
+  type ScheduleState,
+  scheduleKey,
+  triggerKey,
+} from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { TxnCompare } from "../../api/kv.ts";
 import type { LeaseListOptions } from "../../api/lease.ts";
@@ -9,18 +20,7 @@ import type { RunRecord, ScheduleControl, ScheduleInfo, TriggerOptions } from ".
 import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
 import type { RecipePorts } from "../recipe.ts";
-import {
-  cancelKey,
-  cancelledTrigger,
-  isScheduleState,
-  manualRunId,
-  pauseKey,
-  readState,
-  runKey,
-  type ScheduleState,
-  scheduleKey,
-  triggerKey,
-} from "./state.ts";
+import { readState } from "./journal.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
 

@@ -4,8 +4,20 @@
  * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 
+import type { Cluster } from "../../api/cluster.ts";
 import { AbortScope, type Backoff, errorText, QuorateError, retry } from "@quorate/base";
-import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
+import {
+  cancelKey,
+  cancelledTrigger,
+  isScheduleState,
+  maxLeaseDataBytes,
+  maxRequestTimeoutMs,
+  pauseKey,
+  runKey,
+  type ScheduleState,
+  scheduleKey,
+  triggerKey,
+} from "@quorate/protocol";
 import type { TxnCompare, TxnNested, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
@@ -16,16 +28,6 @@ import type { SupervisedTask } from "../../supervision/supervisor.ts";
 import { type NextAfter, parseCron } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
-import {
-  cancelKey,
-  cancelledTrigger,
-  pauseKey,
-  runKey,
-  type ScheduleState,
-  type StoredState,
-  scheduleKey,
-  triggerKey,
-} from "./state.ts";
 
 export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
 /** A change is not applied if its `conditions` are false. They check requests that the runner may not have seen yet. */
@@ -323,4 +325,23 @@ export class Journal {
   #key(part: string): string {
     return runKey(this.#plan.name, part);
   }
+}
+
+export interface StoredState {
+  readonly state: ScheduleState;
+  readonly revision: number;
+}
+
+export async function readState(
+  { kv }: Pick<Cluster, "kv">,
+  name: string,
+  options: RequestOptions,
+): Promise<StoredState | undefined> {
+  const entry = await kv.get(scheduleKey(name), options);
+  if (entry === undefined) return undefined;
+  if (isScheduleState(entry.value)) return { state: entry.value, revision: entry.modRevision };
+  throw new QuorateError(
+    "INVALID_STATE",
+    `The state of schedule ${JSON.stringify(name)} is invalid. Remove the schedule.`,
+  );
 }

@@ -1,19 +1,18 @@
 /** Decides which occurrences and requests start a run, for as long as this process holds the schedule's lease. */
 import { AbortScope, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/base";
-import type { RunProgress } from "../../api/schedule.ts";
-import type { KeyValue } from "../../api/types.ts";
-import { lastUntil } from "./cron.ts";
-import { Journal } from "./journal.ts";
-import { Runs, type Term } from "./runs.ts";
 import {
   cancelKey,
   cancelledTrigger,
   manualRunId,
   pauseKey,
-  readState,
   requestPrefix,
   triggerKey,
-} from "./state.ts";
+} from "@quorate/protocol";
+import type { RunProgress } from "../../api/schedule.ts";
+import type { KeyValue } from "../../api/types.ts";
+import { lastUntil } from "./cron.ts";
+import { Journal, readState } from "./journal.ts";
+import { Runs, type Term } from "./runs.ts";
 
 const maxConcurrentRuns = 16;
 const maxSleepMs = 3_600_000;

@@ -2,6 +2,7 @@
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
 import { deferred, errorCode, whenAborted } from "@quorate/base";
+import { scheduleKey } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions, ScheduleRun } from "../../api/schedule.ts";
@@ -13,7 +14,6 @@ import { scheduleControl } from "./control.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
 import { runTerm } from "./runner.ts";
 import { type SchedulePorts, schedulePorts } from "./shared.ts";
-import { scheduleKey } from "./state.ts";
 
 export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
   const ports = schedulePorts(recipePorts);

@@ -10,20 +10,9 @@
  */
 
 import { invalidArgument } from "@quorate/base";
-import { maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
+import { type Assignment, maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
 import type { RequestOptions } from "../../api/types.ts";
 import type { RecipePorts } from "../recipe.ts";
-
-export type Assignment = {
-  /** The shard keys, sorted. */
-  readonly keys: readonly string[];
-  /** The worker id for each key, or 0 if every worker has reached its `maxPerWorker`. */
-  readonly owners: readonly number[];
-  /** For each key, the worker that runs the shard because the work failed on its owner, or 0. */
-  readonly substitutes: readonly number[];
-  /** True until `setKeys` is called. */
-  readonly isInitial: boolean;
-};
 
 export interface StoredAssignment extends Assignment {
   /** The revision of the last change to the assignment, or 0 if the shard set does not exist. */
@@ -191,7 +180,6 @@ export class AssignmentStore {
     // the write, and the shards could not be rebalanced.
     const ids = [...next.owners, ...next.substitutes];
     const padding = " ".repeat(maxIdDigits * ids.length - ids.join("").length);
-    // The dashboard reads only the start of the value, so `total` and `keys` must come first.
     const value = { total: next.keys.length, ...next, padding };
     return this.#ports.kv
       .txn()

@@ -1,15 +1,12 @@
-/**
- * Handles the commands and timers of queues. Only a send, or pausing an empty queue, can exceed the quota.
- *
- * A message that crashes its receiver makes all messages of that receiver time out. A message that keeps timing out is
- * therefore a suspect, which is delivered alone, and a timeout ends a message's attempts only if it was alone.
- */
+/** Handles the commands and timers of queues. Only a send, or pausing an empty queue, can exceed the quota. */
 import {
   type ByteString,
   type CommandOf,
   type CommandResult,
+  crashDelayMs,
   type MessageState,
   maxBatchedItems,
+  maxCrashes,
   maxMessageBytes,
   pairOverheadBytes,
   type queueCommands,
@@ -32,12 +29,7 @@ import {
   sizeOf,
 } from "../queueState.ts";
 import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
-import { aloneMessage, nextMessage } from "./reads.ts";
-
-/** One timeout is usually an unrelated crash, and isolating its messages would cost the receiver its concurrency. */
-const suspectTimeouts = 2;
-/** How long a suspect may hold back its queue. After that, it joins the messages that a session already has. */
-const suspectWaitMs = 10_000;
+import { nextMessage } from "./reads.ts";
 
 const done: CommandResult = { kind: "messageChanged", outcome: "done" };
 const missed: CommandResult = { kind: "messageChanged", outcome: "missed" };
@@ -71,34 +63,25 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
     return { kind: "done", revision: context.state.revision };
   },
   redriveMessages: (context, range) =>
-    changeAll(context, range, "dead", (message) => {
-      const position = entryRevision(context);
-      return { ...ready(message), ...untried, position, keyPosition: position };
-    }),
+    changeAll(context, range, "dead", (message) =>
+      due(context, { ...message, ...untried, keyPosition: entryRevision(context) }),
+    ),
   purgeMessages: (context, range) => changeAll(context, range, range.state, () => undefined),
 };
 
-const untried = { attempts: 0, timeouts: 0, suspicion: "none", reason: "" } as const;
+const untried = { attempts: 0, crashes: 0, reason: "" } as const;
 
-function touch(context: ApplyContext, name: ByteString): void {
-  context.queues ??= new Set();
-  context.queues.add(name);
+function touch(context: ApplyContext, name: ByteString, reason: ByteString = ""): void {
+  context.queues ??= new Map();
+  if (reason !== "" || !context.queues.has(name)) context.queues.set(name, reason);
 }
 
-function change(context: ApplyContext, before: Message | undefined, after: Message | undefined): void {
-  const message = after ?? before;
-  if (message === undefined) return;
+function change(context: ApplyContext, before: Message, after: Message | undefined, isAck = false): void {
   replaceMessage(context.state, before, after);
-  touch(context, message.name);
-}
-
-/** Limits the wait of each suspect that has reached the front of its queue. Must run after each command. */
-export function timeSuspects(context: ApplyContext): void {
-  for (const name of context.queues ?? []) {
-    const first = context.state.queues.byName.get(name)?.available.minKey();
-    if (first?.suspicion === "suspect" && first.timer === undefined)
-      replaceMessage(context.state, first, { ...first, timer: timerOf(context, first, suspectWaitMs) });
-  }
+  touch(context, before.name);
+  const marker = after ? undefined : markerOf(context, before, isAck);
+  if (marker?.before?.createRevision === before.id)
+    writePair(context, isAck ? marker : { ...marker, put: undefined });
 }
 
 function timerOf(context: ApplyContext, { name, id }: Message, ttlMs: number): MessageTimer {
@@ -106,49 +89,49 @@ function timerOf(context: ApplyContext, { name, id }: Message, ttlMs: number): M
 }
 
 function ready(message: Message): Message {
-  return { ...message, state: "ready", atMs: 0, delivery: undefined, timer: undefined };
+  return { ...message, state: "ready", delivery: undefined, timer: undefined };
 }
 
 /**
- * The wall clock counts downtime. The timer ends the delay if the wall clock was set back, or was ahead when the delay
- * began. 1 ms is added because `timeMs` is rounded down.
+ * Puts a message at the back of its queue, now or after a delay. The wall clock counts downtime. The timer ends the
+ * delay if the wall clock was set back, or was ahead when it began. 1 ms is added because `timeMs` is rounded down.
  */
-function delayed(context: ApplyContext, message: Message, delayMs: number): Message {
+function due(context: ApplyContext, message: Message, delayMs: number = 0): Message {
+  if (delayMs === 0) return { ...ready(message), position: entryRevision(context), atMs: context.timeMs };
   const timer = timerOf(context, message, delayMs);
   return { ...ready(message), state: "delayed", atMs: context.timeMs + delayMs + 1, timer };
 }
 
 /** The retention runs on the key clock, so that a wrong wall clock cannot delete anything. */
 function dead(context: ApplyContext, message: Message, { retentionMs }: Delivery): Message {
-  return { ...ready(message), state: "dead", timer: timerOf(context, message, retentionMs) };
+  return { ...due(context, message), state: "dead", timer: timerOf(context, message, retentionMs) };
 }
 
 function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): CommandResult {
   const { state } = context;
   const { name, value, format, orderingKey, deduplication, delayMs, atMs = 0 } = command;
-  const marker = deduplication && markerOf(context, name, deduplication);
+  const marker = markerOf(context, command, false);
   if (marker?.before !== undefined)
     return { kind: "messageSent", id: marker.before.createRevision, duplicate: true };
   const queue = state.queues.byName.get(name);
   const messages = queue === undefined ? 0 : sizeOf(queue);
   if (messages >= command.maxMessages) return { kind: "queueFull", messages };
   const id = state.revision + 1;
-  const isEarly = atMs > context.timeMs;
   const message: Message = {
     name: queue?.name ?? name,
     id,
     value,
     format,
     hash: hashOfContent({ name, value, format, orderingKey }),
-    state: isEarly ? "delayed" : "ready",
+    state: atMs > context.timeMs ? "delayed" : "ready",
     orderingKey,
+    deduplication,
     keyPosition: id,
     position: id,
     attempts: 0,
-    timeouts: 0,
-    suspicion: "none",
+    crashes: 0,
     reason: "",
-    atMs: isEarly ? atMs : 0,
+    atMs: Math.max(atMs, context.timeMs),
     delivery: undefined,
     timer: undefined,
   };
@@ -157,61 +140,43 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
   if (refusal !== undefined) return refusal;
   entryRevision(context);
   if (marker !== undefined) writePair(context, marker);
-  change(context, undefined, delayMs === undefined ? message : delayed(context, message, delayMs));
+  replaceMessage(state, undefined, delayMs === undefined ? message : due(context, message, delayMs));
+  touch(context, name);
   return { kind: "messageSent", id, duplicate: false };
 }
 
-/** A deduplication id is a key with a TTL, whose `createRevision` is the id of the message. */
+/** A deduplication id is a key whose `createRevision` is the id of the message. The ack gives the key a TTL. */
 function markerOf(
   { state }: ApplyContext,
-  name: ByteString,
-  { id, windowMs }: { readonly id: ByteString; readonly windowMs: number },
-): Write {
-  const key = recipeKey("queue", name, `deduplication/${id}`);
-  const expiry = { ttlMs: windowMs };
+  { name, deduplication }: Message | CommandOf<"sendMessage">,
+  isAck: boolean,
+): Write | undefined {
+  if (deduplication === undefined) return undefined;
+  const key = recipeKey("queue", name, `deduplication/${deduplication.id}`);
+  const expiry = isAck ? { ttlMs: deduplication.windowMs } : undefined;
   const put = { value: new Uint8Array(0), format: "text", session: undefined, expiry } as const;
   return { key, before: state.pairs.record(key), put };
 }
 
 function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessages">): CommandResult {
-  const { state, sender } = context;
-  if (sender === undefined) return noSession;
+  const { name, holder, maxAttempts, retentionMs, visibilityTimeoutMs } = command;
+  if (context.sender === undefined) return noSession;
   const messages: ReceivedMessage[] = [];
-  touch(context, command.name);
-  context.receiver = sender.session;
+  touch(context, name);
   for (let bytes = 0; ; ) {
-    const message = nextMessage(state, command.name, sender.session);
+    const message = nextMessage(context.state, name);
     bytes += pairOverheadBytes + (message?.value.length ?? 0);
     const refusal = message && responseRefusal(context, bytes);
     if (refusal !== undefined && messages.length === 0) return refusal;
     const isFull = messages.length >= command.max || (messages.length > 0 && bytes > maxMessageBytes);
     if (message === undefined || isFull || refusal !== undefined)
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
-    deliver(context, message, sender.session, command);
     const { id, attempts, value, format } = message;
+    const delivery = { term: entryRevision(context), holder, maxAttempts, retentionMs, serial: 0 };
+    const timer = timerOf(context, message, visibilityTimeoutMs);
+    change(context, message, { ...message, state: "inFlight", attempts: attempts + 1, delivery, timer });
     messages.push({ id, attempt: attempts + 1, value, format });
   }
-}
-
-function deliver(
-  context: ApplyContext,
-  message: Message,
-  session: number,
-  { holder, maxAttempts, retentionMs, visibilityTimeoutMs }: CommandOf<"receiveMessages">,
-): void {
-  const queue = context.state.queues.byName.get(message.name);
-  const other = queue && aloneMessage(queue, session);
-  const isAlone = message.suspicion !== "none" || !queue?.holdings.has(session);
-  if (other?.delivery !== undefined)
-    change(context, other, { ...other, delivery: { ...other.delivery, isAlone: false } });
-  change(context, message, {
-    ...message,
-    state: "inFlight",
-    attempts: message.attempts + 1,
-    suspicion: message.suspicion === "none" ? "none" : "suspect",
-    delivery: { term: entryRevision(context), session, holder, maxAttempts, retentionMs, serial: 0, isAlone },
-    timer: timerOf(context, message, visibilityTimeoutMs),
-  });
 }
 
 /** Any session may answer for a delivery, because a delivery outlives the session that received it. */
@@ -227,17 +192,15 @@ function settleMessage(context: ApplyContext, command: CommandOf<"settleMessage"
   const message = deliveredMessage(context, command);
   if (message?.delivery === undefined) return missed;
   const { answer, delayMs, reason } = command;
-  if (answer === "ack" || answer === "release") {
-    const attempts = Math.max(0, message.attempts - 1);
-    change(context, message, answer === "ack" ? undefined : { ...ready(message), attempts });
-    return done;
-  }
-  const failed: Message = { ...message, timeouts: 0, suspicion: "none", reason };
-  if (answer === "fail" || message.attempts >= message.delivery.maxAttempts) {
-    change(context, message, dead(context, failed, message.delivery));
+  touch(context, message.name, reason);
+  if (answer === "ack") change(context, message, undefined, true);
+  else if (answer === "release") {
+    const released = { ...ready(message), attempts: Math.max(0, message.attempts - 1) };
+    change(context, message, delayMs === 0 ? released : due(context, released, delayMs));
+  } else if (answer === "fail" || message.attempts - message.crashes >= message.delivery.maxAttempts) {
+    change(context, message, dead(context, { ...message, reason }, message.delivery));
     return { kind: "messageChanged", outcome: "dead" };
-  }
-  change(context, message, delayMs === 0 ? ready(failed) : delayed(context, failed, delayMs));
+  } else change(context, message, due(context, { ...message, reason }, delayMs));
   return done;
 }
 
@@ -260,7 +223,7 @@ export function endDelays(context: ApplyContext): void {
   for (let count = 0; count < maxBatchedItems; count += 1) {
     const message = context.state.queues.delayed.minKey();
     if (message === undefined || message.atMs > context.timeMs) return;
-    change(context, message, ready(message));
+    change(context, message, due(context, message));
   }
 }
 
@@ -269,21 +232,16 @@ export function startMessageTimer({ state }: ApplyContext, timer: MessageTimer):
   if (message !== undefined) replaceMessage(state, message, { ...message, timer });
 }
 
-export function endMessageTimer(context: ApplyContext, { key, id }: MessageTimer): void {
+export function endMessageTimer(context: ApplyContext, { key, id, ttlMs }: MessageTimer): void {
   const message = findMessage(context.state, key, id);
-  if (message !== undefined) change(context, message, afterTimer(context, message));
+  if (message !== undefined) change(context, message, afterTimer(context, message, ttlMs));
 }
 
-function afterTimer(context: ApplyContext, message: Message): Message | undefined {
-  const { state, delivery, attempts } = message;
-  if (state === "dead") return undefined;
-  if (state === "ready") return { ...ready(message), suspicion: "overdue" };
-  if (delivery === undefined) return ready(message);
-  const timeouts = message.timeouts + 1;
-  const failed: Message = { ...message, timeouts, reason: "visibility timeout expired" };
-  if (delivery.isAlone && attempts >= delivery.maxAttempts) return dead(context, failed, delivery);
-  // A suspect goes to the back, because it would otherwise occupy a session for all of its attempts.
-  if (message.suspicion !== "none") return { ...ready(failed), position: entryRevision(context) };
-  const isSuspect = timeouts >= suspectTimeouts || attempts + 1 >= delivery.maxAttempts;
-  return { ...ready(failed), suspicion: isSuspect ? "suspect" : "none" };
+function afterTimer(context: ApplyContext, message: Message, ttlMs: number): Message | undefined {
+  const { name, id, state, delivery } = message;
+  if (delivery === undefined) return state === "dead" ? undefined : due(context, message);
+  const crashed = { ...message, crashes: message.crashes + 1, reason: "visibility timeout expired" };
+  touch(context, name, crashed.reason);
+  if (crashed.crashes >= maxCrashes) return dead(context, crashed, delivery);
+  return due(context, crashed, crashDelayMs(String(id), crashed.crashes, ttlMs));
 }

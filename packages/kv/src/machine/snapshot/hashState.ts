@@ -30,8 +30,8 @@ export function hashState(state: StoreState): string {
     for (const number of [accounts.size, ...byNumber(accounts).flat()]) sink.varint(number);
   for (const { grants, queue } of state.leases.values())
     for (const { length } of [grants, queue]) sink.varint(length);
-  for (const { available, keyed, holdings } of state.queues.byName.values())
-    for (const { size } of [available, keyed, holdings]) sink.varint(size);
+  for (const { available, keyed, lastChance } of state.queues.byName.values())
+    for (const { size } of [available, keyed, lastChance]) sink.varint(size);
   for (const { after } of changesAfter(history, history.oldestRevision)) optionalPair.write(sink, after);
   return [sink.first, sink.second].map((lane) => (lane >>> 0).toString(16).padStart(8, "0")).join("");
 }

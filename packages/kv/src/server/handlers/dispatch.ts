@@ -12,7 +12,7 @@ import {
   type ResponseBody,
   type WriteResponse,
 } from "@quorate/protocol";
-import { membersOf, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
+import { membersOf, type NodeStatus, nodeIdOf, type RaftNode, type Steps } from "@quorate/raft";
 import { graceWarning, machineProblem, quotaAlarm, revision } from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
@@ -53,6 +53,7 @@ export interface HandlerOptions extends WriteOptions {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
+  readonly listAlarms: (guard: RequestContext["guard"]) => Steps<ResponseBody>;
 }
 
 type AwaitMachine = Extract<UnaryRequest, { kind: "awaitMachine" }>;
@@ -119,6 +120,8 @@ export class RequestHandler {
       }
       case "awaitMachine":
         return this.#awaitMachine(body, context);
+      case "listAlarms":
+        return void context.read(() => this.#options.listAlarms(context.guard));
       default:
         this.#respond(body, context);
         return undefined;
@@ -149,7 +152,7 @@ export class RequestHandler {
   }
 
   #respond(
-    body: Exclude<UnaryRequest, LeaseRequest | QueueRequest | AwaitMachine>,
+    body: Exclude<UnaryRequest, LeaseRequest | QueueRequest | AwaitMachine | { kind: "listAlarms" }>,
     context: RequestContext,
   ): void {
     const { respond } = context;

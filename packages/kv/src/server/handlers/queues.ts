@@ -1,14 +1,11 @@
 /** Handles requests that read queues or wait for their messages. */
 
 import type { Cancel, Clock, QuorateError } from "@quorate/base";
-import type { ByteString, QueueRequest, ResponseBody } from "@quorate/protocol";
+import { type ByteString, keyAfter, type QueueRequest, type ResponseBody } from "@quorate/protocol";
 import type { WorkQueue } from "@quorate/raft";
 import {
   type Applied,
   createOrderedMap,
-  getQueue,
-  listQueues,
-  nextMessage,
   type OrderedMap,
   peekMessages,
   receivableCount,
@@ -24,6 +21,7 @@ type AwaitMessages = Extract<QueueRequest, { kind: "awaitMessages" }>;
 
 interface QueueRequestPorts {
   readonly host: MachineHost;
+  readonly clock: Clock;
   readonly sessionExpirer: SessionExpirer;
   readonly reads: ReadBatch;
   readonly lines: QueueLines;
@@ -32,7 +30,7 @@ interface QueueRequestPorts {
 
 /** Returns a cancel function if the request waits for a message. */
 export function handleQueueRequest(
-  { host, sessionExpirer, reads, lines, failed }: QueueRequestPorts,
+  { host, clock, sessionExpirer, reads, lines, failed }: QueueRequestPorts,
   body: QueueRequest,
   { timeoutMs, respond, read }: RequestContext,
 ): Cancel | undefined {
@@ -42,24 +40,27 @@ export function handleQueueRequest(
     return lines.wait(body, timeoutMs / 2, (response) => read(() => response ?? failed(notLeader())));
   else
     reads.add(
-      () => read(() => readQueues(host.store, lines, body)),
+      () => read(() => readQueues(host, lines, body, clock.wallMs())),
       (error) => read(() => failed(error)),
     );
   return undefined;
 }
 
 function readQueues(
-  store: StoreState,
+  { store, queues }: MachineHost,
   lines: QueueLines,
   body: Exclude<QueueRequest, AwaitMessages>,
+  nowMs: number,
 ): ResponseBody {
   if (body.kind === "peekMessages") return { kind: "messages", ...peekMessages(store, body) };
-  const page =
-    body.kind === "getQueue"
-      ? { queues: [getQueue(store, body.name)], more: false }
-      : listQueues(store, body);
-  const queues = page.queues.map((queue) => ({ ...queue, waiting: lines.waiting(queue.name) }));
-  return { kind: "queues", queues, more: page.more };
+  const report = (name: ByteString) => ({ ...queues.report(name, nowMs), waiting: lines.waiting(name) });
+  if (body.kind === "getQueue") return { kind: "queues", queues: [report(body.name)], more: false };
+  const { prefix, from, limit }: { prefix: string; from: string; limit: number } = body;
+  const names: ByteString[] = [];
+  let name = queues.firstName(from > prefix ? from : prefix, nowMs);
+  for (; name?.startsWith(prefix) && names.length < limit; name = queues.firstName(keyAfter(name), nowMs))
+    names.push(name);
+  return { kind: "queues", queues: names.map(report), more: name?.startsWith(prefix) === true };
 }
 
 /** If a session has not used its turn after this time, its messages are offered to the next waiters. */
@@ -125,11 +126,12 @@ export class QueueLines {
     return () => void this.#remove(line, waiter);
   }
 
-  applied({ queues, receiver }: Applied): void {
-    for (const name of queues ?? []) {
+  applied({ queues, proposal }: Applied): void {
+    const receiver = proposal?.command.kind === "receiveMessages" ? proposal.origin : undefined;
+    for (const name of queues?.keys() ?? []) {
       const line = this.#lines.get(name);
       if (line === undefined) continue;
-      if (receiver !== undefined && this.#endTurn(line, receiver)) line.missed = 0;
+      if (receiver?.kind === "session" && this.#endTurn(line, receiver.session)) line.missed = 0;
       this.#schedule(line);
     }
   }
@@ -176,7 +178,6 @@ export class QueueLines {
     let waiter = line.waiters.minKey();
     for (; waiter !== undefined && line.offered < limit; waiter = line.waiters.nextHigherKey(waiter)) {
       const { session, max } = waiter;
-      if (nextMessage(this.#store, line.name, session) === undefined) continue;
       const cancelTimer = this.#clock.after(turnMs, () => {
         line.missed += 1;
         this.#endTurn(line, session);

@@ -1,8 +1,8 @@
 /** The tabs that are plain tables. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { FolderRow, GroupRow, KeyRow, SessionRow, ShardsRow, SuspendedRow } from "./model.ts";
-import { type Action, ActionButton, bytes, duration, List, number, Table } from "./parts.tsx";
+import type { FolderRow, GroupRow, KeyRow, SessionRow, ShardsRow } from "./model.ts";
+import { bytes, duration, List, number, Table } from "./parts.tsx";
 
 export function Keys({ prefix }: { prefix: string }): VNode {
   const [open, setOpen] = useState("");
@@ -141,37 +141,6 @@ export function Groups({ prefix }: { prefix: string }): VNode {
           rows={rows}
           id="name"
           columns={{ Name: (row) => <b>{row.name}</b>, Size: (row) => number(row.total), Members: members }}
-        />
-      )}
-    </List>
-  );
-}
-
-/** Shows nothing unless work is suspended. `prefix` applies to the names of leases. */
-export function Suspended({ prefix, perform }: { prefix: string; perform: (action: Action) => void }): VNode {
-  const resume = ({ lease: name, isWritable }: SuspendedRow) =>
-    isWritable && (
-      <div class="actions">
-        <ActionButton
-          label="Resume"
-          perform={perform}
-          action={{ path: "resume", query: { name }, title: `Resume: ${name}` }}
-        />
-      </div>
-    );
-  return (
-    <List<SuspendedRow> title="Suspended work" path="suspended" prefix={prefix} empty={null}>
-      {({ rows }) => (
-        <Table
-          rows={rows}
-          id="lease"
-          columns={{
-            Name: (row) => <b class="name">{row.name}</b>,
-            Work: ({ shard }) => (shard === undefined ? "leader" : `shard ${shard}`),
-            Attempts: (row) => number(row.attempts),
-            "Last failure": (row) => <code class="text bad">{row.reason}</code>,
-            Actions: resume,
-          }}
         />
       )}
     </List>

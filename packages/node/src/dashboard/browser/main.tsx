@@ -3,7 +3,7 @@ import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { act, findCurrentNode, storedToken, storeToken, usePolled } from "./api.ts";
 import { useTraffic } from "./charts.tsx";
-import { Groups, Keys, Sessions, Shards, Suspended } from "./lists.tsx";
+import { Groups, Keys, Sessions, Shards } from "./lists.tsx";
 import type { JobAlarms, Status } from "./model.ts";
 import { Overview } from "./overview.tsx";
 import { type Action, linkTo, number } from "./parts.tsx";
@@ -12,6 +12,7 @@ import { Schedules } from "./schedules.tsx";
 import { Timeline } from "./timeline.tsx";
 
 const tabs = ["overview", "leases", "keys", "sessions", "schedules", "queues", "workers"];
+const alarmTabs = { schedule: "schedules", queue: "queues", lead: "leases", shards: "workers" };
 const { style } = document.documentElement;
 
 /** Discards everything that the previous user has loaded. */
@@ -141,21 +142,15 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
       <main>
         <Alarms cluster={[...alarms]} jobs={jobs} />
         {tab === "overview" && <Overview status={status} traffic={traffic} perform={perform} />}
-        {(tab === "overview" || tab === "leases") && <Timeline prefix={prefix} perform={perform} />}
+        {(tab === "overview" || tab === "leases") && <Timeline prefix={name ?? prefix} perform={perform} />}
         {tab === "keys" && <Keys key={prefix} prefix={prefix} />}
         {tab === "sessions" && <Sessions />}
         {tab === "schedules" && <Schedules key={name} prefix={prefix} name={name} perform={start} />}
         {tab === "queues" && (
           <Queues key={name} prefix={prefix} name={name} perform={start} depths={depths} />
         )}
-        {tab === "workers" && (
-          <>
-            <Suspended prefix={name ?? prefix} perform={start} />
-            {!name && prefix && <Suspended prefix={`quorate/shards/${prefix}`} perform={start} />}
-            <Shards prefix={prefix} />
-            <Groups prefix={prefix} />
-          </>
-        )}
+        {tab === "workers" && <Shards prefix={name ?? prefix} />}
+        {tab === "workers" && <Groups prefix={prefix} />}
       </main>
       {feedback}
     </>
@@ -169,9 +164,9 @@ function Alarms({ cluster, jobs }: { cluster: readonly string[]; jobs: JobAlarms
       {cluster.map((alarm) => (
         <p key={alarm}>{alarm}</p>
       ))}
-      {jobs?.alarms.map(({ tab, name, message, error }) => (
+      {jobs?.alarms.map(({ kind, name, message, error }) => (
         <p key={message} class="job">
-          <a href={linkTo(tab, name)}>{message}</a> <code>{error}</code>
+          <a href={linkTo(alarmTabs[kind], name)}>{message}</a> <code title={error}>{error}</code>
         </p>
       ))}
       {omitted > 0 && <p>And {number(omitted)} more.</p>}

@@ -58,8 +58,7 @@ export interface Page<Row> {
 }
 
 export interface JobAlarm {
-  /** The tab that shows the job. */
-  readonly tab: string;
+  readonly kind: "schedule" | "queue" | "lead" | "shards";
   readonly name: string;
   readonly message: string;
   /** The job's last error, if the user may read it. */
@@ -174,22 +173,18 @@ export interface QueueRow {
   readonly delayed: number;
   readonly inFlight: number;
   readonly dead: number;
+  readonly oldestReadyAgeMs: number;
+  readonly workers: number;
+  readonly ackedPerMinute: number;
+  readonly lastError: string;
 }
 
 export interface DeadLetterRow {
   readonly id: number;
+  readonly isWritable: boolean;
+  readonly atMs: number;
   readonly attempts: number;
   readonly reason: string;
   /** The start of the body. Binary bodies are in hexadecimal. */
   readonly body: string;
-}
-
-export interface SuspendedRow {
-  readonly lease: string;
-  readonly name: string;
-  /** Undefined for the work of a leader. */
-  readonly shard: string | undefined;
-  readonly isWritable: boolean;
-  readonly attempts: number;
-  readonly reason: string;
 }

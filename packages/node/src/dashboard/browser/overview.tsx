@@ -27,7 +27,7 @@ export function Overview({
   const totals = {
     Leader: status.leader ?? "none",
     "Raft term": number(status.term),
-    Revision: number(status.revision),
+    Revision: <span class="revision">{status.revision}</span>,
     Keys: number(load?.keys),
     Sessions: number(load?.sessions),
     "Store size": load ? (

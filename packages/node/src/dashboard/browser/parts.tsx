@@ -36,7 +36,7 @@ export function time(ms: number | null | undefined): string {
   if (!ms) return "–";
   const date = new Date(ms);
   const day = date.toDateString() === new Date().toDateString() ? "" : `${date.toLocaleDateString()} `;
-  return day + date.toTimeString().slice(0, 8);
+  return day + date.toLocaleTimeString("en-GB", { timeZoneName: "short" });
 }
 
 /** Returns the address of the page that shows one schedule, queue or other recipe. */
@@ -111,21 +111,17 @@ export function List<Row>(props: {
   path: string;
   prefix: string;
   query?: Record<string, string>;
-  /** The text for an empty list. If null, an empty list is hidden. */
-  empty?: string | null;
-  /** Replaces a page before it is shown. */
-  amend?: (page: Page<Row>, isOnlyPage: boolean) => Page<Row>;
+  /** The text for an empty list. */
+  empty?: string;
   tools?: ComponentChildren;
   children: (page: Page<Row>) => ComponentChildren;
-}): VNode | null {
+}): VNode {
   const { title, path, prefix, query } = props;
   const [position, setPosition] = useState({ prefix, cursors: [] as string[] });
   const cursors = position.prefix === prefix ? position.cursors : [];
   const cursor = cursors.at(-1) ?? "";
-  const { data: page, error } = usePolled<Page<Row>>(path, { ...query, prefix, cursor });
-  const next = page?.next;
-  const data = page && (props.amend?.(page, !next && !cursor) ?? page);
-  if (props.empty === null && !data?.rows.length && !cursor) return null;
+  const { data, error } = usePolled<Page<Row>>(path, { ...query, prefix, cursor });
+  const next = data?.next;
   const pager = (next !== undefined || cursors.length > 0) && (
     <>
       <span class="muted">Page {cursors.length + 1}</span>

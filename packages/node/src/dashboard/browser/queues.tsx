@@ -2,10 +2,10 @@
 import type { VNode } from "preact";
 import { Chart, historyMs, type Point } from "./charts.tsx";
 import type { DeadLetterRow, Page, QueueRow } from "./model.ts";
-import { type Action, ActionButton, List, linkTo, number, Table } from "./parts.tsx";
+import { type Action, ActionButton, duration, List, linkTo, number, Table, time } from "./parts.tsx";
 
-/** The recent counts of each queue that the page has shown, and when the node last listed the queue. */
-export type Depths = Map<string, { points: readonly Point[]; row: QueueRow; listedMs: number }>;
+/** The recent counts of each queue that the page has shown. */
+export type Depths = Map<string, readonly Point[]>;
 
 interface Props {
   readonly prefix: string;
@@ -15,29 +15,26 @@ interface Props {
   readonly depths: Depths;
 }
 
-const maxRows = 50;
-
 export function Queues({ prefix, name, perform, depths }: Props): VNode {
-  const list = {
-    path: "queues",
-    prefix: name ?? prefix,
-    amend: (page: Page<QueueRow>, isOnlyPage: boolean) =>
-      record(depths, page, isOnlyPage && name === undefined ? prefix : undefined),
-    children: ({ rows }: Page<QueueRow>) => (
+  const children = (page: Page<QueueRow>) => {
+    record(depths, page);
+    const points = name !== undefined && depths.get(name);
+    return (
       <>
-        <Summary rows={rows} perform={perform} depths={depths} />
-        {name !== undefined && (
-          <Chart
-            title="Messages"
-            kind="depth"
-            note="Up to five minutes"
-            points={depths.get(name)?.points ?? []}
-          />
-        )}
+        <Summary rows={page.rows} perform={perform} depths={depths} />
+        {points && <Chart title="Messages" kind="depth" note="Up to five minutes" points={points} />}
       </>
-    ),
+    );
   };
-  if (name === undefined) return <List title="Queues" empty="No queue has messages." {...list} />;
+  const list = { path: "queues", prefix: name ?? prefix, children };
+  if (name === undefined) return <List title="Queues" empty="No queue is in use." {...list} />;
+  const actions = ({ id, isWritable }: DeadLetterRow) =>
+    isWritable && (
+      <div class="actions">
+        {button(perform, "Redrive", { name, action: "redrive", id: `${id}` })}
+        {button(perform, "Delete", { name, action: "cancel", id: `${id}` }, "This cannot be undone.")}
+      </div>
+    );
   return (
     <>
       <List title="Queue" query={{ exact: "true" }} tools={<a href="#queues">All queues</a>} {...list} />
@@ -48,9 +45,11 @@ export function Queues({ prefix, name, perform, depths }: Props): VNode {
             id="id"
             columns={{
               Message: (row) => <code>{row.id}</code>,
+              Time: (row) => time(row.atMs),
               Attempts: (row) => number(row.attempts),
               Reason: (row) => <code class="text bad">{row.reason}</code>,
               Body: (row) => <code class="text">{row.body}</code>,
+              Actions: actions,
             }}
           />
         )}
@@ -59,30 +58,19 @@ export function Queues({ prefix, name, perform, depths }: Props): VNode {
   );
 }
 
-/**
- * Records the counts of a page. The store forgets a queue whenever it is empty. If the page lists everything under
- * `prefix`, the result keeps such a queue for a while, so that its row does not flicker.
- */
-function record(depths: Depths, page: Page<QueueRow>, prefix: string | undefined): Page<QueueRow> {
-  const atMs = page.nowMs;
-  const rows = new Map(page.rows.map((row) => [row.name, row]));
-  const listed = new Set(rows.keys());
-  for (const [name, { row, listedMs }] of depths) {
-    if (atMs - listedMs > historyMs) depths.delete(name);
-    else if (prefix !== undefined && name.startsWith(prefix) && !listed.has(name) && rows.size < maxRows)
-      rows.set(name, { ...row, ready: 0, delayed: 0, inFlight: 0, dead: 0, isPaused: false });
+function button(perform: Props["perform"], label: string, query: Action["query"], warning = "") {
+  const report = (count: unknown) => (query.action === "redrive" ? `Moved ${count}.` : "");
+  const action = { path: "queue", query, title: `${label}: ${query.id ?? query.name}`, warning, report };
+  return <ActionButton label={label} perform={perform} action={action} />;
+}
+
+function record(depths: Depths, { rows, nowMs: atMs }: Page<QueueRow>): void {
+  const isRecent = (point: Point) => point.atMs < atMs && atMs - point.atMs < historyMs;
+  for (const [name, points] of depths) if (!points.some(isRecent)) depths.delete(name);
+  for (const { name, ready, delayed, inFlight, dead } of rows) {
+    const earlier = depths.get(name)?.filter(isRecent) ?? [];
+    depths.set(name, [...earlier, { atMs, values: [ready, delayed, inFlight, dead] }]);
   }
-  for (const [name, row] of rows) {
-    const { points = [], listedMs = atMs } = depths.get(name) ?? {};
-    const earlier = points.filter((point) => point.atMs < atMs && atMs - point.atMs < historyMs);
-    const values = [row.ready, row.delayed, row.inFlight, row.dead];
-    depths.set(name, {
-      row,
-      points: [...earlier, { atMs, values }],
-      listedMs: listed.has(name) ? atMs : listedMs,
-    });
-  }
-  return { ...page, rows: [...rows.values()].sort((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
 /** Draws the number of ready messages. */
@@ -105,24 +93,14 @@ function Summary({
   perform,
   depths,
 }: { rows: readonly QueueRow[] } & Pick<Props, "perform" | "depths">) {
-  const actions = ({ name, isPaused, isWritable, dead }: QueueRow) => {
-    const button = (label: string, action: string, more?: Partial<Action>) => (
-      <ActionButton
-        label={label}
-        perform={perform}
-        action={{ path: "queue", query: { name, action }, title: `${label}: ${name}`, ...more }}
-      />
+  const warning = "All dead letters return to the queue, and are delivered again.";
+  const actions = ({ name, isPaused, isWritable, dead }: QueueRow) =>
+    isWritable && (
+      <div class="actions">
+        {button(perform, isPaused ? "Resume" : "Pause", { name, action: isPaused ? "resume" : "pause" })}
+        {dead > 0 && button(perform, "Redrive", { name, action: "redrive" }, warning)}
+      </div>
     );
-    const warning = "All dead letters return to the queue, and are delivered again.";
-    return (
-      isWritable && (
-        <div class="actions">
-          {isPaused ? button("Resume", "resume") : button("Pause", "pause")}
-          {dead > 0 && button("Redrive", "redrive", { warning, report: (count) => `Moved ${count}.` })}
-        </div>
-      )
-    );
-  };
   return (
     <Table
       rows={rows}
@@ -136,10 +114,14 @@ function Summary({
         State: (row) =>
           row.isPaused ? <span class="badge warn">paused</span> : <span class="badge">active</span>,
         Ready: (row) => number(row.ready),
-        Trend: (row) => <Trend points={depths.get(row.name)?.points ?? []} />,
+        Oldest: (row) => (row.ready > 0 ? duration(row.oldestReadyAgeMs) : "–"),
+        Trend: (row) => <Trend points={depths.get(row.name) ?? []} />,
         Delayed: (row) => number(row.delayed),
         "In flight": (row) => number(row.inFlight),
         Dead: ({ dead }) => (dead > 0 ? <span class="badge bad">{number(dead)}</span> : 0),
+        Workers: (row) => number(row.workers),
+        "Acks/min": (row) => number(row.ackedPerMinute),
+        "Last error": (row) => row.lastError && <code class="text bad">{row.lastError}</code>,
         ...(rows.some((row) => row.isWritable) && { Actions: actions }),
       }}
     />

@@ -1,0 +1,91 @@
+/** Reports queues. Each node derives their activity from the commands that it applies, so no snapshot contains it. */
+import type { ByteString, QueueReport } from "@quorate/protocol";
+import { type Applied, createKeyMap, type StoreState } from "../machine/index.ts";
+
+interface Activity {
+  /** When each session last received from the queue or extended a delivery. */
+  readonly seenMs: Map<number, number>;
+  /** The number of acks as of `ackedMs`. It decays exponentially, like a load average. */
+  acked: number;
+  ackedMs: number;
+  lastError: ByteString;
+}
+
+const minuteMs = 60_000;
+const maxEmptyQueues = 10_000;
+
+export class QueueMonitor {
+  readonly #store: StoreState;
+  readonly #byName = createKeyMap<Activity>();
+  #sweptMs = 0;
+
+  constructor(store: StoreState) {
+    this.#store = store;
+  }
+
+  applied({ queues, proposal }: Applied): void {
+    if (queues === undefined || proposal === undefined) return;
+    const { command, origin, timeMs = 0 } = proposal;
+    if (Math.abs(timeMs - this.#sweptMs) > minuteMs) {
+      this.#sweptMs = timeMs;
+      for (const name of this.#byName.keysArray())
+        if (!this.#isInUse(name, timeMs)) this.#byName.delete(name);
+    }
+    for (const [name, reason] of queues) {
+      const activity = this.#byName.get(name) ?? { seenMs: new Map(), acked: 0, ackedMs: 0, lastError: "" };
+      if (this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues)
+        this.#byName.set(name, activity);
+      if (reason !== "") activity.lastError = reason;
+      if ("visibilityTimeoutMs" in command && "session" in origin)
+        activity.seenMs.set(origin.session, timeMs);
+      if (command.kind === "settleMessage" && command.answer === "ack")
+        [activity.acked, activity.ackedMs] = [ackedAt(activity, timeMs) + 1, timeMs];
+    }
+  }
+
+  /** Returns the first name that is not below `from`, of a queue that has messages or workers or is paused. */
+  firstName(from: ByteString, nowMs: number): ByteString | undefined {
+    const stored = this.#store.queues.byName.getPairOrNextHigher(from)?.[0];
+    for (const name of this.#byName.keys(from)) {
+      if (stored !== undefined && name >= stored) break;
+      if (this.#isInUse(name, nowMs)) return name;
+    }
+    return stored;
+  }
+
+  /** An unknown name is reported as an empty queue. Only the leader knows who waits. */
+  report(name: ByteString, nowMs: number): Omit<QueueReport, "waiting"> {
+    const { messages, available, isPaused = false } = this.#store.queues.byName.get(name) ?? {};
+    const activity = this.#byName.get(name);
+    // The second message may wait behind its ordering key.
+    const oldest = [available?.minKey(), messages?.ready.getPairOrNextHigher(0)?.[1]];
+    return {
+      name,
+      ready: messages?.ready.size ?? 0,
+      delayed: messages?.delayed.size ?? 0,
+      inFlight: messages?.inFlight.size ?? 0,
+      dead: messages?.dead.size ?? 0,
+      isPaused,
+      oldestReadyAgeMs: Math.max(0, ...oldest.map((each) => (each ? Math.floor(nowMs) - each.atMs : 0))),
+      workers: this.#workers(name, nowMs),
+      ackedPerMinute: activity ? Math.round(ackedAt(activity, nowMs)) : 0,
+      lastError: activity?.lastError ?? "",
+    };
+  }
+
+  #isInUse(name: ByteString, nowMs: number): boolean {
+    return this.#workers(name, nowMs) > 0 || this.#store.queues.byName.has(name);
+  }
+
+  /** Also forgets the sessions that are no longer workers. */
+  #workers(name: ByteString, nowMs: number): number {
+    const seenMs = this.#byName.get(name)?.seenMs;
+    for (const [session, atMs] of seenMs ?? [])
+      if (nowMs - atMs > minuteMs || !this.#store.sessions.has(session)) seenMs?.delete(session);
+    return seenMs?.size ?? 0;
+  }
+}
+
+function ackedAt({ acked, ackedMs }: Activity, nowMs: number): number {
+  return acked * Math.exp(Math.min(0, ackedMs - nowMs) / minuteMs);
+}

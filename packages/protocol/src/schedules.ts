@@ -1,0 +1,147 @@
+/** The keys and records of a schedule. */
+import { recipeKey } from "./recipeKeys.ts";
+
+/**
+ * How an occurrence ended. For the status `missed`, see the `missed` option. For `skipped` and `cancelled`, see the
+ * `overlap` option, `pause()` and `cancel()`.
+ */
+export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipped";
+
+/** Times are in ms since 1970, on the runner's clock. */
+export interface RunProgress {
+  readonly id: string;
+  readonly scheduledMs: number;
+  readonly startedMs: number;
+  readonly attempts: number;
+  /** The number of attempts in which the job threw or timed out. */
+  readonly failures: number;
+  /** The number of attempts that ended with their process or its lease. The sixth fails the run. */
+  readonly crashes: number;
+}
+
+/** A run that has started and has no result yet. */
+export interface ActiveRun extends RunProgress {
+  /** True from the start of an attempt until its end is recorded. */
+  readonly isRunning: boolean;
+  /** When the next attempt is due, if the run waits for a retry. */
+  readonly retryMs: number | null;
+}
+
+/** The result of an occurrence. */
+export interface RunRecord extends RunProgress {
+  readonly status: RunStatus;
+  readonly finishedMs: number;
+  /** The lease term of the runner that recorded the result. */
+  readonly term: number;
+  /** The `holder` of the runner that recorded the result. */
+  readonly holder: string;
+  /** For `failed`: the first 500 characters of the last error. */
+  readonly error?: string;
+  /** For `completed`: the value that the job returned, if any. */
+  readonly result?: unknown;
+  /** Says that a pause caused a skip, or why `result` is missing. */
+  readonly reason?: string;
+  /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this time. */
+  readonly throughMs?: number;
+}
+
+export interface ScheduleInfo {
+  readonly name: string;
+  /** The cron expression that the latest runner was configured with. */
+  readonly cron: string;
+  /** The time zone that the latest runner was configured with. */
+  readonly timeZone: string;
+  /** The `holder` of the current runner, or null if there is no runner. */
+  readonly runner: string | null;
+  /** The number of replicas that wait to become the runner. */
+  readonly standbys: number;
+  /** The time of the first occurrence that has not started, or null if there are no more occurrences. */
+  readonly nextMs: number | null;
+  readonly isPaused: boolean;
+  readonly lastCompletedMs: number | null;
+  /** The latest run that completed or failed. */
+  readonly lastRun: RunRecord | null;
+  /** The number of runs that have failed since a run last completed. */
+  readonly consecutiveFailures: number;
+  readonly active: readonly ActiveRun[];
+  /** The number of history records ever written, by status. */
+  readonly totals: Readonly<Record<RunStatus, number>>;
+}
+
+/**
+ * The value stored at `scheduleKey(name)`. Only the runner writes it. The runner is the replica that holds the lease
+ * with the same name as this key.
+ */
+export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "standbys" | "isPaused"> {
+  /**
+   * Every occurrence up to this time has started or was dropped. The value never decreases, even if a clock moves
+   * backwards.
+   */
+  readonly cursorMs: number;
+  /** The sequence number of the oldest record in the history. */
+  readonly firstRecord: number;
+  /** The sequence number that the next record will get. */
+  readonly nextRecord: number;
+}
+
+export const runStatuses: readonly RunStatus[] = ["completed", "failed", "cancelled", "missed", "skipped"];
+
+export function scheduleKey(name: string): string {
+  return recipeKey("schedule", name);
+}
+
+/**
+ * Returns the key of a history record, a checkpoint or a request. These keys have a different prefix from
+ * `scheduleKey`, so that listing the schedules does not read them.
+ */
+export function runKey(name: string, part: string): string {
+  return recipeKey("run", name, part);
+}
+
+/** The prefix of the keys with which any client sends requests to the runner. */
+export function requestPrefix(name: string): string {
+  return runKey(name, "request/");
+}
+
+/** This key exists while the schedule is paused. */
+export function pauseKey(name: string): string {
+  return `${requestPrefix(name)}pause`;
+}
+
+/** This key exists while a requested run has not started. Its value is "" or `cancelledTrigger`. */
+export function triggerKey(name: string): string {
+  return `${requestPrefix(name)}trigger`;
+}
+
+export const cancelledTrigger = "cancelled";
+
+/** This key exists while an active run is being cancelled. */
+export function cancelKey(name: string, id: string): string {
+  return `${requestPrefix(name)}cancel/${id}`;
+}
+
+export function manualRunId(triggerRevision: number): string {
+  return `manual-${triggerRevision}`;
+}
+
+const maxDateMs = 8.64e15;
+
+/** Validates a stored value, because any client with write access can overwrite a schedule's key. */
+export function isScheduleState(value: unknown): value is ScheduleState {
+  const state = Object(value) as ScheduleState;
+  const { active, lastRun, totals } = state;
+  if (!Array.isArray(active)) return false;
+  const runs = lastRun === null ? active : [...active, lastRun];
+  const texts = [state.cron, state.timeZone, lastRun?.error ?? "", ...runs.map((run) => run?.id)];
+  const numbers = [
+    ...[state.cursorMs, state.firstRecord, state.nextRecord, state.consecutiveFailures],
+    ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
+    ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
+    ...active.map((run) => run?.retryMs ?? 0),
+    ...runStatuses.map((status) => totals?.[status]),
+  ];
+  return (
+    texts.every((text) => typeof text === "string") &&
+    numbers.every((number) => Number.isFinite(number) && Math.abs(number) <= maxDateMs)
+  );
+}
