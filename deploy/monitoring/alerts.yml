@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "Schedule {{ $labels.name }} has missed a run."
           runbook: docs/guide/monitoring.md#quorateschedulemissed
-      # Each cool-down of suspended work is followed by one attempt, so the rule looks back over that gap.
+      # The alarm of a leader or a shard ends if an attempt lasts a minute, so the rule looks back over that gap.
       - alert: QuorateJobAlarm
         expr: max without (instance, pod) (max_over_time(quorate_job_alarm[2m])) > 0
         for: 5m

@@ -207,6 +207,7 @@ export const requestExamples = examples<RequestBody>({
   status: [{}],
   transfer: [{ target: "b" }],
   listAccess: [{}],
+  listAlarms: [{}],
   listMembers: [{}],
   changeMembers: [
     {
@@ -341,11 +342,26 @@ export const responseExamples = examples<ResponseBody>({
   ],
   queues: [
     {
-      queues: [{ name, ready: 1, delayed: 2, inFlight: 3, dead: 4, waiting: 5, isPaused: true }],
+      queues: [
+        {
+          name,
+          ready: 1,
+          delayed: 2,
+          inFlight: 3,
+          dead: 4,
+          waiting: 5,
+          isPaused: true,
+          oldestReadyAgeMs: 6,
+          workers: 7,
+          ackedPerMinute: 8,
+          lastError: "e",
+        },
+      ],
       more: false,
     },
   ],
-  messages: [{ messages: [{ id: 3, ...body, attempts: 2, reason: "r", holder }], more: true }],
+  messages: [{ messages: [{ id: 3, ...body, attempts: 2, reason: "r", atMs: 4, holder }], more: true }],
+  alarms: [{ alarms: ["a"], isComplete: true }],
   queueTurn: [{ isTurn: true, ticket: 3 }],
   machineState: [
     { position: 0, result: undefined },

@@ -1,5 +1,7 @@
 import type { Cluster } from "@quorate/client";
+import { listAlarms } from "@quorate/client/internal";
 import { join } from "@quorate/node";
+import { virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
 import type {
   DeadLetterRow,
@@ -136,7 +138,7 @@ it("raises an alarm for an overdue schedule and for one without a runner, unless
 it("a failing schedule raises an alarm until a run completes, and its history is paged", async () => {
   const { cluster, base, get, alarms } = await start();
   let job: () => void = fail;
-  const schedule = cluster.schedule("s", yearly, () => job(), { retries: 0, holder: "h", onError() {} });
+  const schedule = cluster.schedule("s", yearly, () => job(), { holder: "h", onError() {} });
   const ids: string[] = [];
   for (let run = 0; run < 27; run += 1) ids.unshift((await schedule.trigger({ wait: true })).id);
   await alarms().toEqual([
@@ -183,35 +185,62 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   expect((await get("dead?prefix=qq")).rows).toEqual([]);
   for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"])
     expect((await post(`queue?${query}`)).status).toBe(400);
-  expect(await (await post("queue?name=q&action=redrive")).json()).toBe(30);
+  const [one, two] = second.rows.map(({ id }) => `&id=${id}`);
+  for (const [action, result] of [
+    [`redrive${one}`, 1],
+    [`cancel${two}`, true],
+    ["redrive", 28],
+  ])
+    expect(await (await post(`queue?name=q&action=${action}`)).json()).toBe(result);
   await alarms().toEqual([]);
 });
 
-it("raises an alarm for suspended work, and resumes the work", async () => {
-  const { cluster, get, post, alarms } = await start();
-  const options = { maxAttempts: 1, onError() {} };
-  void Promise.allSettled([cluster.shards("s", { keys: ["eu"] }).run(fail, options)]);
-  await alarms().toEqual([expect.stringMatching(/^The work of shard "eu" of "s" is suspended.*no database/)]);
-  const lease = "quorate/shards/s#shard/eu";
-  expect((await get("suspended")).rows).toMatchObject([{ lease, name: "s", shard: "eu", attempts: 1 }]);
-  expect(await (await post(`resume?name=${encodeURIComponent(lease)}`)).json()).toBe(true);
+it("raises an alarm for a failing shard, and keeps the replica healthy", async () => {
+  const { cluster, alarms } = await start();
+  void Promise.allSettled([cluster.shards("s", { keys: ["eu"] }).run(fail, { onError() {} })]);
+  await alarms().toEqual(['The work of shard "eu" of "s" is failing. Error: no database']);
+  expect(await cluster.health()).toMatchObject({ isHealthy: true });
 });
+
+it("lists a drained queue that has a worker", async () => {
+  const { cluster, base, get } = await start();
+  await cluster.queue("q").send(1);
+  cluster.queue("q").process(() => {});
+  await expect
+    .poll(() => get("queues"), polling)
+    .toMatchObject({ rows: [{ ready: 0, inFlight: 0, workers: 1 }] });
+  expect(await (await fetch(`${base}/metrics`)).text()).toContain('queue_workers{name="q"} 1');
+});
+
+it("raises an alarm for an old backlog, and sooner if it has no workers", () =>
+  virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 3_600_000 }, async (world) => {
+    const cluster = world.node("n1");
+    const after = (ms: number) => world.sleep(ms).then(() => listAlarms(cluster));
+    for (const body of [1, 2]) await cluster.queue("q").send(body, { orderingKey: "key" });
+    expect(await after(50_000)).toEqual([]);
+    expect(await after(20_000)).toEqual(['The queue "q" has a backlog of 1 min and no workers.']);
+    cluster.queue("q").process(() => new Promise(() => {}));
+    expect(await after(800_000)).toEqual([]);
+    expect(await after(40_000)).toEqual(['The queue "q" has a backlog of 15 min.']);
+    await cluster.queue("q").pause();
+    expect(await after(1)).toEqual([]);
+  }));
 
 it("shows only text and numbers if the fields of a recipe have other types", async () => {
   const { cluster, get, alarms } = await start();
   const odd = { toString: 1 };
-  const counts = { scheduledMs: 1, startedMs: 1, attempts: 1, failures: 1, interruptions: 0 };
+  const counts = { scheduledMs: 1, startedMs: 1, attempts: 1, failures: 1, crashes: 0 };
   const run = { id: "r", status: odd, holder: odd, error: odd, finishedMs: odd, ...counts };
   const state = { ...(await idleState(cluster)), active: [run] };
   await cluster.kv.put("quorate/schedule/idle", state);
   await cluster.kv.put("quorate/run/idle#history/1", { ...run, status: "failed", attempts: odd });
-  await cluster.kv.put("quorate/suspended/x", { name: "other", reason: odd, attempts: odd });
+  await cluster.kv.put("quorate/attempts/x", { failures: 1, reason: odd });
   await cluster.kv.put("quorate/group/g#m#1", Uint8Array.of(255));
-  for (const path of ["schedules", "runs", "suspended", "groups"]) {
+  for (const path of ["schedules", "runs", "groups"]) {
     const { rows } = await get(path);
     expect([rows.length, JSON.stringify(rows).includes("toString")], path).toEqual([1, false]);
   }
-  await alarms().toEqual(['The work of the leader of "x" is suspended, because it keeps failing.']);
+  await alarms().toEqual([]);
 });
 
 it("counts the alarms of 10,000 schedules, and parses only a part of them per request", async () => {

@@ -181,7 +181,11 @@ describe("a failed bootstrap", () => {
     ],
     ["a bad expression", decorated(Cron("often", { name: "a" })), /Cannot start @Cron\(\) on Bad.run.*often/],
     ["a foreign option", decorated(Cron("@daily", { name: "a", utcOffset: 1 } as never)), /utcOffset/],
-    ["a bad election", decorated(LeaderOnly("a", { ttlMs: 5_000 })), /Bad.run.*renewDeadlineMs/],
+    [
+      "a bad election",
+      decorated(LeaderOnly("a", { ttlMs: 5_000, renewDeadlineMs: 6_000 })),
+      /Bad.run.*renewDeadlineMs/,
+    ],
     ["a bad limit", decorated(LeaderOnly("a", { maxAttempts: 0 })), /Bad.run.*maxAttempts/],
     ["a long name", decorated(LeaderOnly("a".repeat(5_000))), /Bad.run.*bytes/],
     ["a bad worker", { providers: [processor("q", { concurrency: 0 })] }, /Bad.process.*concurrency/],

@@ -113,9 +113,7 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
   await using cluster = client();
   await using _schedule = cluster.schedule("invoices", "30 2 * * *", () => {}, { holder: "cron-1" });
   await using shards = cluster.shards("orders", { keys: ["eu", "us"], holder: "worker-1" });
-  void shards.run(
-    ({ handoverSignal }) => new Promise((resolve) => handoverSignal.addEventListener("abort", resolve)),
-  );
+  void shards.run(({ signal }) => once(signal, "abort"));
   await Promise.all([1, 2, 3].map((body) => cluster.queue("mail").send(body)));
   await using _member = await cluster.group("api").join({ id: "api-1", metadata: { port: 8080 } });
   await page.keyboard.press("5");
@@ -139,7 +137,7 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
 it("a failing job raises an alarm that leads to its error, and can be run, cancelled and paused", async () => {
   await using cluster = client();
   let job = (_run: ScheduleRun): unknown => Promise.reject(new Error(`Cannot reach the ledger: ${html}`));
-  const options = { holder: "cron-2", retries: 0, onError() {} };
+  const options = { holder: "cron-2", onError() {} };
   await using schedule = cluster.schedule("billing/close?a&b", "0 3 1 1 *", (run) => job(run), options);
   const { name } = schedule;
   await open();
@@ -153,6 +151,11 @@ it("a failing job raises an alarm that leads to its error, and can be run, cance
   job = ({ signal }) => once(signal, "abort").then(() => signal.throwIfAborted());
   await confirm(button(`Run now: ${name}`));
   await page.getByRole("button", { name: /^Cancel run/ }).waitFor();
+  const [alarms, list] = await Promise.all(
+    [page.locator(".alarms"), page.locator("main > .card").first()].map((each) => each.boundingBox()),
+  );
+  expect(alarms!.y + alarms!.height).toBeLessThan(list!.y);
+  await shows(card("History"), /\d\d:\d\d:\d\d [A-Z]{3}/);
   await screenshot("schedule");
   await confirm(page.getByRole("button", { name: /^Cancel run/ }));
   await shows(card("History"), "cancelled");
@@ -179,7 +182,9 @@ it("a dead letter raises an alarm, shows its reason and is redriven", async () =
   await screenshot("queue");
   await button("Pause: webhooks").click();
   await button("Resume: webhooks").click();
-  await confirm(button("Redrive: webhooks"));
+  await card("Dead letters")
+    .getByRole("button", { name: /^Redrive/ })
+    .click();
   const message = await queue.receive();
   expect(message.body).toEqual({ text: html });
   await message.ack();

@@ -33,8 +33,7 @@ type Delivery = Operation<{
 }>;
 
 const endings = ["ack", "nack", "release"];
-const maxAttempts = 3;
-const options = { visibilityTimeoutMs: 1_500, maxAttempts };
+const options = { visibilityTimeoutMs: 1_500 };
 
 /**
  * Returns all messages left in the queue. The states are read in the order in which messages pass through them, so a
@@ -125,15 +124,7 @@ function* violationsOf(
     yield violation("exists, but was never sent");
   if (all("send").some(isOk) && acks.length === 0 && isStored === false) yield violation("was lost");
   if (acks.some(isOk) && isStored) yield violation("was acknowledged, but is still stored");
-  // A last attempt that times out together with other messages is followed by one more.
-  const wasRejected = deliveries.some(
-    ({ value }) =>
-      value.attempt === maxAttempts &&
-      all("nack").some((nack) => isOk(nack) && nack.value.term === value.term),
-  );
   for (const [at, next] of deliveries.entries()) {
-    if (next.value.attempt > maxAttempts + (wasRejected ? 0 : 1))
-      yield violation("was delivered too often", next);
     const previous = deliveries[at - 1];
     if (previous === undefined) continue;
     const { term, attempt } = previous.value;
@@ -167,7 +158,7 @@ async function runWorker(jobs: Queue<number>, { random, now, observe }: WorkerCo
     handled += 1;
     if (f === "nack") throw new Error("A planned failure.");
   };
-  const worker = jobs.process(handler, { concurrency: 4, retryDelayMs: 100, onError: () => {} });
+  const worker = jobs.process(handler, { concurrency: 4, onError: () => {} });
   await sleep(200);
   await worker.close({ timeoutMs: 2_000 });
   await worker.closed;

@@ -48,9 +48,7 @@ function open(context: WorkerContext): Worker {
       await sleep(30);
     }
   }
-  // The nemeses can interrupt one run many times, and the checker expects every run to complete.
-  const attempts = { maxAttempts: 100, retryDelayMs: 10 };
-  const options = { missed: "all", ttlMs: leaseTtlMs, historyLimit, ...attempts } as const;
+  const options = { missed: "all", ttlMs: leaseTtlMs, historyLimit } as const;
   const replica = context.client.schedule("schedule", "* * * * * *", job, options);
   let lastSeenMs = 0;
   async function hasPassed(timeMs: number): Promise<boolean> {

@@ -60,11 +60,8 @@ function openWorker(context: WorkerContext): Worker {
       stop?.abort();
       stop = f === "join" ? new AbortController() : undefined;
       // A rejection is deliberately left unhandled, so that it ends the process and makes the run invalid.
-      if (stop !== undefined) {
-        // The nemesis kills workers often enough to suspend a shard at the default limit.
-        const options = { signal: stop.signal, maxAttempts: 1_000 };
-        running = Promise.all([running, context.client.shards("shards").run(own, options)]);
-      }
+      if (stop !== undefined)
+        running = Promise.all([running, context.client.shards("shards").run(own, { signal: stop.signal })]);
       if (f === "finish") await running;
       return { type: "ok" };
     },

@@ -1,10 +1,12 @@
 /** Compares the queue's indexes with a model that scans one list of messages. */
-import { comparableDigest, getQueue, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
+import { comparableDigest, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
 import {
   type Command,
   type CommandResult,
+  crashDelayMs,
   encodeProposal,
   type MessageState,
+  maxCrashes,
   messageStates,
 } from "@quorate/protocol";
 import { createRandom } from "@quorate/sim";
@@ -57,7 +59,8 @@ class Fixture {
   }
 
   get counts() {
-    return getQueue(this.log.state, name);
+    const messages = this.log.state.queues.byName.get(name)?.messages;
+    return Object.fromEntries(messageStates.map((state) => [state, messages?.[state].size]));
   }
 }
 
@@ -69,13 +72,10 @@ interface Item {
   place: number;
   keyPlace: number;
   attempts: number;
-  timeouts: number;
-  isSuspect: boolean;
-  /** When the state ends, or for a ready suspect, when it stops waiting for an idle session. */
+  crashes: number;
+  /** When the state ends. */
   dueMs: number;
-  session: number;
   term: number;
-  hadCompany: boolean;
 }
 
 class Model {
@@ -92,31 +92,31 @@ class Model {
       live.some(
         (other) => other.key === item.key && (other.keyPlace - item.keyPlace || other.id - item.id) < 0,
       );
-    const ready = live.filter((item) => item.state === "ready" && !isBlocked(item));
-    return ready.sort((a, b) => a.place - b.place || a.id - b.id)[0];
+    const last = ({ crashes }: Item) => Number(crashes === maxCrashes - 1);
+    const hasLast = live.some((item) => item.state === "inFlight" && last(item));
+    const ready = live.filter(
+      (item) => item.state === "ready" && !isBlocked(item) && !(hasLast && last(item)),
+    );
+    return ready.sort((a, b) => a.place - b.place || last(a) - last(b) || a.id - b.id)[0];
   }
 
   move(item: Item, state: MessageState, forMs = state === "dead" ? retentionMs : Infinity): void {
     Object.assign(item, { state, dueMs: this.nowMs + forMs });
   }
 
-  timeFirst(): void {
-    const { first } = this;
-    if (first?.isSuspect && first.dueMs === Infinity) first.dueMs = this.nowMs + 10_000;
+  retry(item: Item, delayMs: number): void {
+    item.place = this.step;
+    this.move(item, delayMs > 0 ? "delayed" : "ready", delayMs || Infinity);
   }
 
-  receive(session: number, max: number, term: number): Item[] {
+  receive(max: number, term: number): Item[] {
     const taken: Item[] = [];
     for (
       let item = this.first;
       item !== undefined && taken.length < max && !this.isPaused;
       item = this.first
     ) {
-      const held = this.items.filter((other) => other.state === "inFlight" && other.session === session);
-      if (held.some(({ isSuspect }) => isSuspect)) break;
-      if (item.isSuspect && held.length > 0 && item.dueMs >= this.nowMs) break;
-      for (const other of held) other.hadCompany = true;
-      Object.assign(item, { session, term, attempts: item.attempts + 1, hadCompany: held.length > 0 });
+      Object.assign(item, { term, attempts: item.attempts + 1 });
       this.move(item, "inFlight", visibilityTimeoutMs);
       taken.push(item);
     }
@@ -127,25 +127,19 @@ class Model {
     if (answer === "ack") this.items = this.items.filter((other) => other !== item);
     else if (answer === "release") {
       item.attempts -= 1;
-      this.move(item, "ready");
-    } else {
-      Object.assign(item, { timeouts: 0, isSuspect: false });
-      if (answer === "fail" || item.attempts >= maxAttempts) this.move(item, "dead");
-      else this.move(item, delayMs > 0 ? "delayed" : "ready", delayMs || Infinity);
-    }
+      if (delayMs > 0) this.retry(item, delayMs);
+      else this.move(item, "ready");
+    } else if (answer === "fail" || item.attempts - item.crashes >= maxAttempts) this.move(item, "dead");
+    else this.retry(item, delayMs);
   }
 
   pass(ms: number): void {
     this.nowMs += ms;
     this.items = this.items.filter(({ state, dueMs }) => state !== "dead" || dueMs >= this.nowMs);
     for (const item of this.items.filter(({ dueMs }) => dueMs < this.nowMs)) {
-      if (item.state === "delayed") this.move(item, "ready");
-      if (item.state !== "inFlight") continue;
-      const isLast = item.attempts >= maxAttempts && (item.isSuspect || !item.hadCompany);
-      if (item.isSuspect) item.place = this.step;
-      item.timeouts += 1;
-      item.isSuspect ||= item.timeouts >= 2 || item.attempts + 1 >= maxAttempts;
-      this.move(item, isLast ? "dead" : "ready");
+      if (item.state === "delayed") this.retry(item, 0);
+      else if (++item.crashes === maxCrashes) this.move(item, "dead");
+      else this.retry(item, crashDelayMs(String(item.id), item.crashes, visibilityTimeoutMs));
     }
   }
 }
@@ -161,7 +155,7 @@ const sendStep: Step = (fixture, model, random) => {
   expect(result.kind).toBe(model.items.length < send.maxMessages ? "messageSent" : "queueFull");
   if (result.kind !== "messageSent") return;
   const places = { place: model.step, keyPlace: model.step };
-  const item = { id: result.id, key, ...places, attempts: 0, timeouts: 0, isSuspect: false } as Item;
+  const item = { id: result.id, key, ...places, attempts: 0, crashes: 0 } as Item;
   model.move(item, delayMs ? "delayed" : "ready", delayMs);
   model.items.push(item);
 };
@@ -169,7 +163,7 @@ const sendStep: Step = (fixture, model, random) => {
 const receiveStep: Step = (fixture, model, random) => {
   const [session, max] = [random.pick(fixture.sessions), random.pick([1, 4])];
   const term = fixture.log.state.revision + 1;
-  const messages = model.receive(session, max, term).map(({ id, attempts }) => ({ id, attempt: attempts }));
+  const messages = model.receive(max, term).map(({ id, attempts }) => ({ id, attempt: attempts }));
   expect(fixture.run({ ...receive, max }, session)).toMatchObject({ messages, term: messages[0] ? term : 0 });
 };
 
@@ -206,8 +200,7 @@ const operatorStep: Step = (fixture, model, random) => {
         place: model.step,
         keyPlace: model.step,
         attempts: 0,
-        timeouts: 0,
-        isSuspect: false,
+        crashes: 0,
       });
       model.move(item, "ready");
     }
@@ -236,7 +229,6 @@ it.each([1, 2, 3, 4])("behaves like the model, also after a restore, with seed %
     const view = model.step % 7 === 0 ? viewOf(state) : undefined;
     const hash = view && hashState(view);
     random.pick(steps)(fixture, model, random);
-    model.timeFirst();
     const stored = messageStates.map(
       (each) => peekMessages(state, { name, state: each, from: 0, limit: 99 }).messages,
     );
@@ -245,7 +237,7 @@ it.each([1, 2, 3, 4])("behaves like the model, also after a restore, with seed %
       JSON.stringify(lists, ["id", "attempts"]);
     expect(text(stored), `step ${model.step}`).toBe(text(expected));
     expect(state.bytes === 0).toBe(model.items.length === 0 && !model.isPaused);
-    expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThanOrEqual(maxAttempts + 1);
+    expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThan(maxAttempts + maxCrashes);
     if (view === undefined) continue;
     const copy = restoredCopy(state);
     expect([hashState(view), hashState(copy)]).toEqual([hash, hashState(state)]);

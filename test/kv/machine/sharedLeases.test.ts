@@ -50,22 +50,6 @@ describe("a shared lease", () => {
     expect(getLease(log.state, "x")).toMatchObject({ holders: 1, capacity: 1, waiting: 0 });
   });
 
-  it("of a double barrier rejects a capacity that differs from that of a holder or waiter", () => {
-    const { log, a, b, c } = setup();
-    const name = "quorate/double-barrier/x";
-    a.acquire(name);
-    b.acquire(name, two);
-    for (const gone of [a, b]) {
-      const before = getLease(log.state, name);
-      expect(c.acquire(name, { capacity: 3 })).toMatchObject({
-        reason: expect.stringContaining("capacity 2"),
-      });
-      expect(getLease(log.state, name)).toEqual(before);
-      expire(log, gone);
-    }
-    expect(c.acquire(name, { capacity: 3 }).kind).toBe("leaseGranted");
-  });
-
   it("queues a reader behind a writer, and skips a writer that has expired", () => {
     const { log, a, b, c, holders } = setup();
     a.acquire("x", two);

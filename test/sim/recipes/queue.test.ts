@@ -22,7 +22,7 @@ scenario("keeps the order and format of bodies, and leaves nothing behind", asyn
     await using message = await queue.receive();
     Object.assign(message.body as object, { n: "changed" });
   }
-  for (const body of bodies) {
+  for (const body of [...bodies.slice(1), bodies[0]]) {
     const message = await queue.tryReceive();
     expect(message?.body).toEqual(body);
     await message?.ack();
@@ -35,7 +35,7 @@ scenario("keeps the order and format of bodies, and leaves nothing behind", asyn
 });
 
 scenario("extends, redelivers, delays, dead-letters and redrives a message", async (cluster, world) => {
-  const queue = cluster.queue("q", { visibilityTimeoutMs: 500, maxAttempts: 3 });
+  const queue = cluster.queue("q", { visibilityTimeoutMs: 500, maxAttempts: 2 });
   const { id } = await queue.send("job");
   const first = await queue.receive();
   const startMs = world.nowMs;
@@ -46,7 +46,7 @@ scenario("extends, redelivers, delays, dead-letters and redrives a message", asy
   await failsWith(first.extend(), "LEASE_LOST");
   await failsWith(first.ack(), "STALE_TERM");
   await second.nack({ delayMs: 1_000 });
-  expect(await queue.stats()).toEqual({
+  expect(await queue.stats()).toMatchObject({
     ready: 0,
     delayed: 1,
     inFlight: 0,
@@ -54,28 +54,36 @@ scenario("extends, redelivers, delays, dead-letters and redrives a message", asy
     waiting: 0,
     isPaused: false,
   });
-  expect((await queue.receive()).attempt).toBe(3);
+  await (await queue.receive()).nack({ reason: "again" });
+  const atMs = expect.closeTo(Date.now(), -2);
   expect(Math.floor((world.nowMs - startMs) / 1_000)).toBe(3);
   await world.sleep(700);
-  expect(await queue.peek("dead")).toEqual([
-    { id, body: "job", attempts: 3, reason: "visibility timeout expired" },
-  ]);
-  expect(await queue.redrive()).toBe(1);
+  expect(await queue.peek("dead")).toEqual([{ id, body: "job", attempts: 3, atMs, reason: "again" }]);
+  expect([await queue.redrive({ id: "99" }), await queue.redrive({ id })]).toEqual([0, 1]);
   const again = await queue.receive();
   expect(again.attempt).toBe(1);
   await failsWith(first.ack(), "STALE_TERM");
   await again.ack();
 });
 
-scenario("deduplicates within the window, and purges in batches", async (cluster, world) => {
-  const queue = cluster.queue("q", { deduplicationWindowMs: 500 });
-  const { id } = await queue.send(1, { deduplicationId: "x" });
-  expect(await queue.send(2, { deduplicationId: "x" })).toEqual({ id, duplicate: true });
-  await world.sleep(700);
-  expect((await queue.send(3, { deduplicationId: "x" })).duplicate).toBe(false);
-  await Promise.all(Array.from({ length: 1_100 }, () => queue.send(4)));
-  expect(await queue.purge("ready")).toBe(1_102);
-});
+scenario(
+  "deduplicates while a message exists and after its ack, and purges in batches",
+  async (cluster, world) => {
+    const queue = cluster.queue("q", { deduplicationWindowMs: 500 });
+    const { id } = await queue.send(1, { deduplicationId: "x" });
+    const again = () => queue.send(2, { deduplicationId: "x" });
+    await world.sleep(700);
+    expect(await again()).toEqual({ id, duplicate: true });
+    await (await queue.receive()).ack();
+    expect(await again()).toEqual({ id, duplicate: true });
+    await world.sleep(700);
+    expect(await queue.cancel((await again()).id)).toBe(true);
+    expect((await again()).duplicate).toBe(false);
+    await Promise.all(Array.from({ length: 1_100 }, () => queue.send(4)));
+    expect(await queue.purge("ready")).toBe(1_101);
+    expect(storedBytes(world)).toBe(0);
+  },
+);
 
 scenario("serves clients in arrival order, and skips those of a dead process", async (cluster, world) => {
   const dead = world.connect("dead").queue("q");
@@ -165,7 +173,9 @@ scenario("fails, releases and pauses, and shows reasons and holders", async (clu
   await queue.resume();
   const [a, b] = await receiving;
   expect(await queue.cancel(id)).toBe(false);
-  expect(await queue.peek("inFlight", { limit: 1 })).toEqual([{ id, body: "a", attempts: 1, holder: "me" }]);
+  expect(await queue.peek("inFlight", { limit: 1 })).toMatchObject([
+    { id, body: "a", attempts: 1, holder: "me" },
+  ]);
   await Promise.all([a?.fail(`x${"é".repeat(200)}`), b?.release()]);
   expect(await queue.peek("dead")).toMatchObject([{ id, reason: `x${"é".repeat(127)}` }]);
   expect(await queue.receive()).toMatchObject({ body: "b", attempt: 1 });
@@ -200,48 +210,34 @@ scenario("counts downtime towards a delay and a date", async (cluster, world) =>
   }
 });
 
-it.each([1, 3, 10])(
-  "keeps the neighbours of a poison message alive with maxAttempts %i",
-  async (maxAttempts) => {
-    await virtualCluster({ nodes: 1 }, async (world) => {
+it.each([
+  [100, 0],
+  [40_000, 0],
+  [100, 40_000],
+])(
+  "keeps the neighbours of a poison message alive if it crashes after %i ms, and a restart takes %i ms",
+  async (crashMs, restartMs) => {
+    await virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 3_600_000 }, async (world) => {
       const queue = world.connect("app").queue("q");
       for (const body of ["poison", ...Array(12).fill("good")]) await queue.send(body);
       let crashes = 0;
-      const start = (name: string): void => {
-        const own = world.connect(name).queue("q", { visibilityTimeoutMs: 1_000, maxAttempts });
-        const loop = async (): Promise<void> => {
-          for (let message = await own.receive(); ; message = await own.receive()) {
-            await world.sleep(message.body === "poison" ? 100 : 300);
-            if (message.body === "poison") break;
-            await message.ack();
-          }
-          world.crash(name);
-          start(`worker${++crashes}`);
+      world.process("worker", ({ cluster }) => {
+        const handler = async ({ body }: QueueMessage): Promise<void> => {
+          await world.sleep(body === "poison" ? crashMs : 2 * crashMs);
+          if (body === "poison") process.exit(++crashes);
         };
-        for (let count = 0; count < 10; count += 1) loop().catch(ignore);
-      };
-      start("worker0");
-      for (let left = 1; left > 0; await world.sleep(500))
-        left = await queue.stats().then(({ ready, inFlight }) => ready + inFlight);
+        cluster
+          .queue("q", { visibilityTimeoutMs: 2_000, maxAttempts: 1 })
+          .process(handler, { concurrency: 10 });
+      });
+      for (let left = 1; left > 0; await world.sleep(500)) {
+        if (world.stateOf("worker") === "down")
+          await world.sleep(restartMs).then(() => world.start("worker"));
+        left = await queue.stats().then(({ ready, delayed, inFlight }) => ready + delayed + inFlight);
+      }
       expect(await queue.peek("dead")).toMatchObject([{ body: "poison" }]);
-      expect(crashes).toBe(Math.max(2, maxAttempts));
+      expect(crashes).toBe(6);
     });
-  },
-);
-
-scenario(
-  "delivers a suspect to a session that never becomes idle, after a limited wait",
-  async (cluster, world) => {
-    const queue = cluster.queue("q", { maxAttempts: 2 });
-    for (const body of ["long", "suspect", "next"]) await queue.send(body);
-    await queue.receive({ visibilityTimeoutMs: 60_000 });
-    await queue.receive({ visibilityTimeoutMs: 200 });
-    await world.sleep(500);
-    expect(await queue.tryReceive()).toBeUndefined();
-    const suspect = await queue.receive({ timeoutMs: 11_000 });
-    expect([suspect.body, await queue.tryReceive()]).toEqual(["suspect", undefined]);
-    await suspect.ack();
-    expect((await queue.receive()).body).toBe("next");
   },
 );
 

@@ -1,4 +1,5 @@
 import type { QueueMessage } from "@quorate/client";
+import { maxCrashes } from "@quorate/protocol";
 import { expect } from "vitest";
 import { itUnderFaults } from "./harness.ts";
 
@@ -21,8 +22,7 @@ itUnderFaults(
       expect(message.id).toBe(previous?.id ?? message.id);
       expect(message.term).toBeGreaterThan(previous?.term ?? 0);
       expect(message.attempt).toBeGreaterThan(previous?.attempt ?? 0);
-      // A last attempt that times out next to other messages is repeated alone.
-      expect(message.attempt).toBeLessThanOrEqual(options.maxAttempts + 1);
+      expect(message.attempt).toBeLessThan(options.maxAttempts + maxCrashes);
       latest.set(message.body, message);
     }
 

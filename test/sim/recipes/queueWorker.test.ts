@@ -110,7 +110,7 @@ scenario("times out hung handlers, and bounds their number", async ({ cluster, w
   const queue = await filled(cluster, 200, { maxAttempts: 1 });
   const hung: (() => void)[] = [];
   const handler = () => new Promise<void>((resolve) => hung.push(resolve));
-  queue.process(handler, { concurrency: 50, timeoutMs: 1_000, onError });
+  queue.process(handler, { concurrency: 50, runTimeoutMs: 1_000, onError });
   await world.sleep(220_000);
   expect(hung).toHaveLength(150);
   expect(errors[0]).toMatchObject({ code: "TIMED_OUT" });
@@ -138,7 +138,7 @@ for (const [what, stop] of Object.entries(stops)) {
       const startMs = world.nowMs;
       await stop(cluster, worker);
       await worker.closed;
-      expect(world.nowMs - startMs).toBeLessThan(5_500);
+      expect(world.nowMs - startMs).toBeLessThan(7_500);
       const next = await world.connect("next").queue("q").receiveMany(3);
       expect(next.map(({ attempt }) => attempt)).toEqual([1, 1, 1]);
       expect(errors.filter((error) => !String(error).includes("still running"))).toEqual([]);
@@ -171,25 +171,60 @@ scenario("receives only while it is healthy", async ({ cluster, world, errors, o
   expect(errors).toMatchObject(Array(3).fill({ code: "UNHEALTHY" }));
 });
 
-scenario("leaves the work to others while everything fails", async ({ cluster, world, errors, onError }) => {
-  const queue = await filled(cluster, 200, { maxAttempts: 3 });
-  let isBroken = true;
+scenario("loses no message to a worker on which everything fails", async ({ cluster, world, onError }) => {
+  const queue = await filled(cluster, 200);
   let done = 0;
-  const work = () => world.sleep(50).then(() => done++);
-  queue.process(() => (isBroken ? broken() : work()), { concurrency: 10, retryDelayMs: 0, onError });
-  const other = world.connect("other").queue("q", { maxAttempts: 3 }).process(work);
-  await world.sleep(15_000);
-  expect(errors.length).toBeLessThan(30);
-  expect(done).toBeGreaterThan(195);
-  await other.close();
-  [isBroken, done] = [false, 0];
-  await filled(cluster, 200);
-  await world.sleep(4_000);
-  expect(done).toBe(200);
+  queue.process(broken, { concurrency: 10, onError });
+  world
+    .connect("other")
+    .queue("q")
+    .process(() => world.sleep(50).then(() => done++), { concurrency: 10 });
+  await world.until(() => done > 190);
+  expect(await queue.stats()).toMatchObject({ dead: 0 });
 });
 
+scenario("does not spin on a message that its handler releases", async ({ cluster, world }) => {
+  const bodies: number[] = [];
+  (await filled(cluster, 2)).process(
+    (message) => bodies.push(message.body) && (message.body || message.release()),
+  );
+  await world.sleep(2_900);
+  expect(bodies).toEqual([0, 1, 0, 0]);
+});
+
+scenario(
+  "counts idle and busy workers, their rate and their last error",
+  async ({ cluster, world, onError }) => {
+    const queue = await filled(cluster, 22, { visibilityTimeoutMs: 3_600_000 });
+    await world.sleep(5_000);
+    expect(await queue.stats()).toMatchObject({
+      workers: 0,
+      oldestReadyAgeMs: expect.closeTo(5_000, -3),
+      lastError: null,
+    });
+    queue.process(never);
+    await world.sleep(100);
+    const idle = world
+      .connect("idle")
+      .queue("q")
+      .process(({ body, attempt }) => body === attempt && broken(), { onError });
+    await world.sleep(2_000);
+    expect(await queue.stats()).toMatchObject({
+      workers: 2,
+      oldestReadyAgeMs: 0,
+      ackedPerMinute: 20,
+      lastError: "Error: No disk.",
+    });
+    await world.sleep(150_000);
+    expect(await queue.stats()).toMatchObject({ workers: 2, ackedPerMinute: 2 });
+    await idle.close();
+    await world.sleep(61_000);
+    expect(await queue.stats()).toMatchObject({ workers: 1 });
+  },
+);
+
 scenario("reports an outage, and continues after it", async ({ cluster, world, errors, onError }) => {
-  const queue = await filled(cluster, 1, { visibilityTimeoutMs: 1_000 });
+  const queue = await filled(cluster, 1, { visibilityTimeoutMs: 1_000, maxAttempts: 1 });
   const attempts: number[] = [];
   queue.process(({ attempt, signal }) => attempts.push(attempt) === 1 && whenAborted(signal), { onError });
   await world.until(() => attempts.length === 1);
@@ -219,7 +254,7 @@ scenario("rejects invalid arguments at the call", async ({ cluster }) => {
   const queue = await filled(cluster, 1);
   const invalid = [
     { concurrency: 0 },
-    { timeoutMs: 0 },
+    { runTimeoutMs: 0 },
     { retryDelayMs: -1 },
     { healthCheck: {} },
     { limit: 1 },

@@ -8,7 +8,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { maxCrashDelayMs, maxCrashes } from "@quorate/protocol";
 import type { ServiceOptions } from "@quorate/sim/property";
-import { Application, pick, type Recipe, Replica, replicaNames, type WorkFault } from "./application.ts";
+import {
+  Application,
+  name,
+  pick,
+  type Recipe,
+  Replica,
+  replicaNames,
+  type WorkFault,
+} from "./application.ts";
 
 type Create = (application: Application) => Recipe;
 type Script = (application: Application) => Promise<unknown>;
@@ -74,6 +82,7 @@ export function* lastingFaults(recipe: string, create: Create, seed: number): Ge
     yield [`${fault} for one unit`, run((each) => (isEndless ? backsOff : fails)(each, fault))];
   yield ["many deploys during one unit", run(deploys)];
   if (recipe === "shards" || recipe === "queue") yield ["failing neighbours", run(neighbours)];
+  if (recipe === "queue") yield ["a burst of failing messages", run(burst)];
 }
 
 async function outage(application: Application, forMs: number): Promise<void> {
@@ -143,6 +152,18 @@ async function neighbours(application: Application): Promise<void> {
       if (isHealthy(unit) && (dueMs === undefined || doneMs < 0))
         application.require(lateMs < 2_000, "healthy work is not delayed by failing work", () => unit);
     }
+  }
+}
+
+/** A good message may wait for one attempt of each message that was due before it, which takes about 4 s. */
+async function burst(application: Application): Promise<void> {
+  const queue = application.observer.queue(name);
+  application.faultOf = (_, unit) => (unit.startsWith("bad") ? "throw" : undefined);
+  await Promise.all(Array.from({ length: 100 }, (_, at) => queue.send(`bad${at}`)));
+  for (const good of ["first", "second", "third"]) {
+    await queue.send(good);
+    const problem = async () => application.unit(good).doneMs > 0 || good;
+    await application.eventually("healthy work is not delayed by failing work", 6_000, problem);
   }
 }
 

@@ -8,6 +8,7 @@ import {
   type CommandResult,
   decodeUtf8,
   formatMessageId,
+  maxCrashes,
   type ReceivedMessage,
 } from "@quorate/protocol";
 import type { SimulatedClient } from "../../cluster/client.ts";
@@ -27,6 +28,7 @@ const options = {
 interface Message {
   readonly orderingKey: string | undefined;
   attempts: number;
+  crashes: number;
   /** The term of the latest delivery, or 0 if it has ended. */
   term: number;
   /** The delay or visibility timeout during which nobody may receive the message. */
@@ -39,6 +41,7 @@ export class Queues implements Feature<"queues"> {
   /** The messages that the queue must hold by id, in the order of their sends and redrives. */
   private readonly messages = new Map<number, Message>();
   private readonly bodies = new Map<number, number>();
+  private readonly acked = new Set<number>();
   private readonly deduplicated = new Map<string, number>();
   /** The newest delivery of each message that a client has seen. */
   private readonly deliveries = new Map<
@@ -107,7 +110,7 @@ export class Queues implements Feature<"queues"> {
       const isDead = queue?.messages.dead.has(id) === true;
       if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
         assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
-        Object.assign(message, { term: 0, isDead: isDead && message.attempts >= options.maxAttempts });
+        Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
       }
       assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
     }
@@ -150,14 +153,16 @@ export class Queues implements Feature<"queues"> {
     const dead = [...this.messages].filter(([, { isDead }]) => isDead).sort(([one], [other]) => one - other);
     for (const [id, message] of dead) {
       this.messages.delete(id);
-      if (isRedrive) this.messages.set(id, { ...message, attempts: 0, hidden: undefined, isDead: false });
+      if (isRedrive)
+        this.messages.set(id, { ...message, attempts: 0, crashes: 0, hidden: undefined, isDead: false });
     }
   }
 
   private sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
     const { assert } = this.context;
     const { value, orderingKey, deduplication, delayMs } = command;
-    const original = deduplication && this.deduplicated.get(deduplication.id);
+    const latest = (deduplication && this.deduplicated.get(deduplication.id)) ?? 0;
+    const original = this.messages.has(latest) || this.acked.has(latest) ? latest : undefined;
     const isFull = original === undefined && this.messages.size >= options.maxMessages;
     assert(
       result.kind !== (isFull ? "messageSent" : "queueFull"),
@@ -169,7 +174,14 @@ export class Queues implements Feature<"queues"> {
     if (original !== undefined) return;
     if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
     this.bodies.set(id, Number(decodeUtf8(value)));
-    this.messages.set(id, { orderingKey, attempts: 0, term: 0, hidden: this.delay(delayMs), isDead: false });
+    this.messages.set(id, {
+      orderingKey,
+      attempts: 0,
+      crashes: 0,
+      term: 0,
+      hidden: this.delay(delayMs),
+      isDead: false,
+    });
   }
 
   private delivered({ id, attempt }: ReceivedMessage, term: number): void {
@@ -190,7 +202,7 @@ export class Queues implements Feature<"queues"> {
     );
     assert(hidden === undefined || !isEarly(hidden), `message ${id} is delivered while it must be hidden`);
     assert(
-      attempt === attempts + 1 && attempts <= options.maxAttempts,
+      attempt === attempts + 1 && attempts - message.crashes < options.maxAttempts,
       `message ${id} has attempt ${attempt} after ${attempts}`,
     );
     Object.assign(message, {
@@ -221,10 +233,11 @@ export class Queues implements Feature<"queues"> {
       return;
     }
     const { answer, delayMs } = command;
-    const isDead = answer === "fail" || (answer === "nack" && message.attempts >= options.maxAttempts);
+    const isDead =
+      answer === "fail" || (answer === "nack" && message.attempts - message.crashes >= options.maxAttempts);
     Object.assign(message, { term: 0, hidden: this.delay(delayMs), isDead });
     if (answer === "release") message.attempts -= 1;
-    if (answer === "ack") this.messages.delete(command.id);
+    if (answer === "ack" && this.messages.delete(command.id)) this.acked.add(command.id);
   }
 
   /** A delay runs on wall clocks, which keep the error of any clock fault since the start of the run. */
