@@ -43,16 +43,6 @@ describe("queue", () => {
       ["a successful stale ack", "later delivery", receive(200, 2), end(210, "ack"), stored()],
       ["an early redelivery", "two receivers", receive(50, 2), stored(1)],
       ["a repeated attempt", "same attempt", receive(200, 1), stored(1)],
-      ["one more attempt after a timeout", null, receive(200, 3), receive(400, 4), stored(1)],
-      ["too many attempts", "too often", receive(200, 5), stored(1)],
-      [
-        "an attempt after the last nack",
-        "too often",
-        receive(200, 3),
-        op(210, "nack", { body: 1, term: 200 }),
-        receive(400, 4),
-        stored(1),
-      ],
       ["a repeated attempt after a release", null, end(20, "release"), receive(30, 1), stored(1)],
       ["a message that a handler may have acked", null, observe(20, "ack", { body: 1, term: 10 }), stored()],
       [

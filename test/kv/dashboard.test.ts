@@ -1,6 +1,7 @@
 import type { Cluster } from "@quorate/client";
 import { listAlarms } from "@quorate/client/internal";
 import { join } from "@quorate/node";
+import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
 import type {
@@ -214,7 +215,7 @@ it("lists a drained queue that has a worker", async () => {
 
 it("raises an alarm for an old backlog, and sooner if it has no workers", () =>
   virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 3_600_000 }, async (world) => {
-    const cluster = world.node("n1");
+    const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
     const after = (ms: number) => world.sleep(ms).then(() => listAlarms(cluster));
     for (const body of [1, 2]) await cluster.queue("q").send(body, { orderingKey: "key" });
     expect(await after(50_000)).toEqual([]);

@@ -18,6 +18,8 @@ const html = '<img src="x" onerror="console.log(1)">';
 const problems: string[] = [];
 let supervisor: SupervisorProcess;
 let nodes: readonly SupervisedNode[];
+/** Nodes with production defaults. Those of `quorate cluster` have small revisions. */
+let production: Awaited<ReturnType<typeof join>>[] = [];
 let dataDir: string | undefined;
 let browser: Browser;
 let page: Page;
@@ -25,9 +27,19 @@ let page: Page;
 beforeAll(async () => {
   if (missing !== undefined) return;
   dataDir = mkdtempSync(`${tmpdir()}/quorate-dashboard-`);
-  supervisor = new SupervisorProcess(["--data-dir", dataDir, "--base-port", String(await freePortBlock(3))]);
+  supervisor = new SupervisorProcess([
+    "--data-dir",
+    `${dataDir}/local`,
+    "--base-port",
+    String(await freePortBlock(3)),
+  ]);
   browser = await chromium.launch(chromiumOptions);
   nodes = await supervisor.ready();
+  const port = await freePortBlock(3);
+  const peers = Object.fromEntries([..."abc"].map((id, at) => [id, `ws://127.0.0.1:${port + at}`]));
+  production = await Promise.all(
+    [..."abc"].map((id) => join({ id, peers, dataDir: `${dataDir}/${id}`, ui: true })),
+  );
   page = await browser.newPage({ viewport: { width: 1_280, height: 720 } });
   page.setDefaultTimeout(polling.timeout);
   page.on("pageerror", (error) => problems.push(error.message));
@@ -47,13 +59,14 @@ beforeEach(({ skip }) => skip(missing !== undefined, missing));
 afterEach(() => expect(problems.splice(0)).toEqual([]));
 afterAll(async () => {
   await browser?.close();
+  await Promise.all(production.map((each) => each.close()));
   await supervisor?.[Symbol.asyncDispose]();
   if (dataDir !== undefined) rmSync(dataDir, { recursive: true, force: true });
 });
 
 const client = (): Cluster =>
-  connect({ endpoints: nodes.map(({ endpoint }) => endpoint), requestTimeoutMs: 30_000 });
-const open = (endpoint = nodes[0]!.endpoint) => page.goto(`${endpoint.replace("ws", "http")}/ui`);
+  connect({ endpoints: production.map(({ node }) => node.address), requestTimeoutMs: 30_000 });
+const open = (endpoint = production[0]!.node.address) => page.goto(`${endpoint.replace("ws", "http")}/ui`);
 const button = (name: string) => page.getByRole("button", { name, exact: true });
 const card = (name: string) => page.locator(`[aria-label="${name}"]`);
 const member = (id: string) => card("Members").locator(`tr:has(b:text-is("${id}")) .badge`);
@@ -99,6 +112,9 @@ it("shows a lease change hands when an administrator breaks it, in both themes",
   );
   expect(await card("billing").locator(".bar b").allTextContents()).toEqual(["worker-1", "worker-2"]);
   await shows(card("Requests per second"), /Nodes: a, b, c.*Writes \d/s);
+  await shows(page.locator(".revision"), /^\d{15,16}$/);
+  const lines = await page.evaluate("document.querySelector('.revision').getClientRects().length");
+  expect(lines).toBe(1);
   await page.locator("h1").click();
   await working;
   const background = () => page.evaluate("getComputedStyle(document.body).backgroundColor");
@@ -136,16 +152,22 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
 
 it("a failing job raises an alarm that leads to its error, and can be run, cancelled and paused", async () => {
   await using cluster = client();
-  let job = (_run: ScheduleRun): unknown => Promise.reject(new Error(`Cannot reach the ledger: ${html}`));
+  let job = (_run: ScheduleRun): unknown =>
+    Promise.reject(new Error(`Cannot reach the ledger: ${screenshots ? "connect ECONNREFUSED" : html}`));
   const options = { holder: "cron-2", onError() {} };
-  await using schedule = cluster.schedule("billing/close?a&b", "0 3 1 1 *", (run) => job(run), options);
+  await using schedule = cluster.schedule(
+    screenshots ? "billing/close" : "billing/close?a&b",
+    "0 3 1 1 *",
+    (run) => job(run),
+    options,
+  );
   const { name } = schedule;
   await open();
   await schedule.trigger({ wait: true });
   await shows(page.locator(".alarms"), "Cannot reach the ledger");
   await shows(page.locator(".top .bad"), /Alarms: [1-9]/);
   await page.getByRole("link", { name: `The schedule "${name}" failed in its last run.` }).click();
-  await shows(card("History"), /failed\s.*\d m?s\s+1\s+cron-2\s.*Cannot reach the ledger: <img/s);
+  await shows(card("History"), /failed\s.*\d m?s\s+1\s+cron-2\s.*Cannot reach the ledger: (<img|connect)/s);
   expect(await page.locator("img").count()).toBe(0);
 
   job = ({ signal }) => once(signal, "abort").then(() => signal.throwIfAborted());
@@ -193,7 +215,7 @@ it("a dead letter raises an alarm, shows its reason and is redriven", async () =
 });
 
 it("shows the new leader after a kill or a pause, also of the node that served the page", async () => {
-  await open();
+  await open(nodes[0]?.endpoint);
   const first = await leaderOtherThan();
   await open(nodes.find(({ id }) => id === first)?.endpoint);
   await button(`Kill ${first}`).click();
@@ -223,7 +245,7 @@ it("shows the new leader after a kill or a pause, also of the node that served t
 });
 
 it("shows an isolated leader step down, also if it served the page", async () => {
-  await open();
+  await open(nodes[0]?.endpoint);
   const first = await leaderOtherThan();
   await open(nodes.find(({ id }) => id === first)?.endpoint);
   await button(`Isolate ${first}`).click();
@@ -236,7 +258,7 @@ it("shows an isolated leader step down, also if it served the page", async () =>
 });
 
 it("leaves no paused node behind if the supervisor is killed", async () => {
-  await open();
+  await open(nodes[0]?.endpoint);
   await button("Pause c").click();
   await shows(member("c"), "paused");
   supervisor.signal("SIGKILL");

@@ -54,21 +54,25 @@ function fullError(command: Command, result: CommandResult): QuorateError | unde
 /** The queue requests of each client, for the functions below. The key is the client's `queue` method. */
 export const requestsByMethod: WeakMap<Cluster["queue"], QueueRequests> = new WeakMap();
 
-/** Returns the names of the queues that have messages or workers or are paused. `cluster` must not be a namespace. */
+function requestsOf({ queue }: Pick<Cluster, "queue">): QueueRequests {
+  const requests = requestsByMethod.get(queue);
+  if (requests !== undefined) return requests;
+  throw new QuorateError("INVALID_ARGUMENT", "This call needs a client, and not a namespace.");
+}
+
+/** Returns the names of the queues that have messages or workers or are paused. */
 export async function listQueues(
   cluster: Pick<Cluster, "queue">,
   options: RequestOptions & { readonly prefix?: string; readonly limit?: number | undefined } = {},
 ): Promise<string[]> {
   const { prefix = "", limit = 1_000, ...request } = options;
-  const requests = requestsByMethod.get(cluster.queue);
-  if (requests === undefined) throw new QuorateError("INVALID_ARGUMENT", "listQueues needs a client.");
   const query = { prefix: keyBytes(prefix, "prefix", 0), from: "", limit: Math.min(limit, maxListLimit) };
-  const { queues } = await requests.request({ kind: "listQueues", ...query }, "queues", request);
+  const { queues } = await requestsOf(cluster).request({ kind: "listQueues", ...query }, "queues", request);
   return queues.map(({ name }) => textOfByteString(name));
 }
 
 /** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */
 export async function listAlarms(cluster: Pick<Cluster, "queue">, tries = 50): Promise<readonly string[]> {
-  const found = await requestsByMethod.get(cluster.queue)?.request({ kind: "listAlarms" }, "alarms", {});
-  return found?.isComplete === false && tries > 1 ? listAlarms(cluster, tries - 1) : (found?.alarms ?? []);
+  const found = await requestsOf(cluster).request({ kind: "listAlarms" }, "alarms", {});
+  return found.isComplete || tries === 1 ? found.alarms : listAlarms(cluster, tries - 1);
 }

@@ -18,6 +18,7 @@ import {
 import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
 import { clientHello, memoryNetwork, readResponses, requestFrames } from "@quorate/transport/links";
 import { membershipService } from "../../../packages/node/src/autopilot/requests.ts";
+import { AlarmScan } from "../../../packages/node/src/http/jobAlarms.ts";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {
@@ -89,6 +90,7 @@ export function serverOf(
     {
       ...revisions,
       pid: 42,
+      listAlarms: (guard) => new AlarmScan({ host, clock }).list(guard),
       address: "ws://10.0.0.1:7101",
       configuredPeers,
       ...timing,

@@ -34,8 +34,8 @@ it("acknowledges or dead-letters every message while consumers are killed", long
       const name = `c${random.below(8)}`;
       world.crash(name);
       start(name);
-      const { ready, inFlight } = await queue.stats();
-      left = ready + inFlight;
+      const { ready, delayed, inFlight } = await queue.stats();
+      left = ready + delayed + inFlight;
     }
     const dead = new Set((await queue.peek("dead", { limit: 10_000 })).map(({ body }) => body));
     expect(errors).toEqual([]);

@@ -171,12 +171,9 @@ export function decodeProposal(
   return { kind: "proposal", proposal, principal };
 }
 
-/** Returns whether the leader sets `timeMs` for a command, because it can start or end a grant, or start a delay. */
-export function needsTime(command: Command): boolean {
-  const { kind } = command;
-  if (kind === "sendMessage") return command.delayMs !== undefined || command.atMs !== undefined;
-  if (kind === "settleMessage") return command.delayMs > 0;
-  return kind in leaseCommands || kind in sessionCommands;
+/** Returns whether the leader sets `timeMs` for a command, because it can start or end a grant, or change a queue. */
+export function needsTime({ kind }: Command): boolean {
+  return kind in queueCommands || kind in leaseCommands || kind in sessionCommands;
 }
 
 function malformed(problem: string): Malformed {
