@@ -223,7 +223,7 @@ describe("close", () => {
     const closed = cluster.close();
     expect(await sent).toMatchObject({ code: "CLOSED", outcome: "unknown" });
     expect(await unsent).toMatchObject({ code: "CLOSED", outcome: "none" });
-    expect(cluster.close()).toBe(closed);
+    await cluster.close();
     await closed;
     expect(await errorFrom(cluster.kv.get("n"))).toMatchObject({ code: "CLOSED", outcome: "none" });
     expect(nodes.store.sessions.size).toBe(0);

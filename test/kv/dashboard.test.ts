@@ -1,5 +1,4 @@
 import type { Cluster } from "@quorate/client";
-import { listAlarms } from "@quorate/client/internal";
 import { join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
@@ -216,7 +215,10 @@ it("lists a drained queue that has a worker", async () => {
 it("raises an alarm for an old backlog, and sooner if it has no workers", () =>
   virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 3_600_000 }, async (world) => {
     const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
-    const after = (ms: number) => world.sleep(ms).then(() => listAlarms(cluster));
+    const after = async (ms: number) => {
+      await world.sleep(ms);
+      return Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
+    };
     for (const body of [1, 2]) await cluster.queue("q").send(body, { orderingKey: "key" });
     expect(await after(50_000)).toEqual([]);
     expect(await after(20_000)).toEqual(['The queue "q" has a backlog of 1 min and no workers.']);

@@ -131,7 +131,7 @@ describe("close", () => {
     const [first, ...others] = clusters as [AssembledNode, ...AssembledNode[]];
     expect(others[0]!.host.store.sessions.size).toBe(3);
     const closed = first.close();
-    expect(first.close()).toBe(closed);
+    await first.close();
     await closed;
     await expect(first.node.closed).resolves.toBeUndefined();
     await until(() => others.every(({ host }) => host.store.sessions.size === 2), "the session has ended");

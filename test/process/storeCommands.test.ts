@@ -65,13 +65,22 @@ describe("the store's commands", () => {
     expect(await client.kv.get("long")).toBeDefined();
     const queue = client.queue("a", { maxAttempts: 1 });
     const { id } = await queue.send({ n: 1 });
-    await (await queue.receive()).nack();
+    await (await queue.receive()).nack({ reason: "down" });
     await client.queue("a/b").send(2);
     expect(await output("queue list")).toMatch(
-      /^NAME .*\na +0 +0 +0 +1 +0 +false\na\/b +1 +0 +0 +0 +0 +false\n$/,
+      /^NAME .*\na +0 +0 +0 +1 +0s +1 +0 +false +down\na\/b +1 +0 +0 +0 +\d+s +0 +0 +false *\n$/,
     );
-    expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({ id, attempts: 1, body: { n: 1 } });
-    expect(await output("queue redrive a")).toBe("1\n");
+    expect(JSON.parse(await output("queue peek a dead --json"))).toMatchObject({
+      id,
+      attempts: 1,
+      body: { n: 1 },
+      atMs: expect.closeTo(Date.now(), -5),
+    });
+    expect(await output("status")).toMatch(/\nALARMS\n.*"a".* dead letter/);
+    expect(JSON.parse(await output("status --json")).alarms).toHaveLength(1);
+    expect(await output(`queue redrive a ${id}`)).toBe("1\n");
+    expect(await quorate(cluster, ["queue", "redrive", "a", id])).toMatchObject({ code: 5 });
+    expect(await output("queue redrive a")).toBe("0\n");
     expect(JSON.parse(await output("queue show a --json"))).toMatchObject({ name: "a", ready: 1, dead: 0 });
     await output("queue pause a");
     expect(await queue.tryReceive()).toBeUndefined();

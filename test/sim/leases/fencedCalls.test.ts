@@ -91,7 +91,7 @@ it.each([
   connected(async (world, cluster) => {
     let terms = 0;
     const result = resultOf(
-      cluster.election("x").lead(async (fence) => {
+      cluster.election("x", { ttlMs: leaseTtlMs }).lead(async (fence) => {
         terms += 1;
         if (terms === 1) world.partition(["client"]);
         await cluster.kv.put("k", 1, { fence });

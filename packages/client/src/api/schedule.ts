@@ -96,7 +96,7 @@ export interface ScheduleControl {
   resume(options?: RequestOptions): Promise<void>;
   /**
    * Asks the runner to cancel an active or requested run, and returns false if there is no such run. The run's signal
-   * aborts, and the run is not retried. If the job still returns, the run is recorded as completed.
+   * aborts, and the run is not retried. It is recorded as cancelled, even if the job still returns.
    */
   cancel(runId: string, options?: RequestOptions): Promise<boolean>;
   /**

@@ -316,7 +316,9 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   }
 
   release(options?: RequestOptions): Promise<void> {
-    return this.#end(() => this.#message.release(options, this.#scope && !this.#scope.ended ? releaseDelayMs : 0));
+    return this.#end(() =>
+      this.#message.release(options, this.#scope && !this.#scope.ended ? releaseDelayMs : 0),
+    );
   }
 
   /** Does nothing, because the worker ends the delivery. */

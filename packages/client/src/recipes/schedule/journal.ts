@@ -4,7 +4,6 @@
  * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 
-import type { Cluster } from "../../api/cluster.ts";
 import { AbortScope, type Backoff, errorText, QuorateError, retry } from "@quorate/base";
 import {
   cancelKey,
@@ -18,6 +17,7 @@ import {
   scheduleKey,
   triggerKey,
 } from "@quorate/protocol";
+import type { Cluster } from "../../api/cluster.ts";
 import type { TxnCompare, TxnNested, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
