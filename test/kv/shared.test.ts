@@ -111,7 +111,7 @@ describe("registered work", () => {
       main.register("job", (cluster) => cluster.schedule("job", "0 0 1 1 *", () => version));
       main.register("leader", (cluster, signal) =>
         cluster.election("leader").lead(
-          async ({ handoverSignal: stop }) => {
+          async ({ signal: stop }) => {
             leaders.add(version);
             await new Promise((resolve) => stop.addEventListener("abort", resolve));
             leaders.delete(version);

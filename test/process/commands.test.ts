@@ -124,7 +124,7 @@ describe("the basic commands", () => {
     const { code, stdout } = await quorate("status", "--json");
     expect(code).toBe(0);
     const status = JSON.parse(stdout) as Record<string, unknown>;
-    expect(Object.keys(status)).toEqual(["clusterId", "leader", "term", "revision", "nodes"]);
+    expect(Object.keys(status)).toEqual(["clusterId", "leader", "term", "revision", "nodes", "alarms"]);
     expect(status.nodes).toEqual([
       {
         id: "a",

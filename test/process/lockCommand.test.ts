@@ -120,7 +120,7 @@ describe("quorate schedule", () => {
         "list",
         "0 0 29 2 *",
         "--ttl=3s",
-        "--retries=1",
+        "--max-attempts=2",
         "--retry-delay=1ms",
         "--",
         "sh",

@@ -78,7 +78,14 @@ describe("the supervisor", () => {
       stdout: "hello",
     });
     const status = JSON.parse((await quorate("status", "--json", "--endpoints", endpoints)).stdout);
-    expect(Object.keys(status).sort()).toEqual(["clusterId", "leader", "nodes", "revision", "term"]);
+    expect(Object.keys(status).sort()).toEqual([
+      "alarms",
+      "clusterId",
+      "leader",
+      "nodes",
+      "revision",
+      "term",
+    ]);
     expect(status.nodes.map((node: SupervisedNode) => node.pid).sort()).toEqual(
       nodes.map((node) => node.pid).sort(),
     );

@@ -196,7 +196,7 @@ const closedReason = "The client was closed.";
 
 async function closeClient(cluster: ClientCluster, given: StopOptions | undefined): Promise<void> {
   // If `close` is used as a signal handler, its argument is the name of the signal.
-  void cluster.drain(checkOptions("cluster.close", typeof given === "object" ? given : {}));
+  void cluster.drain(checkOptions("cluster.close", typeof given === "string" ? {} : (given ?? {})));
   await cluster.stop(closedReason);
 }
 

@@ -44,7 +44,7 @@ import {
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, onBehalfOf, peerRole } from "@quorate/transport/links";
 import { membershipService } from "./autopilot/requests.ts";
-import { AlarmScan } from "./http/jobAlarms.ts";
+import { AlarmScan } from "./jobs/jobAlarms.ts";
 import { NodeLifecycle, type Replica } from "./lifecycle.ts";
 import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
 import { retryAtStartup } from "./startupRetry.ts";
@@ -349,7 +349,10 @@ export function closeMethods(
 ): Pick<NodeCluster, "close" | typeof Symbol.asyncDispose> {
   async function close(given?: CloseOptions): Promise<void> {
     // If `close` is used as a signal handler, its argument is the name of the signal.
-    const options = checkNodeOptions<CloseOptions>("cluster.close", typeof given === "object" ? given : {});
+    const options = checkNodeOptions<CloseOptions>(
+      "cluster.close",
+      typeof given === "string" ? {} : (given ?? {}),
+    );
     const draining = client.drain(options);
     if (draining !== undefined) await draining;
     await closeNode(options.leave === true);

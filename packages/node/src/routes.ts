@@ -27,9 +27,9 @@ import {
   shardsView,
   type View,
 } from "./dashboard/views.ts";
-import { AlarmScan } from "./http/jobAlarms.ts";
 import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
 import { handleWatch, type Render, type WatchSources } from "./http/watch.ts";
+import { AlarmScan } from "./jobs/jobAlarms.ts";
 
 type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
 

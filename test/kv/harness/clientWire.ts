@@ -18,7 +18,7 @@ import {
 import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
 import { clientHello, memoryNetwork, readResponses, requestFrames } from "@quorate/transport/links";
 import { membershipService } from "../../../packages/node/src/autopilot/requests.ts";
-import { AlarmScan } from "../../../packages/node/src/http/jobAlarms.ts";
+import { AlarmScan } from "../../../packages/node/src/jobs/jobAlarms.ts";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {

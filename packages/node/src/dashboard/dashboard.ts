@@ -16,8 +16,8 @@ import {
 import { nodeIdOf, type Steps } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
-import type { AlarmScan } from "../http/jobAlarms.ts";
 import type { MetricSources } from "../http/metrics.ts";
+import type { AlarmScan } from "../jobs/jobAlarms.ts";
 import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
 import { processSupervision } from "./supervision.ts";
 import { readRows, type View, type ViewRequest } from "./views.ts";

@@ -29,9 +29,9 @@ import {
   utf8ByteString,
 } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
-import { firstQueueKey, queueRoot, scheduleAlarms } from "../http/jobAlarms.ts";
-import { scheduleOf } from "../http/scheduleMetrics.ts";
-import { countOf, parseJson, textOf } from "../http/userData.ts";
+import { firstQueueKey, queueRoot, scheduleAlarms } from "../jobs/jobAlarms.ts";
+import { scheduleOf } from "../jobs/scheduleMetrics.ts";
+import { countOf, parseJson, textOf } from "../jobs/userData.ts";
 import type {
   DeadLetterRow,
   FolderRow,

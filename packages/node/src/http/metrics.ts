@@ -23,9 +23,9 @@ import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from 
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
-import { type AlarmScan, alarmMetric, firstQueueKey, queueRoot } from "./jobAlarms.ts";
-import { readSchedules, scheduleMetrics } from "./scheduleMetrics.ts";
-import { selectNames } from "./userData.ts";
+import { type AlarmScan, alarmMetric, firstQueueKey, queueRoot } from "../jobs/jobAlarms.ts";
+import { readSchedules, scheduleMetrics } from "../jobs/scheduleMetrics.ts";
+import { selectNames } from "../jobs/userData.ts";
 
 export interface MetricSources {
   readonly raft: RaftNode<CommandResult>;

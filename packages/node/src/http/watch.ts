@@ -15,7 +15,7 @@ import type { Guard, MachineHost } from "@quorate/kv";
 import { mayRead, prefixRange, type Requirement, utf8ByteString } from "@quorate/protocol";
 import type { RaftNode, Steps } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
-import { parseJson } from "./userData.ts";
+import { parseJson } from "../jobs/userData.ts";
 
 /** Builds a response when the node has time for it. */
 export type Render = (make: () => HttpResponse | Steps<HttpResponse>) => Promise<HttpResponse>;

@@ -1,8 +1,8 @@
 /**
  * The scenarios of all recipes. Clients and recipes have their default options, and no operator helps.
  *
- * A lasting fault occurs in an otherwise healthy cluster, where the expected reaction is known exactly. Random faults of
- * the work occur together with those of `checkService`. Each run ends with a recovery.
+ * A lasting fault occurs in an otherwise healthy cluster, where the expected reaction is known exactly. Random faults
+ * of the work occur together with those of `checkService`. Each run ends with a recovery.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
