@@ -40,6 +40,7 @@ beforeAll(async () => {
   production = await Promise.all(
     [..."abc"].map((id) => join({ id, peers, dataDir: `${dataDir}/${id}`, ui: true })),
   );
+  await production[0]!.kv.get("ready", { timeoutMs: 30_000 });
   page = await browser.newPage({ viewport: { width: 1_280, height: 720 } });
   page.setDefaultTimeout(polling.timeout);
   page.on("pageerror", (error) => problems.push(error.message));

@@ -146,7 +146,7 @@ function growth(keys: number): Scenario[] {
 
 function queueScenarios(): Scenario[] {
   const row = (id: string, title: string, job: Partial<Job>): Row =>
-    load(id, `Messages processed, ${title}`, ["quorate", "bullmq"], { op: "process", keys: 0, ...job });
+    load(id, `Messages processed, ${title}`, [...own, "bullmq"], { op: "process", keys: 0, ...job });
   return group(
     "jobs",
     { name: "jobs", keys: 0 },

@@ -36,7 +36,7 @@ export function time(ms: number | null | undefined): string {
   if (!ms) return "–";
   const date = new Date(ms);
   const day = date.toDateString() === new Date().toDateString() ? "" : `${date.toLocaleDateString()} `;
-  return day + date.toLocaleTimeString("en-GB", { timeZoneName: "short" });
+  return day + date.toLocaleTimeString("en-GB", { timeStyle: "long" });
 }
 
 /** Returns the address of the page that shows one schedule, queue or other recipe. */
