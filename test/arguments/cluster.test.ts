@@ -313,7 +313,7 @@ covers("a queue", filledQueue, {
   peek: ["ready", o],
   redrive: [o],
   purge: ["ready", o],
-  close: [],
+  close: [o],
 });
 covers("a queue worker", (client, name) => client.queue(name).process(work), { close: [o] });
 covers("a message", async (client, name) => (await filledQueue(client, name)).receive(), {

@@ -155,6 +155,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "cluster.queue": ["x"],
   "queue.send": [1],
   "queue.process": [() => {}],
+  "queue.close": [],
   "worker.close": [],
   "queue.receive": [],
   "queue.tryReceive": [],

@@ -139,7 +139,7 @@ it.each([
   [new AggregateError([new Error("first"), inner], "all failed"), /first.*ECONNREFUSED/],
   [new Error("long ".repeat(500), { cause: inner }), /^.{400,480}ECONNREFUSED.{0,15}$/],
   [{ status: 502, message: "upstream" }, /^upstream$/],
-  [{ status: 502 }, /"status":502/],
+  [{ status: 502 }, /status: 502/],
   [cyclic, /^Error: loop$/],
   [undefined, /^undefined$/],
 ])("stores an error with its code, cause and inner errors (%#)", (error, text) => {

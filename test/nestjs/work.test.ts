@@ -200,7 +200,10 @@ describe("@LeaderOnly()", () => {
       const app = await replica("a", [leader(() => new Promise(() => calls++))]);
       await world.until(() => calls === 1);
       await app.close();
-      expect(lines).toEqual([expect.stringMatching(/did not stop in time/)]);
+      expect(lines).toEqual([
+        expect.stringMatching(/still running/),
+        expect.stringMatching(/did not stop in time/),
+      ]);
     }),
   );
 });

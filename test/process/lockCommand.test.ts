@@ -149,6 +149,25 @@ describe("quorate schedule", () => {
     expect(await finished("schedule", "show", "list")).toContain("does not exist");
   });
 
+  it("lets a running command finish after SIGTERM", async () => {
+    const replica = quorate(
+      "schedule",
+      "drain",
+      "0 0 29 2 *",
+      "--",
+      "sh",
+      "-c",
+      `echo $$ > ${folder}/drain; sleep 1`,
+    );
+    const schedule = contender.schedule("drain");
+    await until("the schedule exists", () => schedule.info());
+    await schedule.trigger();
+    await pidIn("drain");
+    replica.child.kill("SIGTERM");
+    expect(await within("the end", replica.ended)).toBe(0);
+    expect(await schedule.history()).toMatchObject([{ status: "completed" }]);
+  });
+
   it("stops a command at its timeout, and reports the failure to a waiting trigger", async () => {
     const replica = quorate("schedule", "slow", "0 0 29 2 *", "--run-timeout=200ms", "--", "sleep", "100");
     await until("the schedule exists", () => contender.schedule("slow").info());

@@ -149,6 +149,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     workTracker.giveUpSessions();
     await writer.close();
     router.close();
+    supervisor.closed.resolve();
     release();
   }
 

@@ -377,6 +377,7 @@ export const clientOptions: OptionsByCall = {
     retryDelayMs: integer(0, 86_400_000),
     onError: callback,
   }),
+  "queue.close": stopOptions,
   "worker.close": stopOptions,
   "queue.receive": receive,
   "queue.tryReceive": receive,

@@ -23,7 +23,7 @@ scenario("keeps the order and format of bodies, and leaves nothing behind", asyn
     Object.assign(message.body as object, { n: "changed" });
   }
   for (const body of [...bodies.slice(1), bodies[0]]) {
-    const message = await queue.tryReceive();
+    const message = await queue.receive();
     expect(message?.body).toEqual(body);
     await message?.ack();
     await message?.ack();

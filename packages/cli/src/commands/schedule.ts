@@ -1,10 +1,12 @@
 /** `quorate schedule` runs a command at each occurrence of a cron expression, and inspects schedules. */
+
 import { setMaxListeners } from "node:events";
-import { errorText, onAbort } from "@quorate/base";
+import { errorText, onAbort, whenAborted } from "@quorate/base";
 import type { RunRecord, ScheduleControl, ScheduleInfo, ScheduleOptions, ScheduleRun } from "@quorate/client";
 import { listSchedules } from "@quorate/client/internal";
 import { CommandFailure, exitCodes } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
+import { forwardedSignals } from "../lease/interruption.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { printRows } from "../textTable.ts";
@@ -115,11 +117,10 @@ function runReplica(
   // Raise the listener limit, because each concurrent command listens for signals.
   setMaxListeners(64);
   return withLeases(ttlMs, options, async (cluster, interruption) => {
-    const { signal } = interruption;
     let running = 0;
     const job = async (run: ScheduleRun): Promise<void> => {
       interruption.isCommandRunning = ++running > 0;
-      await runCommand(run, argv, ttlMs, signal).finally(() => {
+      await runCommand(run, argv, ttlMs).finally(() => {
         interruption.isCommandRunning = --running > 0;
       });
     };
@@ -128,26 +129,22 @@ function runReplica(
       process.stderr.write(`quorate: ${subject}${errorText(error)}\n`);
     };
     using _notice = new UnreachableWarning(cluster, name);
-    await cluster.schedule(name, cron, job, { ...policies, signal, onError }).closed;
+    const schedule = cluster.schedule(name, cron, job, { ...policies, onError });
+    void whenAborted(interruption.signal).then(() => schedule.close());
+    await schedule.closed;
     return exitCodes.done;
   });
 }
 
-async function runCommand(
-  run: ScheduleRun,
-  argv: readonly string[],
-  ttlMs: number,
-  interrupted: AbortSignal,
-): Promise<void> {
+async function runCommand(run: ScheduleRun, argv: readonly string[], ttlMs: number): Promise<void> {
   const { lease, term } = run;
   const stop = new AbortController();
-  // Do not abort `stop` after a termination signal. `runGuarded` already forwards that signal to the command, and
-  // aborting `stop` would send the command a second signal.
-  onAbort(run.signal, () => interrupted.aborted || stop.abort());
+  onAbort(run.signal, () => stop.abort());
   const removeListener = onAbort(lease.handoverSignal, () => stop.abort());
   const result = await runGuarded(
     { term, signal: lease.signal, remainingMs: () => lease.remainingMs(), handoverSignal: stop.signal },
     guardedCommand(lease, argv, ttlMs, { QUORATE_RUN_ID: run.id, QUORATE_ATTEMPT: String(run.attempt) }),
+    forwardedSignals.filter((signal) => signal !== "SIGTERM" && signal !== "SIGINT"),
   ).finally(removeListener);
   if (result.kind === "notStarted") throw new Error(`Cannot run the command: ${result.message}.`);
   if (result.kind === "exited") {

@@ -50,14 +50,18 @@ const watchdogPath = fileURLToPath(new URL("../../dist/lease/watchdog.js", impor
  *
  * Rejects if the watchdog dies or fails to start. The command is killed in that case.
  */
-export async function runGuarded(holding: GuardedLease, command: GuardedCommand): Promise<CommandResult> {
+export async function runGuarded(
+  holding: GuardedLease,
+  command: GuardedCommand,
+  forwarded: readonly NodeJS.Signals[] = forwardedSignals,
+): Promise<CommandResult> {
   const guard = new Guard(holding, command);
-  for (const signal of forwardedSignals) process.on(signal, guard.signal);
+  for (const signal of forwarded) process.on(signal, guard.signal);
   process.on("SIGTSTP", guard.suspend);
   try {
     return await guard.run();
   } finally {
-    for (const signal of forwardedSignals) process.off(signal, guard.signal);
+    for (const signal of forwarded) process.off(signal, guard.signal);
     process.off("SIGTSTP", guard.suspend);
   }
 }

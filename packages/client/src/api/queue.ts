@@ -23,7 +23,7 @@ export interface QueueOptions {
 }
 
 export interface DelayOptions extends RequestOptions {
-  /** The time until the message can be received. It includes time in which the cluster is down. Default: 0. */
+  /** The time until the message can be received, including downtime. Default: 0, or for `nack` the usual backoff. */
   readonly delayMs?: number;
 }
 
@@ -205,5 +205,5 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    * already received stay valid. If a cancelled call has already claimed a message, `close` spends up to one second
    * putting that message back in the queue. Idempotent.
    */
-  close(): Promise<void>;
+  close(options?: StopOptions): Promise<void>;
 }

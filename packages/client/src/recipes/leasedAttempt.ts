@@ -13,6 +13,7 @@ import { runHeld, type WorkOutcome } from "./runWithLease.ts";
 interface LeasedAttemptOptions extends JobOptions, WorkOptions {
   readonly task: SupervisedTask<string>;
   readonly log: AttemptLog;
+  readonly signal?: AbortSignal | undefined;
   /** Asks the work to return. */
   readonly stop: AbortSignal;
   /** How long the work may continue after any request to return. By default, a handover has no limit. */
@@ -83,7 +84,7 @@ async function supervise<Result>(
 ): Promise<LeasedEnd<Result>> {
   const { task, runTimeoutMs, handoverTimeoutMs: stopTimeoutMs } = options;
   const lost = lease.signal;
-  const signals = [stopTimeoutMs === undefined ? lost : asked.signal];
+  const signals = [stopTimeoutMs === undefined ? lost : asked.signal, options.signal];
   let running: Promise<WorkOutcome<Result>> | undefined;
   const end = await runAttempt(task, { signals, runTimeoutMs, stopTimeoutMs }, async (signal) => {
     if (asked.ended) return;

@@ -1,4 +1,5 @@
 /** Runs the application's work once. An attempt ends even if the work hangs or ignores its signal. */
+import { inspect } from "node:util";
 import {
   AbortScope,
   backoffMs,
@@ -102,7 +103,8 @@ export function failureText(error: unknown, room: number = maxErrorChars): strin
     const errors = new Set([error]);
     for (const each of errors) {
       const { cause, errors: inner } = Object(each);
-      for (const next of [cause, inner].flat()) if (next && errors.size < maxErrors) errors.add(next);
+      for (const next of [cause, ...Object.values(typeof inner === "object" ? { ...inner } : {})])
+        if (next && errors.size < maxErrors) errors.add(next);
     }
     const parts = [...errors].map(describeError);
     // Shorten the longest parts, so that a long message does not hide its cause.
@@ -117,7 +119,8 @@ export function failureText(error: unknown, room: number = maxErrorChars): strin
 
 function describeError(error: unknown): string {
   const { name, code } = Object(error);
-  const message = errorText(error) === String({}) ? JSON.stringify(error) : errorText(error);
+  const message =
+    errorText(error) === String({}) ? inspect(error, { breakLength: Infinity }) : errorText(error);
   const label = [name, code !== undefined && `[${code}]`].filter(Boolean).join(" ");
   return [label, message].filter(Boolean).join(": ");
 }

@@ -10,6 +10,8 @@ import {
   type Cancel,
   type Clock,
   callListener,
+  type Deferred,
+  deferred,
   errorCode,
   errorText,
   type Logger,
@@ -41,6 +43,8 @@ const maxListed = 100;
 const defaultCloseTimeoutMs = 5_000;
 /** How long closing waits for work whose signal has aborted. Both waits and a node's shutdown fit into 10 s. */
 const abandonAfterMs = 2_000;
+/** A client that seems cut off still tries this long to record a result, because the cluster may be back. */
+const recordWaitMs = 1_000;
 
 const restartBackoff: Backoff = { firstMs: 200, capMs: 2_000 };
 /** Like retryable errors, these are expected during an outage or a takeover. */
@@ -119,13 +123,14 @@ export class Supervisor {
    * then wait only for their attempts, so that the waits of several `close()` calls do not add up.
    */
   isCutOff = false;
+  /** The client resolves this when it has closed. */
+  readonly closed: Deferred<void> = deferred();
   readonly #tasks: Set<SupervisedTask<never>> = new Set();
   /** Tasks that ended with an error that nobody awaits. */
   readonly #stopped: Set<SupervisedTask<never>> = new Set();
   #outage: Problem | undefined;
   #watching: AbortScope | undefined;
   #closeReason: string | undefined;
-  #draining: Promise<unknown> | undefined;
   #warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
 
   constructor(ports: SupervisorPorts) {
@@ -173,8 +178,8 @@ export class Supervisor {
     } catch (error) {
       const isAborted = errorCode(error) === "ABORTED" || Object(error).name === "AbortError";
       if (this.#closeReason === undefined && !isAborted) task.reportStop(error);
-      // The rejection may end the process, so the other jobs must finish first.
-      await this.#draining;
+      // The rejection may end the process, so the other jobs must finish and the leases must be released first.
+      if (this.#closeReason !== undefined) await this.closed.promise;
       throw error;
     }
   }
@@ -190,8 +195,7 @@ export class Supervisor {
     const active = [...this.#tasks].filter(({ options }) => !options.isPassive);
     if (active.length === 0) return undefined;
     if (hasFailed) for (const task of active) task.reportStop(new QuorateError("CLOSED", reason));
-    this.#draining = Promise.all(active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal)));
-    return this.#draining;
+    return Promise.all(active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal)));
   }
 
   /** Throws `CLOSED` if the client has started to close. */
@@ -297,7 +301,7 @@ export class SupervisedTask<Context = never> {
   #warnedMs = Number.NEGATIVE_INFINITY;
   #attempts = 0;
   #isClosing = false;
-  #idleSinceMs = 0;
+  #attemptEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(supervisor: Supervisor, options: TaskOptions<Context>) {
     this.options = options;
@@ -438,8 +442,9 @@ export class SupervisedTask<Context = never> {
     return {
       [Symbol.dispose]: () => {
         this.#attempts -= 1;
-        if (this.#isClosing) this.#idleSinceMs = this.clock.nowMs();
-        this.#endIfCutOff();
+        this.#attemptEndMs = this.clock.nowMs();
+        if (this.#isClosing)
+          void sleep(this.clock, recordWaitMs, this.#ended).then(() => this.#endIfCutOff());
       },
     };
   }
@@ -461,7 +466,7 @@ export class SupervisedTask<Context = never> {
     const timeoutMs = given ?? (this.#isClosing ? Infinity : defaultCloseTimeoutMs);
     const release = this.#supervisor.ports.hold();
     this.#isClosing = true;
-    this.#idleSinceMs = this.clock.nowMs();
+    const startMs = this.clock.nowMs();
     this.#stopping.abort();
     this.#endIfCutOff();
     if (timeoutMs === Infinity) await within(whenAborted(this.#interrupted), signal);
@@ -470,14 +475,15 @@ export class SupervisedTask<Context = never> {
     if (await sleep(this.clock, abandonAfterMs, this.#ended))
       this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);
     this.#supervisor.isCutOff ||=
-      this.#attempts === 0 && this.clock.nowMs() - this.#idleSinceMs >= abandonAfterMs;
+      this.#attempts === 0 && this.clock.nowMs() - Math.max(startMs, this.#attemptEndMs) >= abandonAfterMs;
     this.end();
     this.#supervisor.forget(this as SupervisedTask<never>);
     release();
   }
 
   #endIfCutOff(): void {
-    if (this.#isClosing && this.#attempts === 0 && this.#supervisor.isCutOff) this.end();
+    const isIdle = this.#attempts === 0 && this.clock.nowMs() - this.#attemptEndMs >= recordWaitMs / 2;
+    if (isIdle && this.#supervisor.isCutOff) this.end();
   }
 
   #report(event: string, summary: string, error: unknown, context: Context | undefined): void {

@@ -21,6 +21,7 @@ import { LeaseLostError, type LossReason } from "../../errors.ts";
 import { StaleTermError } from "../../fencing/term.ts";
 import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
+import { retryWaitMs } from "../../supervision/attempt.ts";
 import { minVisibilityTimeoutMs, type QueueContext, requireDuration } from "./context.ts";
 
 /** What the deliveries of one receive share. */
@@ -129,7 +130,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
   }
 
   async nack(options: NackOptions = {}): Promise<void> {
-    const { delayMs = 0, reason = "", ...request } = checkOptions("message.nack", options);
+    const backoffMs = retryWaitMs(this.#queue.random, {}, this.attempt);
+    const { delayMs = backoffMs, reason = "", ...request } = checkOptions("message.nack", options);
     requireDuration("delayMs", delayMs, 0);
     await this.#settle("nack", request, encodeReason(reason), delayMs);
   }

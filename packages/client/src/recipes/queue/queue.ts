@@ -70,8 +70,9 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
     await requests.execute({ kind: "pauseQueue", name: nameBytes, isPaused }, "done", request);
   };
   const workers = new Set<QueueWorker>();
-  const close = async (): Promise<void> => {
-    const stopping = [...workers].map((worker) => worker.close());
+  const close = async (given = {}): Promise<void> => {
+    const options = checkOptions("queue.close", given);
+    const stopping = [...workers].map((worker) => worker.close(options));
     closed.abort();
     const hooks = new CloseHooks(queue.clock);
     hooks.add(() => receivers.get(name)?.undoing);

@@ -178,7 +178,7 @@ export class Runs {
       ? journal.finish(run, { status: "failed", error: failureText(error) })
       : journal.update(run));
     if (!isFinal) task.meter.count("retried");
-    await this.#moveAfterFailure();
+    await this.#moveAfterFailure(run);
     return isFinal ? undefined : run;
   }
 
@@ -189,17 +189,19 @@ export class Runs {
     if (plan.overlap !== "cancel" || ++this.#cancelsInRow < maxFailuresInRow) return;
     const message = `${this.#cancelsInRow} runs were cancelled, and none completed. The job may hang or be too slow.`;
     task.reportFailure(new QuorateError("TIMED_OUT", message, { outcome: "unknown" }));
-    await this.#moveAfterFailure();
+    await this.#moveAfterFailure(run);
   }
 
   /** Lets a standby take over, because the cause of a failure may be local to this replica. */
-  async #moveAfterFailure(): Promise<void> {
+  async #moveAfterFailure({ id }: ActiveRun): Promise<void> {
     const { ports, task, lease, stop } = this.#term;
     const { signal } = stop;
     this.#failuresInRow += 1;
     try {
       const { waiting } = await ports.requests.run(signal, () => ports.lease.get(lease.name, { signal }));
-      if (waiting === 0 || (this.#attempting > 0 && this.#failuresInRow < maxFailuresInRow)) return;
+      // No run starts during a move, so it must not wait for an older run, which may be long and healthy.
+      const isUrgent = this.#failuresInRow >= maxFailuresInRow && [...this.#cancels.keys()][0] === id;
+      if (waiting === 0 || (this.#attempting > 0 && !isUrgent)) return;
       task.meter.count("moved");
       stop.abort();
     } catch (error) {

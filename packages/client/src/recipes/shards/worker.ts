@@ -35,6 +35,8 @@ export interface WorkerOptions extends ShardRunOptions {
 const failuresBeforeMove = 2;
 /** If a shard has not moved after this time, no other worker has room for it. */
 const moveWaitMs = 2_000;
+/** How often a worker offers a shard that it has given up, because another worker may have joined. */
+const offerIntervalMs = 10_000;
 /** A substitute returns a shard after this time, because its owner may have recovered. */
 const substituteForMs = 600_000;
 
@@ -157,7 +159,8 @@ export class ShardWorker {
     const { task } = this.#options;
     const log = this.#failing.get(key) ?? new AttemptLog(this.#ports, task, { ...this.#options, shard: key });
     const step = async (): Promise<void> => {
-      await (log.isExhausted ? whenAborted(unassigned) : log.untilDue(unassigned));
+      while (log.isExhausted && (await sleep(clock, offerIntervalMs, unassigned))) this.#move(key, "next");
+      await log.untilDue(unassigned);
       const { failures } = log;
       await this.#own(key, log, unassigned);
       if (log.failures > 0) this.#failing.set(key, log);
