@@ -70,7 +70,8 @@ describe("the store's commands", () => {
     expect(await output("queue list")).toMatch(
       /^NAME .*\na +0 +0 +0 +1 +0s +1 +0 +false +down\na\/b +1 +0 +0 +0 +\d+s +0 +0 +false *\n$/,
     );
-    expect(JSON.parse(await output("queue peek a dead --json"))).toMatchObject({
+    expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({
+      reason: "down",
       id,
       attempts: 1,
       body: { n: 1 },

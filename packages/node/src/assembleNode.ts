@@ -269,7 +269,7 @@ function startReplica(
   acceptor.open((hello, ...rest) =>
     hello.role === peerRole ? transport.accept(hello) : server.accept(hello, ...rest),
   );
-  return { raft, host, server };
+  return { raft, host, server, alarms };
 }
 
 function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
@@ -337,6 +337,9 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     },
     get server() {
       return lifecycle.replica.server;
+    },
+    get alarms() {
+      return lifecycle.replica.alarms;
     },
     ...closeMethods(client, (leave) => lifecycle.close("This cluster object was closed.", leave)),
   };

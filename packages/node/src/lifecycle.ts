@@ -9,6 +9,7 @@ import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
 import { nodeIdOf, type RaftNode } from "@quorate/raft";
 import { depart, Joiner, type JoinerOptions, type MembershipPorts } from "./autopilot/joiner.ts";
+import type { AlarmScan } from "./jobs/jobAlarms.ts";
 import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./removalDetector.ts";
 
 /** The parts of a node that belong to one incarnation. */
@@ -16,6 +17,7 @@ export interface Replica {
   readonly raft: RaftNode<CommandResult>;
   readonly host: MachineHost;
   readonly server: ClientServer;
+  readonly alarms: AlarmScan;
 }
 
 interface LifecyclePorts extends Omit<MembershipPorts, "node"> {

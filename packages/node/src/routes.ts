@@ -29,7 +29,7 @@ import {
 } from "./dashboard/views.ts";
 import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
 import { handleWatch, type Render, type WatchSources } from "./http/watch.ts";
-import { AlarmScan } from "./jobs/jobAlarms.ts";
+import type { AlarmScan } from "./jobs/jobAlarms.ts";
 
 type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
 
@@ -145,10 +145,10 @@ export class NodeRoutes {
   }
 
   /** Called once the node has started. */
-  open(sources: RouteSources): void {
+  open(sources: RouteSources & { readonly alarms: AlarmScan }): void {
     // All open dashboards share a queue, which gets as much processing time as one client connection.
     const pages = { sources, queue: sources.raft.scheduler.queue("client") };
-    const alarms = new AlarmScan(sources);
+    const { alarms } = sources;
     this.#node = {
       sources,
       metrics: new NodeMetrics(sources, alarms),

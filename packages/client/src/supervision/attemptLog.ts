@@ -14,7 +14,7 @@ import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions } from "../api/recipes.ts";
 import { failureText, retryWaitMs } from "./attempt.ts";
-import type { SupervisedTask, SupervisorPorts } from "./supervisor.ts";
+import { recordWaitMs, type SupervisedTask, type SupervisorPorts } from "./supervisor.ts";
 
 export type Verdict =
   /** After `healthy`, earlier attempts no longer matter. An `excused` attempt did not end because of the work. */
@@ -28,7 +28,6 @@ const healthyAfterMs = 60_000;
 /** The record raises the alarm, so it stays longer if no further attempt may follow. */
 const recordTtlMs = { retried: 600_000, exhausted: 86_400_000 };
 const pollMs = 5_000;
-const recordWaitMs = 1_000;
 const unrecorded = "The process crashed, was killed or was blocked while the work was running.";
 
 export class AttemptLog {

@@ -43,8 +43,8 @@ const maxListed = 100;
 const defaultCloseTimeoutMs = 5_000;
 /** How long closing waits for work whose signal has aborted. Both waits and a node's shutdown fit into 10 s. */
 const abandonAfterMs = 2_000;
-/** A client that seems cut off still tries this long to record a result, because the cluster may be back. */
-const recordWaitMs = 1_000;
+/** How long the end of an attempt waits for its record, even if the client seems cut off. */
+export const recordWaitMs = 1_000;
 
 const restartBackoff: Backoff = { firstMs: 200, capMs: 2_000 };
 /** Like retryable errors, these are expected during an outage or a takeover. */

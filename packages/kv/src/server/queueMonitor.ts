@@ -32,8 +32,9 @@ export class QueueMonitor {
         if (!this.#isInUse(name, timeMs)) this.#byName.delete(name);
     }
     for (const [name, reason] of queues) {
-      const activity = this.#byName.get(name) ?? { seenMs: new Map(), acked: 0, ackedMs: 0, lastError: "" };
-      if (this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues)
+      const known = this.#byName.get(name);
+      const activity = known ?? { seenMs: new Map(), acked: 0, ackedMs: 0, lastError: "" };
+      if (known === undefined && this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues)
         this.#byName.set(name, activity);
       if (reason !== "") activity.lastError = reason;
       if ("visibilityTimeoutMs" in command && "session" in origin)

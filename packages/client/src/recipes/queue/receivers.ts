@@ -204,7 +204,8 @@ export class Receivers {
     return more;
   }
 
-  async #poll(first: ReceiveCall): Promise<boolean> {
+  /** A receive follows each poll, even an empty one, so that all nodes count an idle client as a worker. */
+  async #poll(first: ReceiveCall): Promise<true> {
     const { requests, nameBytes: name, meter, logger } = this.#queue;
     const poll = { kind: "awaitMessages", name, session: 0, ticket: this.#ticket } as const;
     this.#polling = new AbortScope();
@@ -219,7 +220,6 @@ export class Receivers {
       this.#ticket = ticket;
       this.#reportStall(undefined);
       if (isTurn) meter.count("woken");
-      // An idle client also receives after each poll, so that all nodes count it as a worker.
       return true;
     } catch (error) {
       if (signal.aborted) return true;
