@@ -179,6 +179,12 @@ export class RealCluster implements AsyncDisposable {
 
   /** Reads all keys with `prefix` from one node's local state. */
   async readAll(id: string, prefix: string): Promise<ReadonlyMap<string, FoundPair>> {
+    // Even with the whole log, a restarted node refuses local reads until its first linearizable read has ended.
+    const probe = { kind: "get", key: "probe", consistency: "local" } as const;
+    await until(
+      `${id} serves local reads`,
+      async () => (await this.directClient(id).request(probe)).kind !== "failed",
+    );
     return this.directClient(id).readAll(prefix);
   }
 
