@@ -106,7 +106,7 @@ describe("a leader", () => {
 });
 
 describe("an acquire that times out", () => {
-  it("is cancelled in the background, as its error says", async () => {
+  it("is cancelled in the background", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
@@ -118,7 +118,6 @@ describe("an acquire that times out", () => {
     expect(await received).toMatchObject({
       code: "TIMED_OUT",
       outcome: "unknown",
-      message: expect.stringContaining("The request may have taken effect: the acquire is being cancelled"),
     });
     await nodes.clock.pass(100);
     expect(await cluster.lease.get("x")).toMatchObject({ state: "free", transitions: 1 });

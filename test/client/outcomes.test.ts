@@ -73,7 +73,7 @@ describe("calls whose deadlines are less than a millisecond apart", () => {
 });
 
 describe("an error with outcome unknown", () => {
-  it("explains how to check whether the call took effect", async () => {
+  it("advises no read, which could overtake the call", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -82,9 +82,9 @@ describe("an error with outcome unknown", () => {
     const messageOf = async (call: Promise<unknown>): Promise<string> =>
       (await errorFrom(advance(nodes.clock, 600, call))).message;
     const options = { timeoutMs: 500 };
-    expect(await messageOf(cluster.transferLeadership(options))).toContain("status for the current leader");
-    expect(await messageOf(cluster.sessions.close(7, options))).toContain("list the sessions to check");
-    expect(await messageOf(cluster.kv.put("n", 1, options))).toContain("read the key to check");
+    expect(await messageOf(cluster.transferLeadership(options))).toContain("may still do so");
+    expect(await messageOf(cluster.sessions.close(7, options))).toContain("may still do so");
+    expect(await messageOf(cluster.kv.put("n", 1, options))).toContain("may still do so");
     nodes.node("a").handler = (_request, respond) => respond();
   });
 });
@@ -137,7 +137,7 @@ describe("a write that definitely had no effect", () => {
     };
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.members.remove("a")));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
-    expect(error.message).toMatch(/list the members to check.*Last error: /);
+    expect(error.message).toMatch(/may still do so.*Last error: /);
   });
 
   it("has outcome none if no node is listening", async () => {

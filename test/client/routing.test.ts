@@ -235,6 +235,7 @@ describe("a client", () => {
     };
     await cluster.kv.put("n", 1);
     expect(nodes.node("b").commands("put")).toBe(1);
+    nodes.node("b").handler = (_request, respond) => respond();
     await nodes.clock.pass(5_000);
   });
 

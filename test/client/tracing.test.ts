@@ -12,7 +12,7 @@ function record(name: string): unknown[] {
 }
 
 it("publishes requests and work with their errors, but without keys or values", async () => {
-  await using cluster = await join({ id: "a" });
+  await using cluster = await join({ id: "a", smallRevisions: true });
   const [requests, work] = [record("request"), record("work")];
   const running = cluster.lock("job").run(async () => {
     await cluster.kv.put("key", "value");

@@ -255,7 +255,7 @@ const results = examples<CommandResult>({
   sessionClosed: [{ existed: true }],
   sessionEnded: [{}],
   alreadyAcknowledged: [{}],
-  beyondWindow: [{}],
+  outOfOrder: [{}],
   responsesFull: [{}],
   malformed: [{ reason: "r" }],
   refused: [{ reason: "r" }],

@@ -322,7 +322,7 @@ export const results: fc.Arbitrary<CommandResult> = fc.oneof(
     kind: fc.constantFrom(
       "sessionEnded" as const,
       "alreadyAcknowledged" as const,
-      "beyondWindow" as const,
+      "outOfOrder" as const,
       "responsesFull" as const,
       "nothing" as const,
     ),

@@ -196,6 +196,7 @@ describe("an encoded proposal", () => {
       0xab,
       0x02,
       0,
+      0,
       2,
       2,
       ...max,

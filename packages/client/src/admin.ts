@@ -43,11 +43,10 @@ export interface JoinRequest {
   readonly votes: boolean;
 }
 
-const membersAdvice = "list the members to check";
-const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false, advice: membersAdvice };
-const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true, advice: membersAdvice };
+const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
+const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
 /** Joining is idempotent. */
-const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true, advice: membersAdvice };
+const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true };
 
 const withKind = satisfying("an object with a kind", (value) => typeof Object(value).kind === "string");
 
@@ -127,7 +126,6 @@ const closing: CallPolicy = {
   target: "leader",
   resend: "always",
   hasEffect: true,
-  advice: "list the sessions to check",
 };
 
 export function clusterSessions(ports: RequestPorts): ClusterSessions {
@@ -195,8 +193,7 @@ export function transferLeadership(ports: RequestPorts, options: TransferOptions
   return runCall(ports, options, async (context) => {
     // Resend only if the request had no effect, because a second transfer could move leadership away from the new
     // leader.
-    const advice = "check the cluster status for the current leader";
-    const policy = { target: "leader", resend: "ifNone", hasEffect: true, advice } as const;
+    const policy = { target: "leader", resend: "ifNone", hasEffect: true } as const;
     const { body } = await ports.retrier.call({ kind: "transfer", target }, policy, context);
     if (body.kind === "transferred") return { leader: body.leader, term: body.term };
     throw unexpectedResponse("a leadership transfer", body, "unknown");
@@ -207,7 +204,6 @@ const snapshotPolicy: CallPolicy = {
   target: "home",
   resend: "always",
   hasEffect: false,
-  advice: "take another snapshot",
 };
 
 /**

@@ -187,7 +187,10 @@ export const maxStartRevision = 8e15;
 export interface StoreLimits {
   /** The number of revisions kept for historical reads and watches. */
   readonly historyRevisions: number;
-  /** Maximum size of that history: replaced and deleted values, their keys, and an overhead per change. */
+  /**
+   * Maximum size of that history: replaced and deleted values, their keys, and an overhead per change. Unless you set
+   * another size, it is an eighth of the quota, and at least 8 MiB.
+   */
   readonly historyBytes: number;
   /** Maximum size of all keys, values, held leases and waiters. A request that would exceed the quota is rejected. */
   readonly quotaBytes: number;
@@ -200,8 +203,8 @@ export const storeLimitNames: readonly StoreLimitName[] = ["historyRevisions", "
 /** The whole store is held in memory, and can take several times `quotaBytes` while a snapshot is written. */
 export const defaultStoreLimits: StoreLimits = {
   historyRevisions: 100_000,
-  historyBytes: 67_108_864,
-  quotaBytes: 536_870_912,
+  historyBytes: 8_388_608,
+  quotaBytes: 67_108_864,
 };
 
 /** Inclusive bounds. `historyRevisions` also bounds the work of a historical read. */

@@ -262,6 +262,7 @@ describe("idle leases", () => {
       a.release(`n${n}`, n + 1);
       a.sequence = 0;
       log.state.sessions.get(a.id)?.responses.clear();
+      Object.assign(log.state.sessions.get(a.id) ?? {}, { lastSequence: 0 });
     }
     expect(log.state.leases.size).toBe(10_000);
     expect(getLease(log.state, "n49")).toMatchObject({ transitions: 0, term: 0 });

@@ -284,7 +284,7 @@ describe("a cancel", () => {
 
   it("prevents an acquire that arrives later", () => {
     b.run({ kind: "cancelAcquire", sequence: 5 }, 6);
-    expect(b.acquire("x", {}, 5)).toEqual({ kind: "acquireCancelled" });
+    expect(b.acquire("x", {}, 5)).toEqual({ kind: "alreadyAcknowledged" });
     expect(getLease(log.state, "x").state).toBe("free");
   });
 

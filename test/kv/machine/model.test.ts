@@ -38,7 +38,7 @@ describe("the state machine", () => {
     );
     const all = ["put", "deleted", "conflict", "sessionOpened", "sessionClosed", "nothing", "transacted"];
     expect([...kinds]).toEqual(
-      expect.arrayContaining([...all, "sessionEnded", "alreadyAcknowledged", "beyondWindow"]),
+      expect.arrayContaining([...all, "sessionEnded", "alreadyAcknowledged", "outOfOrder"]),
     );
   });
 

@@ -142,9 +142,10 @@ describe("stored responses at their total bound", () => {
 
   it("leave each session a few small commands, and always its oldest one", () => {
     const client = new TestSession(log);
-    expect(client.run({ kind: "cancelAcquire", sequence: 500 }, 1).kind).toBe("responsesFull");
     const results = Array.from({ length: 20 }, (_, n) => client.run(remove("small"), n + 2).kind);
     expect(results.indexOf("responsesFull")).toBe(8);
-    expect(client.run(remove("large"), 1)).toMatchObject({ existed: true });
+    expect(log.runIn({ session: client.id, sequence: 10, ackedBelow: 10 }, remove("large"))).toMatchObject({
+      existed: true,
+    });
   });
 });

@@ -178,21 +178,18 @@ describe("a command of a session", () => {
     });
   });
 
-  it("may arrive before an earlier one", () => {
+  it("waits for its predecessor, and rules out the abandoned commands before it", () => {
     const log = createLog();
     const session = log.openSession();
-    expect(log.runIn({ session, sequence: 2, ackedBelow: 1 }, put("a", "2"))).toEqual({
-      kind: "put",
-      revision: 1,
-    });
-    expect(log.runIn({ session, sequence: 1, ackedBelow: 1 }, put("a", "1"))).toEqual({
-      kind: "put",
-      revision: 2,
-    });
-    expect(log.runIn({ session, sequence: 2, ackedBelow: 1 }, put("a", "2"))).toEqual({
-      kind: "put",
-      revision: 1,
-    });
+    const run = (sequence: number, after: number) =>
+      log.runIn({ session, sequence, after, ackedBelow: 1 }, put("a", "1")).kind;
+    expect([run(3, 1), run(1, 0), run(3, 2), run(3, 1), run(2, 1)]).toEqual([
+      "outOfOrder",
+      "put",
+      "outOfOrder",
+      "put",
+      "alreadyAcknowledged",
+    ]);
   });
 
   it("is rejected once acknowledged, even if a duplicate has a lower ackedBelow", () => {
@@ -217,7 +214,7 @@ describe("a command of a session", () => {
     const last = sessionWindow;
     expect(log.runIn({ session, sequence: last, ackedBelow: 1 }, put("a", "1")).kind).toBe("put");
     const beyond = log.runIn({ session, sequence: last + 1, ackedBelow: 1 }, put("a", "2"));
-    expect(beyond).toEqual({ kind: "beyondWindow" });
+    expect(beyond).toEqual({ kind: "outOfOrder" });
     expect(revision(log.state)).toBe(1);
     expect(log.runIn({ session, sequence: last + 1, ackedBelow: 2 }, put("a", "2")).kind).toBe("put");
   });

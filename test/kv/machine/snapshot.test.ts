@@ -43,7 +43,7 @@ const resultsOfEachKind: readonly CommandResult[] = [
   { kind: "sessionClosed", existed: true },
   { kind: "sessionEnded" },
   { kind: "alreadyAcknowledged" },
-  { kind: "beyondWindow" },
+  { kind: "outOfOrder" },
   { kind: "responsesFull" },
   { kind: "malformed", reason: "grün 🟢 and a lone \ud800" },
   { kind: "refused", reason: "" },

@@ -109,7 +109,7 @@ export interface MemberChangeOptions extends RequestOptions {
  * Lists and changes the cluster's members. To add a node, start it with `peers` or `seeds`.
  *
  * A change resolves when it is committed. `MEMBERSHIP_CHANGE_REJECTED` means that the change was not started. If the
- * response is lost, the call rejects with outcome `unknown`; list the members to check.
+ * response is lost, the call rejects with outcome `unknown`. With `ifIndex`, it is safe to repeat.
  */
 export interface ClusterMembers {
   /** Returns the current members. The read is linearizable. */

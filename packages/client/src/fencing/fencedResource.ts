@@ -229,7 +229,8 @@ async function replaceFile(file: string, text: string): Promise<void> {
   const fresh = `${file}.new`;
   await writeSynced(fresh, text);
   await rename(fresh, file);
-  // Sync the directory, or a power failure could undo the rename.
+  // Sync the directory, or a power failure could undo the rename. Windows cannot do that.
+  if (process.platform === "win32") return;
   const folder = await open(dirname(file), "r");
   try {
     await syncFile(folder);

@@ -146,8 +146,8 @@ function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transact
   return transaction;
 }
 
-/** Space for the fields that a session adds to a command: the session id, the sequence number and `ackedBelow`. */
-const maxOriginBytes = 24;
+/** Space for the fields that a session adds to a command: its id and three sequence numbers. */
+const maxOriginBytes = 33;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
 

@@ -184,17 +184,13 @@ export class LeaseAcquirer {
     allowance: number,
     context: CallContext,
   ): Promise<Attempt> {
-    const sequence = session.window.tryTake() ?? (await session.window.take(context));
-    if (sequence === undefined) throw this.#ports.sessions.ended(context);
+    if (session.hasEnded) return "again";
+    const sequence = session.stream.nextSequence();
     const pending = new PendingAcquire();
     session.join(sequence, pending);
     let lease: HeldLease | undefined;
     let outcome: Attempt | undefined;
     try {
-      if (session.hasEnded) {
-        session.window.finish(sequence);
-        return "again";
-      }
       const granted = await this.#requestGrant(session, sequence, plan, pending, context);
       if (typeof granted === "string") {
         outcome = granted;
@@ -244,12 +240,7 @@ export class LeaseAcquirer {
     context: CallContext,
   ): Promise<Grant | "unavailable" | "again"> {
     const { confirmedMs } = session;
-    let executed: Executed;
-    try {
-      executed = await session.send(sequence, plan.command, context);
-    } finally {
-      session.window.finish(sequence);
-    }
+    const executed = await session.send(plan.command, context);
     const { result } = executed;
     switch (result.kind) {
       case "leaseGranted":

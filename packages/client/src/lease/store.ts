@@ -175,7 +175,7 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
         void released.then(resolve);
       });
       await within(outcome, context);
-      if (context.ended !== undefined) throw ports.retrier.ended(context, true, "read the lease to check");
+      if (context.ended !== undefined) throw ports.retrier.ended(context, true);
     });
   } catch (error) {
     throw afterEffect(error, "The release continues in the background.");

@@ -42,7 +42,7 @@ export interface ConnectionLimits {
   readonly lateMs: number;
   /**
    * If a response is expected and nothing arrives for this long, the connection is closed. After half of this time, the
-   * client probes the node with a status request.
+   * client probes the node with a status request. The time is at least four round trips.
    */
   readonly silenceMs: number;
   /** If a connection has only streams and long polls, it is probed after this much silence. */
@@ -85,12 +85,13 @@ export async function dialNode(
   relay?: string,
 ): Promise<Connection> {
   const greeting = relay === undefined ? clientHello() : { ...clientHello(), relay: endpoint };
+  const startMs = ports.clock.nowMs();
   const { channel, hello } = await ports.network.dial(relay ?? endpoint, greeting, {
     signal,
     timeoutMs: limits.dialTimeoutMs,
   });
   const negotiated = validateServerHello(hello);
-  const connection = new Connection(ports.clock, endpoint, channel, limits);
+  const connection = new Connection(ports.clock, endpoint, channel, limits, ports.clock.nowMs() - startMs);
   connection.clusterId = hello.cluster ?? "";
   if (typeof negotiated === "string") connection.close(`${endpoint} is incompatible: ${negotiated}`);
   return connection;
@@ -120,11 +121,14 @@ export class Connection {
   #lastReceivedMs = 0;
   /** See `#adaptLateLimit`. */
   #lateMs: number;
+  /** An upper bound: the shortest time that the handshake or a request has taken. */
+  #roundTripMs: number;
   #isLate = false;
   #probed = false;
   #cancelIdleTimer: Cancel | undefined;
 
-  constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits) {
+  constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, dialMs = 0) {
+    this.#roundTripMs = dialMs;
     this.endpoint = endpoint;
     this.#clock = clock;
     this.#channel = channel;
@@ -132,6 +136,7 @@ export class Connection {
     this.#lateMs = limits.lateMs;
     channel.open({
       frame: (bytes) => this.#receive(bytes),
+      progress: () => this.#recordActivity(),
       closed: (_cause, reason) => this.#end(reason),
     });
   }
@@ -217,11 +222,14 @@ export class Connection {
     const id = this.#nextId++;
     // A delayed response to a long poll does not indicate a stalled node.
     const due = longPollKinds.has(body.kind) ? 0 : 1;
+    const startMs = this.#silenceMs > this.#limits.silenceMs ? this.#clock.nowMs() : undefined;
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;
       let isOver = false;
       const finish = (attempt: Attempt): void => {
         isOver = true;
+        if (startMs !== undefined && attempt.kind === "answered")
+          this.#roundTripMs = Math.min(this.#roundTripMs, this.#clock.nowMs() - startMs);
         if (this.#pending.delete(id)) this.#due -= due;
         cancelEnd?.();
         resolve(attempt);
@@ -313,7 +321,7 @@ export class Connection {
   /** Keeps one timer running while requests or streams are open. */
   #armIdleTimer(): void {
     if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
-    const { silenceMs } = this.#limits;
+    const silenceMs = this.#silenceMs;
     const dueMs = this.#isLate ? silenceMs / 2 : Math.min(this.#lateMs, silenceMs / 2);
     const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
     const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
@@ -324,13 +332,17 @@ export class Connection {
     });
   }
 
+  get #silenceMs(): number {
+    return Math.max(this.#limits.silenceMs, Math.ceil(4 * this.#roundTripMs));
+  }
+
   /** How long the node may be silent before it is probed. */
   get #quietLimitMs(): number {
-    const { silenceMs, streamQuietMs } = this.#limits;
-    return this.#due > 0 || this.#probed ? silenceMs / 2 : streamQuietMs;
+    return this.#due > 0 || this.#probed ? this.#silenceMs / 2 : this.#limits.streamQuietMs;
   }
 
   #checkIdle(): void {
+    this.#cancelIdleTimer?.();
     this.#cancelIdleTimer = undefined;
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
     const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
@@ -344,7 +356,7 @@ export class Connection {
 
   #probeOrClose(): void {
     if (this.#probed) {
-      this.close(`${this.endpoint} did not respond for ${this.#limits.silenceMs} ms`);
+      this.close(`${this.endpoint} did not respond for ${this.#silenceMs} ms`);
       return;
     }
     this.#probed = true;

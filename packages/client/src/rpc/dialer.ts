@@ -51,9 +51,10 @@ export class Dialer {
    * If both the direct attempt and the relayed attempt fail, rejects with the error of the direct attempt, unless the
    * relay has rejected the client's credentials.
    */
-  async dial(endpoint: string, signal: AbortSignal): Promise<Connection> {
+  async dial(endpoint: string, signal: AbortSignal, dialTimeoutMs: number): Promise<Connection> {
+    const limits = { ...this.#options.limits, dialTimeoutMs };
     const relay = this.#relayFor(endpoint);
-    const direct = this.#dialDirectly(endpoint, signal);
+    const direct = this.#dialDirectly(endpoint, limits, signal);
     if (relay === undefined) return direct;
     const hasFailed = direct.then(
       () => false,
@@ -61,7 +62,7 @@ export class Dialer {
     );
     const needsRelay = (await withTimeout(this.#ports.clock, directHeadStartMs, hasFailed)) ?? true;
     if (!needsRelay || signal.aborted) return direct;
-    const attempts = [direct, this.#dialThrough(relay, endpoint, signal)];
+    const attempts = [direct, this.#dialThrough(relay, endpoint, limits, signal)];
     const first = await Promise.any(attempts).catch(
       ({ errors: [directError, relayError] }: AggregateError) => {
         const isRejected =
@@ -78,13 +79,13 @@ export class Dialer {
     return first;
   }
 
-  async #dialDirectly(endpoint: string, signal: AbortSignal): Promise<Connection> {
+  async #dialDirectly(endpoint: string, limits: ConnectionLimits, signal: AbortSignal): Promise<Connection> {
     for (const known of this.#reachability.keys())
       if (!this.#endpoints.all.includes(known)) this.#reachability.delete(known);
     const record = this.#reachability.get(endpoint) ?? { wasReached: false, failingSinceMs: undefined };
     this.#reachability.set(endpoint, record);
     record.failingSinceMs ??= this.#ports.clock.nowMs();
-    const connection = await dialNode(this.#ports, endpoint, this.#options.limits, signal);
+    const connection = await dialNode(this.#ports, endpoint, limits, signal);
     record.wasReached = true;
     record.failingSinceMs = undefined;
     return connection;
@@ -114,8 +115,12 @@ export class Dialer {
    * Connects through a relay, and tests the connection with a status request. The test is needed because the relay
    * accepts the connection before it has reached the member.
    */
-  async #dialThrough(relay: string, endpoint: string, signal: AbortSignal): Promise<Connection> {
-    const { limits } = this.#options;
+  async #dialThrough(
+    relay: string,
+    endpoint: string,
+    limits: ConnectionLimits,
+    signal: AbortSignal,
+  ): Promise<Connection> {
     const connection = await dialNode(this.#ports, endpoint, limits, signal, relay);
     using context = new CallContext(this.#ports.clock, { timeoutMs: limits.dialTimeoutMs, signal });
     const attempt = await connection.request({ kind: "status" }, context);

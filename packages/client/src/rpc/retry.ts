@@ -43,22 +43,8 @@ export interface CallPolicy {
    * system calls.
    */
   readonly skipsSendTime?: true;
-  /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
-  readonly advice?: string;
   /** If set, the request fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
   readonly clusterId?: string | undefined;
-}
-
-/** A request that several calls share. The retry loop reports its progress here for calls that give up. */
-export interface SharedRequest {
-  /** Returns the request for the next attempt, without the calls that have given up. */
-  nextBody(): RequestBody;
-  /** True if the turn is over, or the request is full. It then does not wait for other requests to share its frame. */
-  readonly isDue: boolean;
-  /** True if an attempt is in flight or got no response. */
-  mayHaveRun: boolean;
-  /** The latest transient error. */
-  lastFailure: Failure | undefined;
 }
 
 export type SuccessBody = Exclude<ResponseBody, { readonly kind: "failed" }>;
@@ -73,14 +59,16 @@ export interface CallResult {
   readonly clusterId: string;
 }
 
-const defaultAdvice = "read the key to check";
+/** A read is not advised, because it can overtake the request. */
+export const unknownAdvice =
+  "The request may have taken effect, or may still do so. Repeat it only if it is conditional or idempotent.";
 /** Transient errors that are retried on the same node. */
 const transientCodes: ReadonlySet<string> = new Set([
   "OVERLOADED",
   "MEMBERSHIP_CHANGE_REJECTED",
   "UPGRADE_PENDING",
 ]);
-const backoff: Backoff = { firstMs: 10, capMs: 500 };
+export const retryBackoff: Backoff = { firstMs: 10, capMs: 500 };
 
 export class Retrier {
   readonly counts: RequestCounts = new RequestCounts();
@@ -117,13 +105,8 @@ export class Retrier {
     }
   }
 
-  /** Like `call`, but the caller counts and traces the calls. */
-  callShared(request: SharedRequest, policy: CallPolicy, context: CallContext): Promise<CallResult> {
-    return this.#retryLoop(request, policy, context, this.counts.writes);
-  }
-
   async #retryLoop(
-    request: RequestBody | SharedRequest,
+    request: RequestBody,
     policy: CallPolicy,
     context: CallContext,
     counter: RequestCounter | undefined,
@@ -136,58 +119,50 @@ export class Retrier {
     for (let tries = 0; ; tries += 1) {
       if (tries > 1) {
         const { clock, random } = this.#router;
-        await sleep(clock, backoffMs(random, backoff, tries - 2), context);
+        await sleep(clock, backoffMs(random, retryBackoff, tries - 2), context);
       }
       const isPlainRead = tries === 0 && !policy.hasEffect && context.ended === undefined;
       const known = isPlainRead ? this.#router.known(target) : undefined;
       const connection = known ?? (await this.#pick(target, context, unanswered && policy.hasEffect));
-      if (connection === undefined) throw this.finalError(lastFailure, context, policy, unanswered);
+      if (connection === undefined)
+        throw this.finalError(lastFailure, context, unanswered && policy.hasEffect);
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
       const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.clock.bootMs();
-      const attempt = await ("kind" in request
-        ? connection.request(request, context)
-        : attemptShared(connection, request, context));
+      const attempt = await connection.request(request, context);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
         this.#router.servedBy(connection, "revision" in attempt.body ? attempt.body.revision : 0);
         return { body: attempt.body, earlierUnanswered: unanswered, sentMs, clusterId: connection.clusterId };
       }
-      const failure = this.#handleFailure(attempt, target, connection);
-      if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
+      const failure = this.failureOf(attempt, target, connection, counter);
       unanswered ||= failure.outcome === "unknown";
-      if (transientCodes.has(failure.code)) lastFailure = failure;
+      if (isTransient(failure)) lastFailure = failure;
       // If the attempt failed only because the call was cancelled, keep the previous error for the report.
       else if (context.ended === undefined) lastFailure = undefined;
-      if (!("kind" in request)) [request.mayHaveRun, request.lastFailure] = [unanswered, lastFailure];
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
       // Retry only on this cluster. It may have executed the request, and another cluster would not recognize the retry
       // as a duplicate.
       if (outcome === "unknown") clusterId = connection.clusterId;
       // The next iteration throws the error that matches the reason for the cancellation.
       if (context.ended !== undefined) continue;
-      // An upgrade can take a long time, so the caller decides whether to wait for it.
-      if (!failure.retryable || failure.code === "UPGRADE_PENDING")
-        throw errorOf(failure, outcome, policy.advice);
-      if (policy.resend === "ifNone" && mayRunTwice(failure)) throw errorOf(failure, outcome, policy.advice);
+      if (isFinal(failure) || (policy.resend === "ifNone" && mayRunTwice(failure)))
+        throw errorOf(failure, outcome);
     }
   }
 
   #pick(target: Target, context: CallContext, isUnknown: boolean): Promise<Connection | undefined> {
     const picked = this.#router.pick(target, context);
-    if (!isUnknown) return picked;
-    return picked.catch((error: unknown) => {
-      if (!(error instanceof QuorateError)) throw error;
-      throw new QuorateError(error.code, error.message, { outcome: "unknown", cause: error });
-    });
+    return isUnknown ? picked.catch((error: unknown) => Promise.reject(withUnknownOutcome(error))) : picked;
   }
 
   /** Converts an unsuccessful attempt to a failure, and tells the router if the request should go to another node. */
-  #handleFailure(attempt: Attempt, target: Target, connection: Connection): Failure {
+  failureOf(attempt: Attempt, target: Target, connection: Connection, counter?: RequestCounter): Failure {
     if (attempt.kind === "answered") {
       if (attempt.body.kind !== "failed") throw new Error("Expected a failure response.");
       const { failure } = attempt.body;
-      if (!transientCodes.has(failure.code) && failure.retryable) {
+      if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
+      if (!isTransient(failure) && failure.retryable) {
         this.#router.reportFailure(target, connection, failure.message, failure.leaderEndpoint);
       }
       return failure;
@@ -205,32 +180,21 @@ export class Retrier {
    * Returns the error for a cancelled call. After a timeout, reports the latest transient error as the likely
    * cause.
    */
-  finalError(
-    lastFailure: Failure | undefined,
-    context: CallContext,
-    { hasEffect, advice: hint }: CallPolicy,
-    unanswered: boolean,
-  ): QuorateError {
-    const isUnknown = unanswered && hasEffect;
+  finalError(lastFailure: Failure | undefined, context: CallContext, isUnknown: boolean): QuorateError {
     const { ended } = context;
-    if (ended?.kind !== "timedOut" || lastFailure === undefined) return this.ended(context, isUnknown, hint);
+    if (ended?.kind !== "timedOut" || lastFailure === undefined) return this.ended(context, isUnknown);
     const detail = ` The request was retried for ${ended.timeoutMs} ms.`;
     if (!isUnknown) return errorOf({ ...lastFailure, message: lastFailure.message + detail }, "none");
-    return this.ended(context, true, hint, lastFailure.message);
+    return this.ended(context, true, lastFailure.message);
   }
 
   /**
    * Returns the error that matches the reason why the context was cancelled. A timeout error also quotes `lastError`,
    * which explains why the last attempt failed.
    */
-  ended(
-    context: CallContext,
-    isUnknown: boolean,
-    advice: string = defaultAdvice,
-    lastError?: string,
-  ): QuorateError {
+  ended(context: CallContext, isUnknown: boolean, lastError?: string): QuorateError {
     const outcome: Outcome = isUnknown ? "unknown" : "none";
-    const hint = isUnknown ? ` The request may have taken effect: ${advice}.` : "";
+    const hint = isUnknown ? ` ${unknownAdvice}` : "";
     const cause = lastError === undefined ? "" : ` Last error: ${lastError}`;
     const { ended } = context;
     switch (ended?.kind) {
@@ -253,15 +217,18 @@ export class Retrier {
   }
 }
 
-function attemptShared(
-  connection: Connection,
-  request: SharedRequest,
-  context: CallContext,
-): Promise<Attempt> {
-  const attempt = connection.request(request.nextBody(), context);
-  request.mayHaveRun = true;
-  if (request.isDue) connection.flush();
-  return attempt;
+export function isTransient({ code }: Failure): boolean {
+  return transientCodes.has(code);
+}
+
+/** An upgrade can take a long time, so the caller decides whether to wait for it. */
+export function isFinal({ retryable, code }: Failure): boolean {
+  return !retryable || code === "UPGRADE_PENDING";
+}
+
+export function withUnknownOutcome(error: unknown): unknown {
+  if (!(error instanceof QuorateError) || error.outcome === "unknown") return error;
+  return new QuorateError(error.code, error.message, { outcome: "unknown", cause: error });
 }
 
 function operationOf(body: RequestBody): string {
@@ -288,10 +255,10 @@ export function unexpectedResponse(detail: string, response: SuccessBody, outcom
 }
 
 /** Converts a failure response to an error. Unknown codes become `PROTOCOL_MISMATCH`. */
-export function errorOf(failure: Failure, outcome: Outcome, advice: string = defaultAdvice): QuorateError {
+export function errorOf(failure: Failure, outcome: Outcome): QuorateError {
   const isKnown = (errorCodes as readonly string[]).includes(failure.code);
   const code: ErrorCode = isKnown ? (failure.code as ErrorCode) : "PROTOCOL_MISMATCH";
-  const hint = outcome === "unknown" ? ` The request may have taken effect: ${advice}.` : "";
+  const hint = outcome === "unknown" ? ` ${unknownAdvice}` : "";
   return new QuorateError(code, `${failure.message}${hint}`, { outcome, retryable: failure.retryable });
 }
 

@@ -21,6 +21,7 @@ import {
   QuorateError,
   type Random,
   Wakeup,
+  withTimeout,
 } from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
@@ -86,6 +87,8 @@ const clusterSwitchMs = 2_000;
 const memberListMs = 5_000;
 /** A client that cannot read from any node for this long has had an outage. An election is shorter. */
 const outageMs = 1_000;
+/** The time limit of a handshake or a status request. A connection that stays silent closes much sooner. */
+const slowStepMs = 30_000;
 
 export class Router {
   readonly endpointSet: EndpointSet;
@@ -97,6 +100,8 @@ export class Router {
   readonly #options: RouterOptions;
   readonly #open: Map<string, Connection> = new Map();
   readonly #dialing: Map<string, Promise<Connection>> = new Map();
+  /** The one dial to each endpoint that may take `slowStepMs`. */
+  readonly #slowDials: Map<string, Promise<Connection>> = new Map();
   readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
   readonly #dials = new AbortController();
   readonly #dialer: Dialer;
@@ -276,7 +281,7 @@ export class Router {
   }
 
   async #requestStatus(endpoint: string): Promise<StatusResult> {
-    using context = new CallContext(this.clock, { timeoutMs: this.#options.limits.silenceMs });
+    using context = new CallContext(this.clock, { timeoutMs: slowStepMs });
     try {
       const connection = await this.#connect(endpoint);
       const attempt = await connection.request({ kind: "status" }, context);
@@ -547,7 +552,7 @@ export class Router {
     if (open !== undefined) return Promise.resolve(open);
     const dialing = this.#dialing.get(endpoint);
     if (dialing !== undefined) return dialing;
-    const dial = this.#dial(endpoint).finally(() => this.#dialing.delete(endpoint));
+    const dial = this.#hedgedDial(endpoint).finally(() => this.#dialing.delete(endpoint));
     this.#dialing.set(endpoint, dial);
     return dial;
   }
@@ -577,17 +582,33 @@ export class Router {
     return this.clock.nowMs() < this.#membersExpireMs;
   }
 
-  async #dial(endpoint: string): Promise<Connection> {
+  /** A dial that gets no response may be lost or only slow. The first one therefore continues beside its retries. */
+  async #hedgedDial(endpoint: string): Promise<Connection> {
+    const { dialTimeoutMs } = this.#options.limits;
+    const earlier = this.#slowDials.get(endpoint);
+    if (earlier !== undefined) return Promise.race([earlier, this.#dial(endpoint, dialTimeoutMs)]);
+    const dial = this.#dial(endpoint, slowStepMs).finally(() => this.#slowDials.delete(endpoint));
+    this.#slowDials.set(endpoint, dial);
+    const connection = await withTimeout(this.clock, dialTimeoutMs, dial);
+    if (connection !== undefined) return connection;
+    const reason = `no response within ${dialTimeoutMs} ms`;
+    this.endpointSet.record(endpoint, reason);
+    throw new QuorateError("CONNECTION_FAILED", `${endpoint}: ${reason}`, { retryable: true });
+  }
+
+  async #dial(endpoint: string, timeoutMs: number): Promise<Connection> {
     const { signal } = this.#dials;
     try {
-      const connection = await this.#dialer.dial(endpoint, signal);
+      const connection = await this.#dialer.dial(endpoint, signal, timeoutMs);
       if (signal.aborted) connection.close("the client closed");
-      this.#adopt(connection);
-      return connection;
+      const open = this.#open.get(endpoint);
+      if (open === undefined) this.#adopt(connection);
+      else connection.close("another connection opened first");
+      return open ?? connection;
     } catch (error) {
       const refusal = error instanceof ConnectionRefusedError && !error.retryable ? error : undefined;
       const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : errorText(error);
-      if (!signal.aborted) this.endpointSet.record(endpoint, reason, refusal);
+      if (!signal.aborted && !this.#open.has(endpoint)) this.endpointSet.record(endpoint, reason, refusal);
       throw error;
     }
   }

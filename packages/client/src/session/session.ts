@@ -1,5 +1,5 @@
 /**
- * The client side of one session: its sequence numbers, its renewals, and the leases that it holds or waits
+ * The client side of one session: its commands, its renewals, and the leases that it holds or waits
  * for.
  *
  * A scheduled renewal is sent even if an earlier one is still in flight, because the session's deadline is calculated
@@ -8,11 +8,9 @@
  */
 
 import {
-  afterEffect,
   type Backoff,
   backoffMs,
   type Cancel,
-  cancellable,
   InFlightMap,
   type Logger,
   QuorateError,
@@ -20,23 +18,14 @@ import {
   TaskSet,
   within,
 } from "@quorate/base";
-import {
-  type Command,
-  encodeProposal,
-  type LeaseSet,
-  type Origin,
-  type RequestBody,
-  resultBytes,
-  type SessionLease,
-  sessionWindow,
-} from "@quorate/protocol";
+import type { Command, LeaseSet, RequestBody, SessionLease } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
-import type { CallPolicy, Retrier } from "../rpc/retry.ts";
+import { type CallPolicy, type Retrier, unknownAdvice } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
-import { CommandBatcher } from "./batcher.ts";
+import { CommandStream } from "./commandStream.ts";
 import { guaranteedMs } from "./deadline.ts";
 import { type Renewable, type Renewals, renewing } from "./renewals.ts";
-import { adviceFor, type Executed } from "./writer.ts";
+import type { Executed } from "./writer.ts";
 
 export interface SessionPorts {
   readonly retrier: Retrier;
@@ -54,7 +43,7 @@ export interface ClientSessionOptions {
   readonly ttlMs: number;
   readonly renewIntervalMs: number;
   readonly requestTimeoutMs: number;
-  /** Maximum number of commands that may wait for a sequence number. */
+  /** Maximum number of commands that may wait for room in the session's window. */
   readonly maxWaiting: number;
   /** Time limit for `closeWithTimeout`. */
   readonly closeTimeoutMs: number;
@@ -102,17 +91,18 @@ const maxSharedRefreshes = 4;
 const verifyDelayMs = 20;
 const backoff: Backoff = { firstMs: 50, capMs: 1_000 };
 
+export const emptyCommand: Command = { kind: "transaction", compares: [], onSuccess: [], onFailure: [] };
+
 export class ClientSession implements Renewable {
   readonly id: number;
   readonly options: ClientSessionOptions;
-  readonly window: SequenceWindow;
+  readonly stream: CommandStream;
   hasEnded = false;
   /** The number of lease names that this client holds or has requested. A new grant briefly counts twice. */
   leaseNames = 0;
   /** Set if the cluster did not allow `close`. */
   closeDenial: QuorateError | undefined;
   readonly #ports: SessionPorts;
-  readonly #batcher: CommandBatcher;
   readonly #renewing: CallPolicy;
   readonly #subscribers: InFlightMap<number, LeaseSubscriber> = new InFlightMap();
   /** The acquires for which the session keeps a long poll open. */
@@ -132,11 +122,6 @@ export class ClientSession implements Renewable {
   /** Send time of the latest request that confirmed that the session is alive. */
   #confirmedMs: number;
   /**
-   * The total size of the responses that this client has not acknowledged yet. It is reset when a command acknowledges
-   * all earlier responses.
-   */
-  #unacknowledgedBytes = 0;
-  /**
    * The state of `refreshShared`. Its renewals are numbered in order. `sent` is the highest number sent, and
    * `confirmed` is the highest number confirmed.
    */
@@ -146,11 +131,9 @@ export class ClientSession implements Renewable {
     this.#ports = ports;
     this.id = id;
     this.options = options;
-    const { retrier, router } = ports;
-    this.#batcher = new CommandBatcher({ retrier, clock: router.clock, clusterId: options.clusterId });
+    this.stream = new CommandStream(ports, id, options);
     this.#renewing = { ...renewing, clusterId: options.clusterId };
     this.#confirmedMs = options.openedMs;
-    this.window = new SequenceWindow(options.maxWaiting);
     ports.renewals.add(this);
   }
 
@@ -173,37 +156,9 @@ export class ClientSession implements Renewable {
     return Math.max(0, this.#confirmedMs + guaranteedMs(this.options.ttlMs, clock) - clock.bootMs());
   }
 
-  /**
-   * Sends a command with a sequence number from `window`. Retries as long as the server has no space to store the
-   * response. Rejects if no result arrives.
-   */
-  async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
-    const { retrier, router } = this.#ports;
-    for (let tries = 0, unanswered = false; ; tries += 1) {
-      // Acknowledging the responses received since the last attempt frees space on the server.
-      const { ackedBelow } = this.window;
-      const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
-      const proposal = encodeProposal({ origin, command }, Buffer.allocUnsafe);
-      let executed: Executed;
-      try {
-        executed = await this.#batcher.send(command, proposal, context);
-      } catch (error) {
-        executed = this.#endedWithCluster(
-          unanswered ? afterEffect(error, "An earlier attempt may have succeeded.") : error,
-        );
-      }
-      unanswered ||= executed.earlierUnanswered;
-      if (sequence === ackedBelow) this.#unacknowledgedBytes = 0;
-      this.#unacknowledgedBytes += resultBytes(executed.result);
-      const { kind } = executed.result;
-      if (kind !== "responsesFull" && kind !== "beyondWindow")
-        return unanswered ? { ...executed, earlierUnanswered: true } : executed;
-      await sleep(router.clock, backoffMs(router.random, backoff, tries), context);
-      if (context.ended !== undefined) {
-        const lastError = "The session has no space to store the response.";
-        throw retrier.ended(context, unanswered, adviceFor(command), lastError);
-      }
-    }
+  /** Sends a command, even if the session has ended. Rejects if no result arrives. */
+  send(command: Command, context: CallContext): Promise<Executed> {
+    return this.stream.send(command, context).catch((error: unknown) => this.#endedWithCluster(error));
   }
 
   /**
@@ -221,23 +176,13 @@ export class ClientSession implements Renewable {
 
   /** Executes a command. Returns undefined if the session ended and the command definitely had no effect. */
   async execute(command: Command, context: CallContext): Promise<Executed | undefined> {
-    const sequence = this.window.tryTake() ?? (await this.window.take(context));
-    if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
-    try {
-      if (this.hasEnded) return undefined;
-      const executed = await this.send(sequence, command, context);
-      if (executed.result.kind !== "sessionEnded") return executed;
-      this.end();
-      if (!executed.earlierUnanswered) return undefined;
-      throw new QuorateError(
-        "SESSION_ENDED",
-        "The session ended while the command was in flight. The command may have taken effect: " +
-          `${adviceFor(command)}.`,
-        { outcome: "unknown" },
-      );
-    } finally {
-      this.window.finish(sequence);
-    }
+    if (this.hasEnded) return undefined;
+    const executed = await this.send(command, context);
+    if (executed.result.kind !== "sessionEnded") return executed;
+    this.end();
+    if (!executed.earlierUnanswered) return undefined;
+    const message = `The session ended while the command was in flight. ${unknownAdvice}`;
+    throw new QuorateError("SESSION_ENDED", message, { outcome: "unknown" });
   }
 
   /** Retries the command until it is executed or the session ends. Never rejects. */
@@ -396,9 +341,9 @@ export class ClientSession implements Renewable {
     this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
     // Only a command can acknowledge responses, so send an empty transaction. Otherwise idle clients could
     // fill the cluster's space for stored responses.
-    if (this.#unacknowledgedBytes > maxIdleResponseBytes && this.window.isIdle) {
-      this.#unacknowledgedBytes = 0;
-      void this.executeEventually({ kind: "transaction", compares: [], onSuccess: [], onFailure: [] });
+    if (this.stream.unacknowledgedBytes > maxIdleResponseBytes && this.stream.isIdle) {
+      this.stream.unacknowledgedBytes = 0;
+      void this.executeEventually(emptyCommand);
     }
   }
 
@@ -440,7 +385,6 @@ export class ClientSession implements Renewable {
   #endLocally(why: SessionEnd): void {
     this.hasEnded = true;
     this.#ports.renewals.remove(this);
-    this.window.release();
     this.#background.cancel("The session has ended.");
     const subscribers = [...this.#subscribers.values()];
     this.#subscribers.clear();
@@ -476,17 +420,12 @@ export class ClientSession implements Renewable {
   }
 
   async #closeOnce(context: CallContext): Promise<void> {
-    // If the window is full, this waits until a command in flight finishes and frees a slot.
-    const sequence = await this.window.take(context);
-    if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
     try {
-      await this.send(sequence, { kind: "closeSession", session: this.id }, context);
+      await this.send({ kind: "closeSession", session: this.id }, context);
     } catch (error) {
       // The user may no longer delete the session's keys or release its leases, so the session has to expire.
       if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
       this.closeDenial = error;
-    } finally {
-      this.window.finish(sequence);
     }
   }
 
@@ -538,91 +477,5 @@ export class ClientSession implements Renewable {
       await this.refresh(context);
       await sleep(this.#ports.router.clock, backoff.firstMs, context);
     }
-  }
-}
-
-type Waiter = (sequence: number) => void;
-
-/**
- * Allocates the sequence numbers of one session. It limits the commands in flight, and tracks which responses
- * the server may discard.
- *
- * A sequence number is finished when its command gets a response or is abandoned. Once the client has acknowledged that
- * sequence number, the server rejects late copies of the command.
- */
-export class SequenceWindow {
-  readonly #maxWaiting: number;
-  readonly #finished: Set<number> = new Set();
-  readonly #waiters: Set<Waiter> = new Set();
-  #next = 1;
-  #ackedBelow = 1;
-
-  constructor(maxWaiting: number) {
-    this.#maxWaiting = maxWaiting;
-  }
-
-  /** Every sequence number below this value is finished. */
-  get ackedBelow(): number {
-    return this.#ackedBelow;
-  }
-
-  /** True if no command is in flight. */
-  get isIdle(): boolean {
-    return this.#ackedBelow === this.#next;
-  }
-
-  get waiting(): number {
-    return this.#waiters.size;
-  }
-
-  /** Like `take`, but returns undefined instead of waiting. */
-  tryTake(): number | undefined {
-    return this.#waiters.size === 0 && !this.#isFull ? this.#allocate() : undefined;
-  }
-
-  /**
-   * Returns the next sequence number in FIFO order, or undefined if the call is cancelled first. Rejects with
-   * `OVERLOADED` if too many calls are waiting. The caller must `finish` the number.
-   */
-  async take(context: CallContext): Promise<number | undefined> {
-    const sequence = this.tryTake();
-    if (sequence !== undefined) return sequence;
-    if (this.#waiters.size >= this.#maxWaiting) {
-      throw new QuorateError(
-        "OVERLOADED",
-        `Too many writes in this session: ${sessionWindow} in flight and ${this.#maxWaiting} queued. ` +
-          "Wait for some to finish.",
-        { retryable: true },
-      );
-    }
-    return cancellable<number>(context, (resolve) => {
-      this.#waiters.add(resolve);
-      return () => this.#waiters.delete(resolve);
-    });
-  }
-
-  finish(sequence: number): void {
-    if (sequence === this.#ackedBelow) this.#ackedBelow += 1;
-    else this.#finished.add(sequence);
-    while (this.#finished.delete(this.#ackedBelow)) this.#ackedBelow += 1;
-    for (const waiter of this.#waiters) {
-      if (this.#isFull) return;
-      waiter(this.#allocate());
-    }
-  }
-
-  /** Wakes all waiters after the session has ended. */
-  release(): void {
-    for (const waiter of this.#waiters) waiter(this.#allocate());
-  }
-
-  get #isFull(): boolean {
-    return this.#next >= this.#ackedBelow + sessionWindow;
-  }
-
-  #allocate(): number {
-    const sequence = this.#next;
-    this.#next += 1;
-    return sequence;
   }
 }

@@ -5,13 +5,16 @@
  * did not run is sent again through a new session. A write that may have run is never sent through a new session.
  * Instead, it fails with outcome `unknown`.
  *
+ * A session orders its own commands. To keep the call order across sessions, writes are in flight in only one session
+ * at a time.
+ *
  * Leases that do not fit into the shared session use overflow sessions, which end when the shared session ends. This
  * bounds the size of a lease set, and the work of the log entry that ends a session.
  *
  * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 
-import { QuorateError, TaskSet, within } from "@quorate/base";
+import { type Cancel, InFlightMap, QuorateError, TaskSet, within } from "@quorate/base";
 import {
   allOps,
   type Command,
@@ -25,7 +28,7 @@ import { CallContext } from "../rpc/context.ts";
 import type { CallPolicy } from "../rpc/retry.ts";
 import type { SessionLossReporter } from "./lossReporter.ts";
 import { Renewals } from "./renewals.ts";
-import { ClientSession, type ClientSessionOptions, type SessionPorts } from "./session.ts";
+import { ClientSession, type ClientSessionOptions, emptyCommand, type SessionPorts } from "./session.ts";
 import { type Executed, executedOf, unexpected, type Writer } from "./writer.ts";
 
 export type SessionOptions = Pick<
@@ -40,6 +43,17 @@ export type DedicatedSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "rene
 export type SessionListener = (open: () => readonly Pick<ClientSession, "id" | "options">[]) => void;
 
 type WriterPorts = SessionPorts & { readonly onSessionOpened?: SessionListener | undefined };
+
+interface Write {
+  readonly serial: number;
+  readonly command: Command;
+  readonly context: CallContext;
+  readonly leaseSession: number | undefined;
+  readonly resolve: (executed: Executed) => void;
+  readonly reject: (error: unknown) => void;
+  /** Set while the write waits for a session. */
+  removeListener?: Cancel;
+}
 
 const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 /** Half of the cluster's limit, because the cluster still counts a lease whose release is in flight. */
@@ -57,6 +71,13 @@ export class SessionWriter implements Writer {
   #opening: Promise<ClientSession> | undefined;
   readonly #background: TaskSet = new TaskSet();
   readonly #shared: WeakSet<ClientSession> = new WeakSet();
+  /** The unfinished writes, in call order. */
+  readonly #writes: InFlightMap<number, Write> = new InFlightMap();
+  #serial = 0;
+  /** The session of the latest writes, and how many of them it has in flight. */
+  #used: ClientSession | undefined;
+  #sent = 0;
+  #isSwitching = false;
   #isClosed = false;
   #openedCount = 0;
   #expiredCount = 0;
@@ -95,28 +116,88 @@ export class SessionWriter implements Writer {
     return this.#ports.retrier.ended(context, false);
   }
 
-  async execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed> {
-    for (;;) {
-      const shared = this.#current ?? (await this.opened(context));
-      const session = this.#fencedSession(command, leaseSession) ?? shared;
-      const executed = await session?.execute(command, context);
-      if (session === undefined || executed === undefined) continue;
-      this.#losses.recordWrite(command, executed.result, session.hasEnded);
-      return executed;
+  execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed> {
+    return new Promise((resolve, reject) => {
+      const write = { serial: this.#serial++, command, context, leaseSession, resolve, reject };
+      const isNext = this.#writes.size === this.#sent && !this.#isSwitching;
+      this.#writes.set(write.serial, write);
+      if (isNext && this.#trySend(write)) return;
+      this.#hold(write);
+      this.#sendHeld();
+    });
+  }
+
+  #hold(write: Write): void {
+    write.removeListener = write.context.onEnd(() => this.#fail(write, this.ended(write.context)));
+  }
+
+  #fail(write: Write, error: unknown): void {
+    this.#writes.delete(write.serial);
+    write.reject(error);
+  }
+
+  /** Returns false if the write needs another session than the writes before it. */
+  #trySend(write: Write): boolean {
+    const session = this.#sessionFor(write);
+    if (session === undefined || session !== this.#used) return false;
+    void this.#send(write, session);
+    return true;
+  }
+
+  async #send(write: Write, session: ClientSession): Promise<void> {
+    write.removeListener?.();
+    this.#sent += 1;
+    try {
+      const executed = await session.execute(write.command, write.context);
+      if (executed === undefined) return this.#hold(write);
+      this.#writes.delete(write.serial);
+      this.#losses.recordWrite(write.command, executed.result, session.hasEnded);
+      write.resolve(executed);
+    } catch (error) {
+      this.#fail(write, error);
+    } finally {
+      this.#sent -= 1;
+      this.#sendHeld();
     }
   }
 
+  #sendHeld(): void {
+    if (this.#sent > 0 || this.#isSwitching || this.#writes.size === 0) return;
+    for (const write of this.#writes.values()) {
+      if (this.#trySend(write)) continue;
+      if (this.#sent === 0) void this.#switchSession(write);
+      return;
+    }
+  }
+
+  async #switchSession(write: Write): Promise<void> {
+    const { context } = write;
+    this.#isSwitching = true;
+    try {
+      // Only a command of the same session can keep an abandoned write from running after this one.
+      if (this.#used?.stream.mayRunLate) await this.#used.send(emptyCommand, context).catch(ignoreDenial);
+      this.#used = undefined;
+      if (this.#current === undefined) await this.openShared(context);
+      this.#used = this.#sessionFor(write);
+    } catch (error) {
+      this.#fail(write, error);
+    }
+    this.#isSwitching = false;
+    this.#sendHeld();
+  }
+
   /**
-   * Returns the session of the lease that fences the command, if that session can outlive the shared session. The
+   * Prefers the session of the lease that fences the command, if that session can outlive the shared session. The
    * shared session can expire during an outage while the lease is still valid. A write sent through the shared session
-   * would then fail unnecessarily.
+   * would then fail unnecessarily. A busy client does not switch, because each switch costs a round trip.
    */
-  #fencedSession(command: Command, id: number | undefined): ClientSession | undefined {
-    const session = id === undefined ? undefined : this.#openById.get(id);
-    if (session === undefined || session.options.ttlMs <= this.ttlMs / 2) return undefined;
+  #sessionFor({ command, leaseSession }: Write): ClientSession | undefined {
+    const session = leaseSession === undefined ? undefined : this.#openById.get(leaseSession);
+    if (session === undefined || session.options.ttlMs <= this.ttlMs / 2) return this.#current;
+    if (session !== this.#used && this.#writes.size > 1) return this.#current;
     const ops = command.kind === "transaction" ? allOps(command) : [command];
     // Do not use the lease's session for an attached key, because a key is attached to the session that writes it.
-    return ops.some((op) => "attached" in op) ? undefined : session;
+    return ops.some((op) => "attached" in op) ? this.#current : session;
   }
 
   /** Marks all held leases as lost. Unlike a release, a loss starts the lock delay and the `exitOnLossMs` timer. */
@@ -147,7 +228,7 @@ export class SessionWriter implements Writer {
   /** Opens the shared session, or an overflow session if the shared session is open. Concurrent calls open only one. */
   async openShared(context: CallContext): Promise<ClientSession | undefined> {
     if (context.ended !== undefined) throw this.ended(context);
-    this.#opening ??= this.#openShared().finally(() => {
+    this.#opening ??= this.#openShared(context.remainingMs).finally(() => {
       this.#opening = undefined;
     });
     try {
@@ -155,8 +236,7 @@ export class SessionWriter implements Writer {
       if (session === undefined) throw this.ended(context);
       return session;
     } catch (error) {
-      // Let the caller retry after a timeout. The `openSession` request uses the default timeout, but the caller's
-      // timeout may be longer.
+      // Let the caller retry after a timeout, because the request may belong to a call with an earlier deadline.
       if (context.ended !== undefined || !isTimeout(error)) throw error;
       return undefined;
     }
@@ -238,9 +318,10 @@ export class SessionWriter implements Writer {
     return session;
   }
 
-  #openShared(): Promise<ClientSession> {
+  #openShared(remainingMs: number): Promise<ClientSession> {
     const { ttlMs, requestTimeoutMs } = this.#options;
-    const context = new CallContext(this.#ports.router.clock, { timeoutMs: requestTimeoutMs });
+    const timeoutMs = Math.min(Math.max(requestTimeoutMs, remainingMs), maxRequestTimeoutMs);
+    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
     return this.#background.run(context, async () => {
       const options = { ttlMs, renewIntervalMs: ttlMs / 4, mayRenew: () => true };
       const session = await this.open(options, context);
@@ -250,6 +331,11 @@ export class SessionWriter implements Writer {
       return session;
     });
   }
+}
+
+/** A client that has become another user can no longer use its old session. */
+function ignoreDenial(error: unknown): void {
+  if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
 }
 
 function isTimeout(error: unknown): boolean {

@@ -4,14 +4,7 @@
  */
 
 import { QuorateError } from "@quorate/base";
-import {
-  accessCommands,
-  type Command,
-  type CommandResult,
-  encodeProposal,
-  queueCommands,
-  type Rejected,
-} from "@quorate/protocol";
+import { type Command, type CommandResult, encodeProposal, type Rejected } from "@quorate/protocol";
 import { CompactedError } from "../errors.ts";
 import type { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
@@ -34,30 +27,13 @@ export interface Writer {
   close(): Promise<void>;
 }
 
-/** The advice that an error gives if a command's outcome is unknown. Commands that write a key use a default text. */
-const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
-  acquireLease: "the acquire is being cancelled in the background",
-  claimLease: "the acquire is being cancelled in the background",
-  updateLease: "read the lease to check",
-  breakLease: "read the lease to check",
-  requestHandover: "read the lease to check",
-};
-
-export function adviceFor({ kind }: Command): string {
-  if (kind in queueCommands) return "peek at the queue to check";
-  if (kind in accessCommands) return "list the users and roles to check";
-  return adviceByCommand[kind] ?? "read the key to check";
-}
-
 const once: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
 
 export function sessionlessWriter(retrier: Retrier): Writer {
   return {
     async execute(command, context) {
       const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
-      return executedOf(
-        await retrier.call({ kind: "execute", proposal }, { ...once, advice: adviceFor(command) }, context),
-      );
+      return executedOf(await retrier.call({ kind: "execute", proposal }, once, context));
     },
     close: () => Promise.resolve(),
   };

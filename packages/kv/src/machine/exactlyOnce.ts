@@ -1,6 +1,6 @@
 /**
- * Runs each command of a session exactly once, even if the command is duplicated or reordered (Raft dissertation,
- * §6.3).
+ * Runs the commands of a session exactly once (Raft dissertation, §6.3) and in order, even if they are duplicated or
+ * reordered. A command that the client has abandoned cannot run after a later one.
  *
  * A response is stored until the client acknowledges it, and is never evicted. To bound memory, a command is
  * rejected if its sequence number is too far ahead of the acknowledged sequence numbers, or if there is no space for
@@ -29,7 +29,7 @@ const sessionReserveBytes = 512;
 
 const sessionEnded: CommandResult = { kind: "sessionEnded" };
 const alreadyAcknowledged: CommandResult = { kind: "alreadyAcknowledged" };
-const beyondWindow: CommandResult = { kind: "beyondWindow" };
+const outOfOrder: CommandResult = { kind: "outOfOrder" };
 const responsesFull: CommandResult = { kind: "responsesFull" };
 
 export function* deduplicate(
@@ -46,7 +46,9 @@ export function* deduplicate(
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;
   const stored = session.responses.get(origin.sequence);
   if (stored !== undefined) return stored;
-  if (origin.sequence - session.ackedBelow >= sessionWindow) return beyondWindow;
+  if (origin.sequence < session.lastSequence) return alreadyAcknowledged;
+  if ((origin.after ?? 0) > Math.max(session.lastSequence, session.ackedBelow - 1)) return outOfOrder;
+  if (origin.sequence - session.ackedBelow >= sessionWindow) return outOfOrder;
   const limitBytes = areResponsesFull(context) ? sessionReserveBytes : maxSessionResponseBytes;
   // The limit does not apply to the oldest unacknowledged command. The client needs that command's response before it
   // can acknowledge any later response.
@@ -89,6 +91,7 @@ export function storeResponse(
 ): void {
   dropResponse(state, session, sequence);
   session.responses.set(sequence, response);
+  session.lastSequence = Math.max(session.lastSequence, sequence);
   countResponses(state, session, resultBytes(response));
 }
 
@@ -101,9 +104,9 @@ function dropResponse(state: StoreState, session: SessionState, sequence: number
 
 /** Drops all responses, and treats them as acknowledged, so that none of their commands can run again. */
 export function dropResponses(state: StoreState, session: SessionState): void {
-  for (const sequence of session.responses.keys())
-    session.ackedBelow = Math.max(session.ackedBelow, sequence + 1);
+  session.ackedBelow = Math.max(session.ackedBelow, session.lastSequence + 1);
   session.responses.clear();
+  session.lastSequence = 0;
   countResponses(state, session, -session.responseBytes);
 }
 
@@ -133,4 +136,5 @@ function raiseAcknowledged(state: StoreState, session: SessionState, ackedBelow:
       if (sequence < ackedBelow) dropResponse(state, session, sequence);
   }
   session.ackedBelow = ackedBelow;
+  if (responses.size === 0) session.lastSequence = 0;
 }

@@ -14,11 +14,9 @@ import {
   maxLeases,
   maxWaitersPerName,
   plainCandidacy,
-  sessionWindow,
   type TimerProgress,
 } from "@quorate/protocol";
 import { shareRefusal } from "./accounts.ts";
-import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
 import { endGrace, recordGrace, skipGracePeriod } from "./grace.ts";
 import {
   canGrant,
@@ -54,7 +52,6 @@ interface Sender {
 }
 
 const cancelled: CommandResult = { kind: "acquireCancelled" };
-const beyondWindow: CommandResult = { kind: "beyondWindow" };
 
 export const leaseHandlers: Handlers<keyof typeof leaseCommands> = {
   acquireLease,
@@ -150,21 +147,11 @@ function downgrade(context: ApplyContext, shared: Acquisition, term: number): Co
   return { kind: "leaseGranted", term: context.state.revision };
 }
 
-/**
- * Cancels an acquire request. If that request has not arrived yet, stores `acquireCancelled` as its response. The
- * stored response prevents the request from running later.
- */
+/** If the acquire request has not arrived yet, the order of the session prevents it from running later. */
 function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
   const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const { acquisitions, responses, ackedBelow } = sender.session;
-  if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
-  // If the acquire request has not arrived, this function stores a response for it. No space is reserved for the
-  // response of a future sequence number, so check the limit first.
-  if (sequence > sender.sequence && areResponsesFull(context)) return { kind: "responsesFull" };
-  if (sequence >= ackedBelow && !responses.has(sequence))
-    storeResponse(context.state, sender.session, sequence, cancelled);
-  const acquisition = acquisitions.get(sequence);
+  const acquisition = sender.session.acquisitions.get(sequence);
   if (acquisition !== undefined) drop(context, acquisition, "cancelled");
   return cancelled;
 }

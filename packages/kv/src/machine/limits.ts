@@ -11,7 +11,14 @@
  * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
 import { invariant } from "@quorate/base/pure";
-import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
+import {
+  type ByteString,
+  type CommandResult,
+  defaultStoreLimits,
+  maxRequestBytes,
+  type StoreLimits,
+  storeLimitBounds,
+} from "@quorate/protocol";
 import { charge, exceedsShare, heldBy, sharedKeyBytes, userShare } from "./accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
 import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
@@ -26,9 +33,18 @@ const leaseReserveShare = 1 / 16;
 
 /** Lowering the quota below the current size deletes nothing. The store only rejects further growth. */
 export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
-  state.limits = { ...state.limits, ...limits };
+  const follows = state.limits.historyBytes === defaultHistoryBytes(state.limits);
+  const historyBytes = follows
+    ? defaultHistoryBytes({ ...state.limits, ...limits })
+    : state.limits.historyBytes;
+  state.limits = { ...state.limits, historyBytes, ...limits };
   compactHistory(state.history, state.limits);
   return { kind: "limitsSet", limits: state.limits };
+}
+
+function defaultHistoryBytes({ quotaBytes }: StoreLimits): number {
+  const [, maxBytes] = storeLimitBounds.historyBytes;
+  return Math.min(maxBytes, Math.max(defaultStoreLimits.historyBytes, Math.floor(quotaBytes / 8)));
 }
 
 /** Returns the bytes that a grant or a waiter counts towards the quota. */

@@ -116,6 +116,8 @@ export interface SessionState {
   ackedBelow: number;
   /** Stored responses by sequence number, in [ackedBelow, ackedBelow + sessionWindow). */
   readonly responses: Map<number, CommandResult>;
+  /** The highest sequence number in `responses`, or 0. Recomputed on restore. */
+  lastSequence: number;
   /** Bytes of the stored responses. Recomputed on restore. */
   responseBytes: number;
   /** The number of renewals that went through the log. */
@@ -206,6 +208,7 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
     generation,
     ttlMs,
     ackedBelow: 1,
+    lastSequence: 0,
     responses: new Map(),
     responseBytes: 0,
     renewals: 0,

@@ -164,9 +164,10 @@ export const resultField = union({
   sessionClosed: { existed: boolean },
   /** The command's session has ended, so this attempt had no effect. */
   sessionEnded: {},
-  /** The client has already acknowledged the response to this sequence number, so the response was discarded. */
+  /** The client has acknowledged the response to this sequence number, or has abandoned its command. */
   alreadyAcknowledged: {},
-  beyondWindow: {},
+  /** An earlier command has not run, or the sequence number is beyond the window. This attempt had no effect. */
+  outOfOrder: {},
   /**
    * There is no space to store another response for the session. The command had no effect. The client may resend the
    * command with the same sequence number after acknowledging earlier responses.

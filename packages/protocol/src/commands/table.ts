@@ -55,6 +55,13 @@ export type Command = CommandOf<CommandKind>;
  */
 export const machineVersion: number = 1;
 
+/** Not `optional`, because nearly every command has one, and a struct with optional fields is slower. */
+const predecessorField = convert(
+  nonNegative,
+  (after: number | undefined) => after ?? 0,
+  (after) => after || undefined,
+);
+
 const originField = union({
   anonymous: {},
   session: struct(
@@ -64,11 +71,14 @@ const originField = union({
       sequence: sequenceField,
       /** The server may discard the responses to all commands whose sequence number is below this value. */
       ackedBelow: nonNegative,
+      /** The command runs only after the command with this sequence number has run or is acknowledged. */
+      after: predecessorField,
     },
     (source) => ({
       session: positive.read(source, "session"),
       sequence: sequenceField.read(source, "sequence"),
       ackedBelow: nonNegative.read(source, "ackedBelow"),
+      after: predecessorField.read(source, "after"),
     }),
   ),
 });

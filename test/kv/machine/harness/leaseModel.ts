@@ -62,7 +62,8 @@ export class LeaseModel {
     if (origin.sequence < session.ackedBelow) return { kind: "alreadyAcknowledged" };
     const stored = session.responses.get(origin.sequence);
     if (stored !== undefined) return stored;
-    if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "beyondWindow" };
+    if (origin.sequence < Math.max(...session.responses.keys())) return { kind: "alreadyAcknowledged" };
+    if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "outOfOrder" };
     const result = this.#run(entry, command, origin);
     session.responses.set(origin.sequence, result);
     return result;
@@ -200,11 +201,6 @@ export class LeaseModel {
         return { kind: "nothing" };
       }
       case "cancelAcquire": {
-        const session = this.sessions.get(sender?.session ?? 0) as ModelSession;
-        if (command.sequence >= session.ackedBelow + sessionWindow) return { kind: "beyondWindow" };
-        if (command.sequence >= session.ackedBelow && !session.responses.has(command.sequence)) {
-          session.responses.set(command.sequence, { kind: "acquireCancelled" });
-        }
         this.#remove(
           (acquire) => acquire.session === sender?.session && acquire.sequence === command.sequence,
           "cancelled",

@@ -31,7 +31,10 @@ export interface Log {
   term: number;
   append(data: Uint8Array, kind?: string): CommandResult;
   run(command: Command): CommandResult;
-  runIn(origin: { session: number; sequence: number; ackedBelow: number }, command: Command): CommandResult;
+  runIn(
+    origin: { session: number; sequence: number; ackedBelow: number; after?: number },
+    command: Command,
+  ): CommandResult;
   openSession(ttlMs?: number): number;
 }
 

@@ -40,7 +40,9 @@ export class StoreModel {
     if (session === undefined) return { kind: "sessionEnded" };
     session.ackedBelow = Math.max(session.ackedBelow, origin.ackedBelow);
     if (origin.sequence < session.ackedBelow) return { kind: "alreadyAcknowledged" };
-    if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "beyondWindow" };
+    if (!session.responses.has(origin.sequence) && origin.sequence < Math.max(...session.responses.keys()))
+      return { kind: "alreadyAcknowledged" };
+    if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "outOfOrder" };
     const answer = session.responses.get(origin.sequence) ?? this.#run(entry, command);
     session.responses.set(origin.sequence, answer);
     return answer;
@@ -64,7 +66,7 @@ export class StoreModel {
       case "setLimits": {
         this.#historyRevisions = command.limits.historyRevisions ?? this.#historyRevisions;
         this.#cut();
-        const rest = { historyBytes: 67_108_864, quotaBytes: 536_870_912 };
+        const rest = { historyBytes: 8_388_608, quotaBytes: 67_108_864 };
         return { kind: "limitsSet", limits: { historyRevisions: this.#historyRevisions, ...rest } };
       }
       default:

@@ -229,7 +229,7 @@ const sessions = section({
   tag: 6,
   record: struct({
     id: positive,
-    fields: struct<Omit<SessionState, SessionParts | "generation">>({
+    fields: struct<Omit<SessionState, SessionParts | "generation" | "lastSequence">>({
       owner: nonNegative,
       alias: optional(aliasField),
       ttlMs: ttlField,
