@@ -131,7 +131,7 @@ describe("a channel that is read on demand", () => {
     const { send, received, closed } = await start();
     await send(frame(0x02, 1), ...Array(512).fill(frame(0x00, 1)));
     await deadline(closed);
-    expect(closeCode(received())).toBe(1_008);
+    expect(closeCode(received().subarray(-4))).toBe(1_008);
   });
 
   it("frees a large incomplete frame when it is closed", async () => {

@@ -130,6 +130,8 @@ export async function rawConnection(
 
 /** The code in a close frame that a server sent. */
 export function closeCode(bytes: Buffer): number {
+  const isPong = bytes[0] === 0x8a;
+  if (isPong) return closeCode(bytes.subarray(2 + bytes.readUInt8(1)));
   return bytes[0] === 0x88 ? bytes.readUInt16BE(2) : -1;
 }
 

@@ -26,6 +26,11 @@ export interface ChannelHandlers {
    * bytes that are buffered for an incomplete frame.
    */
   readable?(read: () => number): void;
+  /**
+   * Called while a frame is in transit on a slow link, in either direction. It shows that the link works, but not that
+   * the other process still runs, because its kernel may be sending buffered bytes.
+   */
+  progress?(): void;
   /** Called exactly once, after all frames. */
   closed(cause: CloseCause, reason: string): void;
 }
@@ -36,6 +41,8 @@ export interface Channel {
   open(handlers: ChannelHandlers): void;
   /** Never throws or blocks, and does nothing on a closed channel. Do not modify `frame` afterwards. */
   send(frame: Uint8Array): void;
+  /** Calls the `progress` handler of the other side, whose frame waits here or is being relayed. */
+  sendReceipt?(): void;
   /** Bytes passed to `send` that have not reached the operating system yet. */
   readonly bufferedBytes: number;
   /** Closes the channel and sends `reason` (at most 120 bytes) to the other side. Idempotent. */

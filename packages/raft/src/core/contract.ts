@@ -100,6 +100,8 @@ export type Event =
   /** The timer for `nextDeadlineMs` fired. Extra ticks are harmless. */
   | { readonly kind: "tick" }
   | { readonly kind: "received"; readonly from: MemberId; readonly message: Message }
+  /** A part of a message has arrived. Without this event, a large message on a slow link causes an election. */
+  | { readonly kind: "receiving"; readonly from: MemberId }
   /** Proposes an entry. `Effects.proposals` reports exactly one outcome with the same `id`. */
   | {
       readonly kind: "proposed";

@@ -29,7 +29,13 @@ import {
   restartReadRound,
 } from "./reads.ts";
 import { advanceCommitIndex } from "./replication/commit.ts";
-import { flushFollower, onAppendRequest, onHeartbeat, scheduleAck } from "./replication/follower.ts";
+import {
+  flushFollower,
+  onAppendRequest,
+  onHeartbeat,
+  onReceiving,
+  scheduleAck,
+} from "./replication/follower.ts";
 import {
   flushLeader,
   onAppendResponse,
@@ -77,6 +83,9 @@ export function step(state: RaftState, event: Event, nowMs: number): void {
       break;
     case "received":
       receive(state, event.from, event.message);
+      break;
+    case "receiving":
+      onReceiving(state, event.from);
       break;
     case "proposed":
       propose(state, event.id, event.entry, event.data);

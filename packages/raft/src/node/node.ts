@@ -444,6 +444,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       admit: (peer) => this.#admit(peer),
       connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
       received: (from, sequence, messages, runId) => this.#received(from, sequence, messages, runId),
+      receiving: (from) => this.#accepts(from) && this.#driver?.push({ kind: "receiving", from }),
       disconnected: (peer) => this.#disconnected(peer),
       lost: (peer, cause) => this.#lost(peer, cause),
       refusedBy: (node, refusal) => this.#guard(() => this.#refusedBy(node, refusal)),
@@ -540,10 +541,13 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#emit({ kind: "peerLost", peer: nodeIdOf(peer), reason: cause });
   }
 
+  #accepts(from: MemberId): boolean {
+    const isRefused = this.#peers.isOfOtherCluster(from) || this.#peers.isOutdated(from);
+    return !isRefused && this.#closing === undefined && this.#rollback.suspension === undefined;
+  }
+
   #received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void {
-    if (this.#closing !== undefined || this.#peers.isOfOtherCluster(from) || this.#peers.isOutdated(from))
-      return;
-    if (this.#rollback.suspension !== undefined) return;
+    if (!this.#accepts(from)) return;
     this.#rollback.received(from, runId, sequence);
     this.#greeter.heardFrom(from);
     for (const message of messages) {
@@ -628,6 +632,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   #roleChanged(change: RoleChange): void {
     const { role, term, leader } = change;
     this.#roles.changed(change);
+    this.#warnings.roleChanged(change);
     this.#leadership.roleChanged(leader);
     this.#emit({ kind: "roleChanged", role, term, leader });
   }

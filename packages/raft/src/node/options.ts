@@ -12,19 +12,19 @@ export interface RaftOptions {
   readonly electionTimeoutMaxMs?: number;
   /** Maximum number of unacknowledged appends per peer. Default: 256. */
   readonly maxInflightAppends?: number;
-  /** Limit on the total size of the unacknowledged appends per peer. Default: 8 MiB. */
+  /** Limit on the total size of the unacknowledged appends per peer. Default: 2 MiB. */
   readonly maxInflightBytes?: number;
   /** Maximum entry data per append. An entry that exceeds this limit is sent on its own. Default: 256 KiB. */
   readonly maxAppendBytes?: number;
   /** Maximum number of uncommitted entries on the leader. Default: 16,384. */
   readonly maxUncommittedEntries?: number;
-  /** Limit on the total size of the leader's uncommitted entries. Default: 64 MiB. */
+  /** Limit on the total size of the leader's uncommitted entries. Default: 16 MiB. */
   readonly maxUncommittedBytes?: number;
   /** Maximum number of reads waiting for a read index. Default: 65,536. */
   readonly maxPendingReads?: number;
   /**
    * Maximum size of the cache that keeps applied entries for slow followers. Each entry counts as the size of its data
-   * plus 160 bytes. Default: 16 MiB.
+   * plus 160 bytes. Default: 4 MiB.
    */
   readonly maxCachedBytes?: number;
   /** A snapshot is taken once this many entries have been applied since the previous snapshot. Default: 100,000. */
@@ -83,12 +83,12 @@ export const raftOptions: OptionSet<
   electionTimeoutMinMs: positive(150),
   electionTimeoutMaxMs: positive(300),
   maxInflightAppends: positive(256),
-  maxInflightBytes: positive(8 * MiB),
+  maxInflightBytes: positive(2 * MiB),
   maxAppendBytes: positive(MiB / 4),
   maxUncommittedEntries: positive(16_384),
-  maxUncommittedBytes: positive(64 * MiB),
+  maxUncommittedBytes: positive(16 * MiB),
   maxPendingReads: positive(65_536),
-  maxCachedBytes: positive(16 * MiB),
+  maxCachedBytes: positive(4 * MiB),
   snapshotEntries: positive(100_000),
   snapshotBytes: positive(64 * MiB),
   snapshotGrowthPercent: withDefault(integer(0), 50),

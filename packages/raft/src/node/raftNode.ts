@@ -234,8 +234,8 @@ export interface RaftNode<Result> {
    * learner and is promoted later, once it has caught up.
    *
    * If the call rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED`, the changes
-   * were not applied. If it rejects with `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED`, the outcome is unknown. List the
-   * members to check whether the changes took effect.
+   * were not applied. If it rejects with `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED`, the outcome is unknown. With
+   * `ifIndex`, the call is safe to repeat.
    */
   changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
   /**

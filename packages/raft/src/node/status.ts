@@ -256,15 +256,26 @@ const maxWarnings = 16;
 
 const otherClusterRemedy =
   "If there should be only one, back up both, stop the nodes of the cluster that lacks your data, and start them with " +
-  "empty data directories. Then call kv.raiseRevision(Date.now() * 1000), so that new fencing tokens exceed those of " +
-  "both clusters. Otherwise, give each cluster its own addresses and node ids.";
+  "empty data directories. Then call kv.raiseRevision() with the higher revision of the two, so that new fencing tokens " +
+  "exceed those of both clusters. Otherwise, give each cluster its own addresses and node ids.";
 /** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
 const otherClusterAlarmMs = 20_000;
+
+/** A node raises `electionsAlarm` while it has lost this many leaders within `electionWindowMs`. */
+const maxLostLeaders = 4;
+const electionWindowMs = 300_000;
+const electionsAlarm =
+  `Elections keep repeating: this node has lost ${maxLostLeaders} leaders within five minutes. If they did not crash, ` +
+  "the network or the hosts are too slow for the election timeout. " +
+  "Raise electionTimeoutMs (QUORATE_ELECTION_TIMEOUT_MS) on every node.";
 
 /** Keeps the most recent distinct warnings for the status, and logs them. */
 export class Warnings {
   #entries: readonly { readonly message: string; readonly peer: string | undefined }[] = [];
   #alarm: { readonly message: string; readonly untilMs: number } | undefined;
+  /** The latest term in which this node knew a leader. */
+  #ledTerm: number | undefined;
+  #lostLeaders: readonly { readonly term: number; readonly atMs: number }[] = [];
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #log: (message: string, level: "warn" | "error") => void;
 
@@ -276,8 +287,23 @@ export class Warnings {
   /** The warning messages, from oldest to newest, followed by the alarm about another cluster. */
   get messages(): readonly string[] {
     const messages = this.#entries.map(({ message }) => message);
+    if (this.#repeatsElections) messages.unshift(electionsAlarm);
     const alarm = this.#activeAlarm();
     return alarm === undefined ? messages : [...messages, alarm];
+  }
+
+  get #repeatsElections(): boolean {
+    const oldest = this.#lostLeaders.at(-maxLostLeaders);
+    return oldest !== undefined && this.#clock.nowMs() - oldest.atMs < electionWindowMs;
+  }
+
+  /** A transfer, as in a deploy, does not count, because the term changes together with the leader. */
+  roleChanged({ term, leader }: RoleChange): void {
+    if (leader !== undefined) this.#ledTerm = term;
+    if (leader !== undefined || term !== this.#ledTerm || term === this.#lostLeaders.at(-1)?.term) return;
+    const wasRepeating = this.#repeatsElections;
+    this.#lostLeaders = [...this.#lostLeaders, { term, atMs: this.#clock.nowMs() }].slice(-maxLostLeaders);
+    if (this.#repeatsElections && !wasRepeating) this.#log(electionsAlarm, "warn");
   }
 
   #activeAlarm(): string | undefined {

@@ -170,7 +170,7 @@ export class Waiters<Result> {
         new QuorateError(
           "PROPOSAL_DROPPED",
           "This node installed a snapshot before it applied the write, so the outcome is unknown. " +
-            "Read the key to check, or use a session, which retries safely.",
+            "Use a session, which retries safely.",
           { retryable: true, outcome: "unknown" },
         ),
       );
@@ -190,7 +190,7 @@ export class Waiters<Result> {
       error ??= new QuorateError(
         "PROPOSAL_DROPPED",
         "This node lost leadership while the write was in flight, so the outcome is unknown. " +
-          "Read the key to check, or use a session, which retries safely.",
+          "Use a session, which retries safely.",
         { retryable: true, outcome: "unknown" },
       );
       waiter.reject(error);
@@ -367,7 +367,7 @@ export class MembershipWaiters {
         new QuorateError(
           "PROPOSAL_DROPPED",
           "This node lost leadership during the membership change. " +
-            "List the members to check whether the change took effect.",
+            "With ifIndex, the change is safe to repeat.",
           { retryable: true, outcome: "unknown" },
         ),
       );

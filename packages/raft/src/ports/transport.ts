@@ -82,6 +82,8 @@ export interface TransportHandlers {
    * `sequence` identifies the sender's last durable write at the time of sending. `runId` is from the sender's hello.
    */
   received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void;
+  /** Called when a part of a frame arrives, so that a slow link does not look like a dead leader. */
+  receiving?(from: MemberId): void;
   /**
    * Called when an incoming or outgoing connection closes. The cause `remote` means that the peer closed the connection
    * or died.

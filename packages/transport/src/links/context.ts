@@ -70,7 +70,7 @@ export class OpenChannels {
   open(channel: Channel, handlers: ChannelHandlers): void {
     this.#open.add(channel);
     channel.open({
-      frame: handlers.frame,
+      ...handlers,
       closed: (cause, reason) => {
         this.#open.delete(channel);
         handlers.closed(cause, reason);

@@ -181,6 +181,7 @@ class Links implements PeerTransport {
       connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
       received: (from, sequence, messages, runId) =>
         isOpen() && handlers.received(from, sequence, messages, runId),
+      receiving: (from) => isOpen() && handlers.receiving?.(from),
       disconnected: (peer) => isOpen() && handlers.disconnected(peer),
       lost: (peer, cause) => isOpen() && handlers.lost(peer, cause),
       refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
@@ -190,7 +191,7 @@ class Links implements PeerTransport {
 
 /**
  * Splits a large batch of messages into several frames, so that no frame approaches the size limit or blocks the link
- * for long.
+ * for long. A heartbeat does not share a frame with bulk data, because a new leader's first one must arrive in time.
  */
 function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMessage[])[] {
   const parts: PeerMessage[][] = [];
@@ -198,7 +199,8 @@ function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMe
   let bytes = 0;
   for (const message of messages) {
     const size = estimateBytes(message);
-    if (part.length > 0 && bytes + size > frameTargetBytes) {
+    const targetBytes = part[0]?.kind === "heartbeat" ? heartbeatFrameBytes : frameTargetBytes;
+    if (part.length > 0 && bytes + size > targetBytes) {
       parts.push(part);
       part = [];
       bytes = 0;
@@ -211,6 +213,7 @@ function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMe
 }
 
 const overheadBytes = 16;
+const heartbeatFrameBytes = 4_096;
 
 function estimateBytes(message: PeerMessage): number {
   if (message.kind === "snapshotChunk") return overheadBytes + message.data.length;
@@ -305,6 +308,7 @@ class IncomingLinks {
     const decoder = new FrameDecoder();
     this.#context.channels.open(channel, {
       frame: (bytes) => this.#received(channel, peer, decoder, bytes),
+      progress: () => this.#context.handlers.receiving?.(peer.member),
       closed: (cause, reason) => this.#ended(channel, peer.member, cause, reason),
     });
     this.#context.logger.debug({ peer: peer.member, address: peer.address }, `${peer.member} has connected.`);

@@ -34,6 +34,13 @@ const maxUnreadChunks = 32;
 /** How much input a channel may keep while it waits for the other side to close. */
 const maxClosingBytes = 65_536;
 
+/** The largest ping or pong. A longer read that completes no message is a part of one. */
+const maxControlBytes = 131;
+/** The payload of a pong that tells the sender that its frame is still arriving (RFC 6455 §5.5.3). */
+const receipt = Uint8Array.of(1);
+/** Well below the time after which a client looks for another node. */
+const receiptIntervalMs = 30;
+
 /** These socket errors mean that the remote process or host closed the connection. */
 const remoteErrors: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
 
@@ -52,6 +59,9 @@ export class WebSocketChannel implements Channel, Monitored {
   #isClosed = false;
   /** The memory of the reads since the last complete frame. It is counted only with a `readable` handler. */
   #partialBytes = 0;
+  /** True if the current read has completed a frame. */
+  #hasFrame = false;
+  #receiptTimer: NodeJS.Timeout | undefined;
 
   /** `webSocket` must have just opened. `ended` is called once, when `webSocket` has closed. */
   constructor(
@@ -68,6 +78,12 @@ export class WebSocketChannel implements Channel, Monitored {
     webSocket.on("message", (data, isBinary) => this.guard(() => this.#received(data, isBinary)));
     // Pongs must not pile up if the other side does not read. Any other output also shows that this side is alive.
     webSocket.on("ping", (payload) => void (webSocket.bufferedAmount === 0 && webSocket.pong(payload)));
+    webSocket.on("pong", ({ length }) => length > 0 && this.#progressed());
+    // `ws` has added its listener first, so it has parsed the chunk by now.
+    socket.on("data", ({ length }) => {
+      if (!this.#hasFrame && length > maxControlBytes) this.#receivedPart();
+      this.#hasFrame = false;
+    });
     webSocket.on("error", (error) => this.#setCloseCause({ cause: "failed", reason: error.message }));
     webSocket.on("close", (code, reason) => {
       keepAlive.forget(this);
@@ -134,6 +150,10 @@ export class WebSocketChannel implements Channel, Monitored {
     if (this.#end === undefined) this.#webSocket.send(addChecksum(frame));
   }
 
+  sendReceipt(): void {
+    if (this.#end === undefined && this.bufferedBytes === 0) this.#webSocket.pong(receipt);
+  }
+
   get bufferedBytes(): number {
     return this.#webSocket.bufferedAmount;
   }
@@ -144,6 +164,10 @@ export class WebSocketChannel implements Channel, Monitored {
 
   get bytesRead(): number {
     return this.#socket.bytesRead;
+  }
+
+  get bytesWritten(): number {
+    return this.#socket.bytesWritten;
   }
 
   ping(): void {
@@ -167,7 +191,19 @@ export class WebSocketChannel implements Channel, Monitored {
     }
   }
 
+  #progressed(): void {
+    if (this.#end === undefined) this.guard(() => this.#handlers?.progress?.());
+  }
+
+  #receivedPart(): void {
+    if (this.#receiptTimer !== undefined) return;
+    this.#receiptTimer = timers.setTimeout(() => (this.#receiptTimer = undefined), receiptIntervalMs).unref();
+    this.sendReceipt();
+    this.#progressed();
+  }
+
   #received(data: RawData, isBinary: boolean): void {
+    this.#hasFrame = true;
     if (this.#end !== undefined) return;
     if (!isBinary) {
       this.#finish({ cause: "failed", reason: "unexpected text frame" }, unsupportedData);
@@ -207,6 +243,7 @@ export class WebSocketChannel implements Channel, Monitored {
 
 export interface Monitored {
   readonly bytesRead: number;
+  readonly bytesWritten?: number;
   ping(): void;
   /** Called if nothing has arrived for `maxSilentIntervals` intervals. */
   timeOut(): void;
@@ -214,6 +251,7 @@ export interface Monitored {
 
 interface Activity {
   bytesRead: number;
+  bytesWritten?: number;
   silentRounds: number;
 }
 
@@ -256,10 +294,13 @@ export class KeepAlive {
     if (remaining.length > checksPerTurn) timers.setImmediate(() => this.#round(remaining));
     for (const [connection, activity] of remaining.splice(0, checksPerTurn)) {
       if (!this.#activity.has(connection)) continue;
-      const { bytesRead } = connection;
+      const { bytesRead, bytesWritten = Number.NaN } = connection;
       if (bytesRead !== activity.bytesRead) {
         activity.bytesRead = bytesRead;
         activity.silentRounds = 0;
+        // The other side hears nothing, and on a slow link its own pings wait behind its data.
+        if (bytesWritten === activity.bytesWritten) connection.ping();
+        activity.bytesWritten = bytesWritten;
         continue;
       }
       activity.silentRounds += 1;

@@ -4,9 +4,10 @@
  * A dial settles within its timeout, or immediately when its signal aborts. A failed dial leaves no socket
  * open.
  */
+import dns from "node:dns";
 import { Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest, Agent as SecureAgent } from "node:https";
-import type { Socket } from "node:net";
+import type { LookupFunction, Socket } from "node:net";
 import { checkServerIdentity, TLSSocket } from "node:tls";
 import {
   type Channel,
@@ -71,7 +72,14 @@ export async function dialWebSocket(
   checkHello(hello);
   options.credentials.reload();
   const credentials = options.credentials.current;
-  const agent = createAgent(address, hello, credentials, options.expectsTls);
+  const agent = createAgent(address, hello, credentials, options.expectsTls, (host, settings, done) => {
+    isResolving = true;
+    dns.lookup(host, settings, (...result) => {
+      isResolving = false;
+      if (!abort.signal.aborted) timer.refresh();
+      done(...result);
+    });
+  });
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
   const onAbort = (): void => {
@@ -79,8 +87,10 @@ export async function dialWebSocket(
   };
   if (signal.aborted) onAbort();
   signal.addEventListener("abort", onAbort, { once: true });
+  // The time of a DNS lookup does not count. It has its own limit, and a retry would only queue behind it.
+  let isResolving = false;
   const timer = timers.setTimeout(
-    () => abort.abort(failed(address, `no response within ${timeoutMs} ms`)),
+    () => isResolving || abort.abort(failed(address, `no response within ${timeoutMs} ms`)),
     timeoutMs,
   );
   try {
@@ -96,9 +106,15 @@ export async function dialWebSocket(
   }
 }
 
-function createAgent(address: string, hello: Hello, credentials: Credentials, expectsTls: boolean): Agent {
+function createAgent(
+  address: string,
+  hello: Hello,
+  credentials: Credentials,
+  expectsTls: boolean,
+  lookup: LookupFunction,
+): Agent {
   const { context, token, secrets, requiresNodeCertificate } = credentials;
-  const pool = { keepAlive: true, maxSockets: 1 };
+  const pool = { keepAlive: true, maxSockets: 1, lookup };
   if (!parseAddress(address).secure) {
     // Refuse a `ws://` address if TLS is expected, so that an address from a redirect or a hello cannot turn TLS off.
     // Without TLS, an attacker could relay the proof of the secret to a node and then use that connection.

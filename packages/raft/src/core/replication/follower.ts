@@ -57,6 +57,20 @@ export function onHeartbeat(state: RaftState, from: MemberId, heartbeat: Heartbe
   if (commitIndex > Math.max(verified, state.commitIndex)) reject(state, commitIndex, state.currentTerm);
 }
 
+/**
+ * Bytes from the leader count as contact in both directions, because its heartbeats wait behind them. The response has
+ * no token and no epoch, so it neither confirms a read nor causes a retransmission.
+ */
+export function onReceiving(state: RaftState, from: MemberId): void {
+  const { nowMs, options } = state;
+  if (state.role !== "follower" || state.leader !== from) return;
+  if (nowMs - state.election.leaderContactMs < options.heartbeatMs / 2) return;
+  recordLeaderContact(state, from);
+  post(state, from, { kind: "heartbeatResponse", term: state.currentTerm, epoch: 0, token: 0 });
+  const deadlineMs = nowMs + options.electionTimeoutMaxMs;
+  state.forwarding.rounds = state.forwarding.rounds.map((round) => ({ ...round, deadlineMs }));
+}
+
 export function recordLeaderContact(state: RaftState, from: MemberId): void {
   const isNew = state.role !== "follower" || state.leader === undefined;
   invariant(state.role !== "leader" && (isNew || state.leader === from), "a term has one leader", {

@@ -36,6 +36,9 @@ import type { LeaderState, RaftState } from "../state.ts";
 import { asIndex, type Entry, type EntryKind, type MemberId } from "../types.ts";
 import { advanceCommitIndex } from "./commit.ts";
 
+/** One packet, which costs no more to send again than to ask about. */
+const maxResentBytes = 1_024;
+
 export function propose(state: RaftState, id: number, kind: EntryKind, data: Uint8Array): void {
   const { leaderState } = state;
   const buffer = leaderState === undefined ? electionBuffer(state) : leaderState.transfer?.pending;
@@ -133,7 +136,8 @@ export function onHeartbeatResponse(
   }
   if (response.epoch !== peer.epoch) return;
   if (!isOverdue(peer, state.nowMs, state.options.heartbeatMs)) return;
-  if (peer.mode === "probe") clearInflight(peer);
+  // A large probe may still be in transit, so ask with an empty append instead of sending it again.
+  if (peer.mode === "probe" && peer.inflightBytes <= maxResentBytes) clearInflight(peer);
   else peer.emptyAppendDue = true;
 }
 
@@ -207,6 +211,8 @@ function sendAppends(state: RaftState, peer: Progress): void {
   if (needsSnapshot(state, peer)) return; // The peer is unreachable, or there is no usable snapshot yet.
   if (peer.mode === "probe") {
     if (peer.inflight.length === 0) sendAppend(state, peer, nextEntries(state, peer) ?? []);
+    else if (peer.emptyAppendDue) sendAppend(state, peer, []);
+    peer.emptyAppendDue = false;
     return;
   }
   let sent = false;
@@ -240,7 +246,7 @@ function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[])
   const { epoch } = peer;
   post(state, peer.id, { kind: "appendRequest", term, epoch, prevIndex, prevTerm, commitIndex, entries });
   peer.sentCommit = asIndex(Math.max(peer.sentCommit, Math.min(commitIndex, lastIndex)));
-  if (entries.length === 0 && peer.mode === "replicate") return;
+  if (entries.length === 0 && (peer.mode === "replicate" || peer.inflight.length > 0)) return;
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;
   recordSent(peer, lastIndex, bytes, state.nowMs);

@@ -3,7 +3,7 @@
  * snapshot, one chunk at a time and with a rate limit.
  *
  *     query offset ──▶ load ──▶ send ──▶ response ──▶ … ──▶ all received ──▶ the follower acknowledges
- *                       └── no response: retry with back-off ──┘
+ *                       └── no response: query with back-off ──┘
  *
  * An upload is aborted if the term changes, the epoch changes, or the follower is removed. The follower keeps the
  * partial file, so a later upload of the same snapshot resumes at the end of that file.
@@ -77,7 +77,9 @@ export function continueUpload(state: RaftState, peer: Progress): void {
   const timeoutMs = Math.min(2 ** upload.attempts, maxRetryTimeouts) * state.options.electionTimeoutMaxMs;
   upload.attempts += 1;
   upload.dueMs = state.nowMs + timeoutMs;
-  if (upload.hasResponded && upload.offset < upload.header.bytes) loadChunk(state, peer, upload);
+  // An unanswered chunk may still be in transit. It is sent again only if the response to a query asks for it.
+  if (upload.hasResponded && upload.inFlight === undefined && upload.offset < upload.header.bytes)
+    loadChunk(state, peer, upload);
   else sendChunk(state, peer, upload, noData);
 }
 
