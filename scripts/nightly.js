@@ -23,7 +23,8 @@ const parts = {
   repetitions: `QUORATE_TEST_LEASE_TRIALS=100 QUORATE_TEST_LEASE_ROUNDS=5 ${vitest} \
     leases/mutualExclusion process/leases process/failover mutants/fewSeeds mutants/shrink`,
   volume: `QUORATE_QUEUE_KILLS=10000 QUORATE_QUEUE_RETENTION=100000 QUORATE_SCHEDULE_RUNS=100000 \
-    QUORATE_TEST_ALL_ZONES=1 ${vitest} recipes/queueLoad recipes/schedule client/cron`,
+    QUORATE_TEST_ALL_ZONES=1 QUORATE_TEST_SNAPSHOT_MB=20 ${vitest} \
+    process/slowLinks recipes/queueLoad recipes/schedule client/cron`,
   properties: `QUORATE_TEST_PROPERTY_SEED=random ${vitest} \
     test/client test/etcd test/kv test/protocol test/raft test/sim/checker test/transport`,
   services: `${vitest} service/applications`,

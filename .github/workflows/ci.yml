@@ -29,3 +29,21 @@ jobs:
           init-shell: none
       # The system tests need root to mount file systems and create network namespaces.
       - run: sudo env "PATH=$PATH" .ci/run
+
+  smoke:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          package-manager-cache: false
+      - run: npx --yes pnpm@12 install --frozen-lockfile
+      - run: node scripts/smoke.js

@@ -92,22 +92,22 @@ describe("--help", () => {
 
 describe("an error message", () => {
   it.each([
-    ["put", /read the key .*--if-absent/],
-    ["delete", /read the key .*--if-revision/],
-    ["txn", /read the transaction's keys/],
-    ["member", /quorate member list .*--if-index/],
+    ["put", /unknown: use .*--if-absent/],
+    ["delete", /unknown: use .*--if-revision/],
+    ["txn", /add a comparison/],
+    ["member", /--if-index/],
     ["node", /quorate member list/],
     ["transfer", /quorate status/],
     ["lease", /quorate lease show/],
     ["session", /quorate session list/],
     ["limits", /quorate limits/],
-    ["demo", /check the current state/],
+    ["demo", /safe to run twice/],
   ])("gives advice if the outcome of %s is unknown", (command, advice) => {
     const error = new QuorateError("TIMED_OUT", "No answer within 5 s.", { outcome: "unknown" });
     const message = errorMessage(error, command);
     expect(message).toMatch(/^No answer within 5 s\. The outcome is unknown: /);
     expect(message).toMatch(advice);
-    expect(message.includes("the key")).toBe(command === "put" || command === "delete");
+    expect(message).not.toContain("read the");
   });
 
   it("does not call a definite failure unknown", () => {

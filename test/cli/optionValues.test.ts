@@ -138,7 +138,7 @@ describe("a local cluster's options", () => {
     expect(b?.args.join(" ")).toBe(
       "node --id b --listen ws://127.0.0.1:7102 " +
         "--peers a=ws://127.0.0.1:7101,b=ws://127.0.0.1:7102,c=ws://127.0.0.1:7103 " +
-        "--data-dir /data/b --no-autopilot --small-revisions --log-level warn",
+        "--data-dir /data/b --no-autopilot --log-level warn",
     );
   });
 });

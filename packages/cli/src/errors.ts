@@ -143,12 +143,12 @@ export function runnerExitCodeOf(error: unknown): number {
 
 /** What the user should do if the outcome of a command is unknown, by command name. */
 const retryAdvice: Readonly<Record<string, string>> = {
-  put: "read the key before retrying, or use --if-revision or --if-absent so that the write cannot apply twice",
-  delete: "read the key before retrying, or use --if-revision so that the deletion cannot apply twice",
-  txn: "read the transaction's keys before retrying, or add a comparison so that no write can apply twice",
+  put: "use --if-revision or --if-absent so that the write cannot apply twice",
+  delete: "use --if-revision so that the deletion cannot apply twice",
+  txn: "add a comparison so that no write can apply twice",
   import: "run the import again, which skips the keys that are already copied",
   limits: "run quorate limits to see the current limits",
-  member: "run quorate member list before retrying, or use --if-index so that the change cannot apply twice",
+  member: "use --if-index so that the change cannot apply twice",
   node: "run quorate member list to see whether this node joined. Restarting the node is safe",
   transfer: "run quorate status to see the current leader",
   lease: "run quorate lease show to see the current state",
@@ -161,8 +161,16 @@ export function errorMessage(error: unknown, command = ""): string {
   if (fields?.outcome === "unknown") {
     const advice = Object.hasOwn(retryAdvice, command)
       ? retryAdvice[command]
-      : "check the current state before retrying";
+      : "retry only if the command is safe to run twice";
     return `${fields.message} The outcome is unknown: ${advice}.`;
   }
   return errorText(error);
+}
+
+/** Refuses a command that pauses or signals other processes. */
+export function requireSignals(): void {
+  if (process.platform === "win32")
+    throw new UsageError(
+      "This command needs POSIX signals and process groups, which Windows lacks. Run it in WSL.",
+    );
 }

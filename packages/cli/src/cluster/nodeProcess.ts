@@ -41,6 +41,7 @@ const withoutTls = { QUORATE_TLS_CA: undefined, QUORATE_TLS_CERT: undefined, QUO
 export const startNodeProcess: StartNode = (args, handlers) => {
   const child = spawn(process.execPath, [...nodeExecArgv(process.env.NODE_OPTIONS), command, ...args], {
     detached: true,
+    windowsHide: true,
     stdio: ["ignore", "ignore", "pipe", "ipc"],
     env: { ...nodeEnvironment(process.env), ...withoutTls, [supervisedVariable]: "1" },
   });
@@ -66,7 +67,10 @@ export const startNodeProcess: StartNode = (args, handlers) => {
     kill(signal): void {
       resumer?.kill();
       resumer = signal === "SIGSTOP" ? resumeOnExit(child, handlers) : undefined;
-      child.kill(signal);
+      // On Windows, every signal kills the process at once.
+      if (signal === "SIGTERM" && process.platform === "win32" && child.connected)
+        child.send(signal, () => {});
+      else child.kill(signal);
     },
     send(states): void {
       // Ignore a send error, which means that the node is exiting. The `exited` handler reports the exit.

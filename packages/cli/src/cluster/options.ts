@@ -70,7 +70,6 @@ export function nodeSpecs(
     const flags = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
     // The supervisor expects a fixed set of voters.
     flags.push("--no-autopilot");
-    flags.push("--small-revisions");
     if (minRevision !== undefined) flags.push("--min-revision", String(minRevision));
     if (etcdBasePort !== undefined) flags.push("--etcd-listen", `http://127.0.0.1:${etcdBasePort + index}`);
     return { id, endpoint, args: ["node", ...flags, "--log-level", logLevel] };

@@ -4,7 +4,7 @@
  */
 import { AbortScope, errorText } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
-import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
+import { CommandFailure, exitCodes, quorateError, requireSignals, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { Interruption } from "../lease/interruption.ts";
 import type { CommandResult, GuardedCommand } from "../lease/watchdogProtocol.ts";
@@ -72,6 +72,7 @@ export async function withLeases(
   options: ParsedOptions,
   use: (cluster: Cluster, interruption: Interruption) => Promise<number>,
 ): Promise<number> {
+  requireSignals();
   // Handle signals until the session is closed. Otherwise, a signal could kill the process, and the lease would stay
   // held until it expired.
   using interruption = new Interruption();

@@ -1,5 +1,5 @@
 /** `quorate demo` exits with code 0 only if every scenario has the expected result. */
-import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import { CommandFailure, exitCodes, requireSignals, UsageError } from "../errors.ts";
 
 /** The maximum output width in columns. It is also the width if the output is not a terminal. */
 const plainWidth = 100;
@@ -9,6 +9,7 @@ export async function runDemo(positionals: readonly string[]): Promise<number> {
   if (story !== "billing") {
     throw new UsageError(`Unknown demo ${JSON.stringify(story)}. Available demos: billing.`);
   }
+  requireSignals();
   const { runBillingDemo } = await import("./run.ts");
   const { interrupted, forget } = interruption();
   try {

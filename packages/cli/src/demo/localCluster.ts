@@ -30,7 +30,10 @@ export async function startLocalCluster(): Promise<LocalCluster> {
     };
   });
   const supervisor = new Supervisor({
-    nodes: nodeSpecs(nodeCount, basePort, dataDir, "error"),
+    nodes: nodeSpecs(nodeCount, basePort, dataDir, "error").map((node) => ({
+      ...node,
+      args: [...node.args, "--small-revisions"],
+    })),
     dataDir,
     startNode: startNodeProcess,
     clock: { nowMs: () => performance.now(), after: holdingTimers.after },

@@ -39,6 +39,7 @@ export function supervisorLink(): SupervisorLink | undefined {
   let states: ProcessStates = {};
   const partition = new Partition();
   process.on("message", (message) => {
+    if (message === "SIGTERM") return void process.emit(message);
     states = message as ProcessStates;
     partition.isolate(Object.keys(states).filter((id) => states[id]?.isIsolated));
   });
@@ -90,7 +91,7 @@ export interface NodeSummary {
   readonly warnings: readonly string[];
 }
 
-/** The only message from the supervisor: the state of each process, by node id. */
+/** The message from the supervisor: the state of each process, by node id. On Windows, "SIGTERM" is one too. */
 export type ProcessStates = Readonly<Record<string, SupervisedNode>>;
 
 export type NodeMessage =

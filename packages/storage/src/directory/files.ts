@@ -33,7 +33,9 @@ export async function createDirectory(path: string): Promise<void> {
   }
 }
 
+/** Does nothing on Windows, which cannot sync a directory (nodejs/node#3879). */
 export async function syncDirectory(path: string): Promise<void> {
+  if (process.platform === "win32") return;
   const handle = await openFile(path, "r");
   try {
     await syncFile(handle);
@@ -57,7 +59,7 @@ export async function createDurably(path: string, content: Uint8Array): Promise<
   } catch (error) {
     // Some volumes have no hard links. On those volumes, use a rename instead, and rely on the directory lock to
     // prevent a race.
-    if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(errorCode(error)))) {
+    if (["EPERM", "ENOTSUP", "ENOSYS", "EISDIR"].includes(String(errorCode(error)))) {
       if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
     } else if (errorCode(error) !== "EEXIST") throw error;
   } finally {

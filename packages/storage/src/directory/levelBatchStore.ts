@@ -191,6 +191,6 @@ function failureOf(cause: unknown): OpenFailure {
   if (errorCode(cause) === "LEVEL_LOCKED") return "locked";
   // The directory exists at this point. A "No such file" error therefore means that LevelDB's CURRENT file or manifest
   // refers to a missing file.
-  const isMissing = /No such file/.test(cause.message);
+  const isMissing = /No such file|cannot find the|not found/.test(cause.message);
   return errorCode(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
 }

@@ -9,8 +9,9 @@
  * directory.
  *
  * Node.js has no flock(2). On Linux the directory lock is an abstract Unix socket that is named after the directory's
- * inode. On macOS and BSD the directory is opened with `O_EXLOCK`. An abstract socket is visible in only one network
- * namespace, so only LevelDB's lock prevents a process in another namespace from opening the database.
+ * inode. On Windows it is a named pipe. On macOS and BSD the directory is opened with `O_EXLOCK`. An abstract socket is
+ * visible in only one network namespace, so only LevelDB's lock prevents a process in another namespace from opening
+ * the database.
  *
  * The file `lock` contains the owner's process id, which is used only in messages.
  */
@@ -39,7 +40,7 @@ const socketNameLength = 108;
 export async function lockDirectory(layout: Layout): Promise<Unlock> {
   let handle: FileHandle | undefined;
   try {
-    if (process.platform !== "linux") {
+    if (process.platform !== "linux" && process.platform !== "win32") {
       handle = await open(layout.directory, constants.O_RDONLY | constants.O_NONBLOCK | exclusiveLockFlag);
       return handle.close.bind(handle);
     }
@@ -53,7 +54,10 @@ export async function lockDirectory(layout: Layout): Promise<Unlock> {
 
 async function bindSocket(directory: FileHandle): Promise<Unlock> {
   const { dev, ino } = await directory.stat({ bigint: true });
-  const path = `\0quorate/${dev}/${ino}/`.padEnd(socketNameLength, "-");
+  const path =
+    process.platform === "win32"
+      ? `\\\\.\\pipe\\quorate-${dev}-${ino}`
+      : `\0quorate/${dev}/${ino}/`.padEnd(socketNameLength, "-");
   const server = createServer((socket) => socket.destroy()).unref();
   // Without `exclusive`, the workers of node:cluster would share one socket.
   await retryTransient(() => once(server.listen({ path, exclusive: true }), "listening"));

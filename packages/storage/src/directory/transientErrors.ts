@@ -26,5 +26,7 @@ function isTransient(error: unknown): boolean {
   // because they come from open(2) and never from a sync.
   if (code === "LEVEL_IO_ERROR")
     return /: (Too many open files|No file descriptors)[a-z ]*$/.test(error.message);
+  // Windows refuses to rename or delete a file while another program, such as a virus scanner, has it open.
+  if (process.platform === "win32" && (code === "EPERM" || code === "EACCES")) return true;
   return transientCodes.includes(code);
 }
