@@ -9,6 +9,7 @@ const mutantByGuarantee = {
   "Durable writes": "ack-before-sync",
   "Linearizable reads": "read-without-quorum",
   "Exactly-once writes": "no-deduplication",
+  "Call order": "batches-retry-alone",
   "Ordered revisions": "revision-reused",
   "Complete watches": "watch-skips-revision",
   "Exclusive leases": "deadline-from-response",

@@ -44,6 +44,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "queue delivery": "no message is lost, held by two receivers, or delivered early or out of its key's order",
   "access control":
     "a call succeeds only if its user may make it, and no user exceeds its share of the quota",
+  "call order": "the writes of a client take effect in the order of their calls, or not at all",
   "hosted machines":
     "a machine applies each command once and in order, also on a node that gets its code later",
   "snapshot equivalence":
@@ -74,6 +75,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "L20 hung disk": "a healthy spare replaces a voter whose disk hangs",
   "L21 lost quorum reported":
     "if a majority of the voters lost their data and a member survives, those voters stop with DATA_LOST",
+  "L22 slow links": "a large value is written and read over slow links, without an election",
   liveness:
     "after all faults are healed, all work ends, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",
@@ -128,6 +130,7 @@ const swarmProbes: readonly string[] = [
   "fault fullDisk",
   "fault hangingDisk",
   "fault lossyPath",
+  "fault slowLink",
   "fault partition",
   "fault pause",
   "fault replaceHost",

@@ -1,7 +1,10 @@
 /** Bugs that treat the commands of a batch as one, or confuse them with each other. */
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
-const client = { file: "packages/client/src/session/batcher.ts", killedBy: "test/client/batches.test.ts" };
+const client = {
+  file: "packages/client/src/session/commandStream.ts",
+  killedBy: "test/client/batches.test.ts",
+};
 const killedBy = "test/kv/server/writeBatches.test.ts";
 const server = { file: "packages/kv/src/server/handlers/writes.ts", killedBy };
 const machine = { file: "packages/kv/src/machine/apply.ts", killedBy };
@@ -45,8 +48,8 @@ export const batches: readonly Mutant[] = [
     name: "the results of a batch move up if a call is aborted in flight",
     source: "a result belongs to its own command",
     ...client,
-    find: "this.#calls.forEach((call, at) => {",
-    replace: "this.#calls.filter(({ isSettled }) => !isSettled).forEach((call, at) => {",
+    find: "calls.forEach((call, at) => {",
+    replace: "calls.filter(({ sequence }) => this.#calls.has(sequence)).forEach((call, at) => {",
     search: wrongResult,
   },
   {
@@ -73,9 +76,29 @@ export const batches: readonly Mutant[] = [
     name: "a batch still contains a call that has reported the outcome none",
     source: "a call with the outcome none never takes effect",
     ...client,
-    find: "this.#calls = this.#calls.filter(({ isSettled }) => !isSettled);",
-    replace: "",
+    find: "this.#fail(call, this.#retrier.finalError(",
+    replace: "call.reject(this.#retrier.finalError(",
     search: { ...store, as: ["exactly once", "linearizability"] },
+  },
+  {
+    id: "batches-retry-alone",
+    name: "a later batch overtakes one that has to be sent again",
+    source: "the FIFO client order of ZooKeeper",
+    file: "packages/kv/src/machine/exactlyOnce.ts",
+    killedBy: "test/kv/machine/sessions.test.ts",
+    find: "if (origin.sequence < session.lastSequence) return alreadyAcknowledged;\n  if (",
+    replace: "if (false && ",
+    search: { ...store, overrides: { workloads: ["order"] }, as: ["call order"] },
+  },
+  {
+    id: "abandoned-write-crosses-sessions",
+    name: "an abandoned write can run after a later write of another session",
+    source: "the FIFO client order of ZooKeeper",
+    file: "packages/client/src/session/sessionWriter.ts",
+    killedBy: "test/sim/cluster/callOrder.test.ts",
+    find: "this.#used?.stream.mayRunLate",
+    replace: "false",
+    search: unsearched("the clients that check the call order have no fenced writes"),
   },
   {
     id: "batch-admitted-by-first",

@@ -78,9 +78,9 @@ export const leases: readonly Mutant[] = [
   {
     id: "early-cancel-lost",
     name: "a cancel that comes before its acquire is forgotten",
-    source: "a cancel must store the result of its acquire",
-    file: "packages/kv/src/machine/leases.ts",
-    find: "if (sequence >= ackedBelow && !responses.has(sequence))\n    storeResponse(context.state, sender.session, sequence, cancelled);",
+    source: "an acquire must not run after its cancel",
+    file: "packages/kv/src/machine/exactlyOnce.ts",
+    find: "if (origin.sequence < session.lastSequence) return alreadyAcknowledged;",
     replace: "",
     killedBy: machine,
     search: costsTime,

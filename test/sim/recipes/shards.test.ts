@@ -38,11 +38,8 @@ class Owners {
   }
 
   #counts(): number[] {
-    const counts = new Map<string, number>();
-    for (const { worker, shard } of this.#latest.values()) {
-      if (shard.remainingMs() > 0) counts.set(worker, (counts.get(worker) ?? 0) + 1);
-    }
-    return [...counts.values()].sort((a, b) => b - a);
+    const held = [...this.#latest.values()].filter(({ shard }) => shard.remainingMs() > 0);
+    return countsOf(held.map(({ worker }) => worker));
   }
 
   start(
@@ -62,6 +59,13 @@ class Owners {
     );
     return { cluster, shards, done };
   }
+}
+
+/** Returns how often each worker occurs, in descending order. */
+function countsOf(workers: readonly unknown[]): number[] {
+  return [...new Set(workers)]
+    .map((worker) => workers.filter((each) => each === worker).length)
+    .sort((a, b) => b - a);
 }
 
 describe("shards", () => {
@@ -92,7 +96,14 @@ describe("shards", () => {
           ),
         async settle() {
           await observer.shards("set").setKeys(keysOf(7));
-          await owners.reach(3, 2, 2);
+          await world.sleep(8_000);
+          const stored = await observer.kv.get("quorate/shards/set#assignment");
+          const assignment = stored?.value as Record<"owners" | "substitutes", number[]>;
+          expect(countsOf(assignment.owners)).toEqual([3, 2, 2]);
+          // A shard that has crashed twice stays with a substitute for ten minutes.
+          await owners.reach(
+            ...countsOf(assignment.owners.map((owner, at) => assignment.substitutes[at] || owner)),
+          );
         },
       };
     },

@@ -96,9 +96,11 @@ describe("a run of the raft layer", () => {
   });
 
   it("can be minimized", async () => {
-    const { schedule } = await simulate({ ...options(9), durationMs: 2_000 });
+    let run = await simulate({ ...options(1), durationMs: 2_000 });
+    for (let seed = 2; seed < 50 && !run.probes.has("leader crashed"); seed += 1)
+      run = await simulate({ ...options(seed), durationMs: 2_000 });
     const small = await minimize(
-      schedule,
+      run.schedule,
       async (tried) => {
         const { probes } = await simulate({ schedule: tried });
         return probes.has("leader crashed")

@@ -34,6 +34,13 @@ export type NetworkFault =
       readonly loss: number;
       readonly forMs: number;
     }
+  /** Limits the bandwidth of each connection to or from a node or a client, in each direction. */
+  | {
+      readonly kind: "slowLink";
+      readonly node: string;
+      readonly bytesPerSecond: number;
+      readonly forMs: number;
+    }
   /** Holds back all frames on the path, then delivers them. No frame is lost. */
   | { readonly kind: "clog"; readonly from: string; readonly to: string; readonly forMs: number }
   /**
@@ -297,6 +304,7 @@ export const deploymentKinds: readonly FaultKind[] = ["scaleDown", "replaceHost"
 export const faultKinds: Readonly<Record<FaultKind, string>> = {
   partition: "paths between nodes are cut: halves, isolated node, bridge, ring, chain or one way",
   lossyPath: "one path loses a share of its frames",
+  slowLink: "the connections of one host have little bandwidth",
   clog: "a path holds back all frames, then delivers them",
   swizzleClog: "paths are clogged one after the other and released in another order",
   flapping: "paths are repeatedly cut and healed",
@@ -357,6 +365,8 @@ function summarize(fault: Fault): string {
       return `partition${fault.shape ? ` (${fault.shape})` : ""} ${fault.cuts.map(([from, to]) => `${from}↛${to}`).join(" ")}`;
     case "lossyPath":
       return `${fault.from}→${fault.to} loses ${Math.round(fault.loss * 100)} %`;
+    case "slowLink":
+      return `the connections of ${fault.node} carry ${fault.bytesPerSecond} bytes per second`;
     case "clog":
       return `${fault.from}→${fault.to} is clogged`;
     case "swizzleClog":

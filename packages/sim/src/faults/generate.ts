@@ -308,6 +308,8 @@ function generateNetworkFault(
     }
     case "lossyPath":
       return { kind, from: node, to: random.pick(names), loss: 0.05 + random.fraction() * 0.95, forMs };
+    case "slowLink":
+      return { kind, node, bytesPerSecond: random.pick([32_000, 125_000, 625_000]), forMs: 2 * forMs };
     case "clog":
       return { kind, from: node, to: random.pick(names), forMs };
     case "swizzleClog": {

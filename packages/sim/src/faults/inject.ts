@@ -64,6 +64,13 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
     );
   },
 
+  slowLink({ cluster, hold }, { node, bytesPerSecond, forMs }) {
+    const { bandwidths } = cluster.world.paths;
+    hold(`bandwidth ${node}`, forMs, (isSlow) =>
+      isSlow ? bandwidths.set(node, bytesPerSecond) : bandwidths.delete(node),
+    );
+  },
+
   clog: (context, { from, to, forMs }) => clog(context, [from, to], forMs),
 
   swizzleClog(context, { stops, releases, forMs }) {

@@ -127,7 +127,7 @@ export class Nemesis {
 
   /**
    * Stops injecting faults, and stops reverting them when they expire. Heals `hosts`, the paths between them and their
-   * paths to clients. All other nodes and paths keep their current faults.
+   * paths to clients. All other nodes and paths keep their current faults, except for limits on bandwidth.
    */
   freeze(hosts: readonly SimulatedHost[]): void {
     this.isOver = true;
@@ -137,6 +137,7 @@ export class Nemesis {
     history.onSnapshot = undefined;
     const healthy = new Set<string>(hosts.map(({ name }) => name));
     cluster.world.network.unresolved.clear();
+    cluster.world.paths.bandwidths.clear();
     cluster.grow();
     cluster.world.paths.healAmong(new Set([...healthy, ...cluster.world.clientHosts.keys()]));
     for (const host of cluster.hosts) {

@@ -80,6 +80,7 @@ export const faultWeights: Readonly<Record<FaultKind, number>> = {
   scaleDown: 4,
   replaceHost: 4,
   loseVoters: 1,
+  slowLink: 2,
 };
 
 /** A profile without faults. */
@@ -272,7 +273,8 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   },
   healthy: { about: "no faults", profile: healthyProfile },
   network: {
-    about: "lost, duplicated, reordered, replayed and corrupt frames; partitions, clogged and flapping paths",
+    about:
+      "lost, duplicated, reordered, replayed and corrupt frames; partitions, slow, clogged and flapping paths",
     profile: {
       link: {
         ...healthyLink,
@@ -284,7 +286,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
         swapping: 0.1,
         corruption: 0.002,
       },
-      faults: { partition: 2, lossyPath: 2, clog: 2, swizzleClog: 1, flapping: 1, clientCut: 1 },
+      faults: { partition: 2, lossyPath: 2, clog: 2, swizzleClog: 1, flapping: 1, clientCut: 1, slowLink: 2 },
       meanFaultGapMs: 500,
     },
   },

@@ -57,6 +57,7 @@ export type InvariantName =
   | "etcd leases"
   | "queue delivery"
   | "access control"
+  | "call order"
   | "hosted machines"
   | "snapshot equivalence"
   | "no false refusal"
@@ -90,7 +91,8 @@ export type LivenessName =
   | "L18 autopilot settles"
   | "L19 scale-down"
   | "L20 hung disk"
-  | "L21 lost quorum reported";
+  | "L21 lost quorum reported"
+  | "L22 slow links";
 
 export interface Violation {
   readonly invariant: InvariantName;

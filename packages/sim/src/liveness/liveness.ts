@@ -6,6 +6,7 @@ import { checkConvergence } from "./convergence.ts";
 import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
 import { checkLeases } from "./leases.ts";
 import { checkRestart } from "./restarts.ts";
+import { checkSlowLinks } from "./slowLinks.ts";
 
 /**
  * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that those nodes make progress.
@@ -20,7 +21,12 @@ export async function checkLiveness(simulation: Simulation): Promise<void> {
   if (history.violations.length === 0) await checkRestart(simulation, healthy, random);
   if (history.violations.length === 0) await checkLeases(simulation, healthy, world.random("lease liveness"));
   if (history.violations.length === 0) await checkConvergence(simulation);
-  if (history.violations.length === 0) await checkAutopilot(simulation, random);
+  if (history.violations.length > 0) return;
+  // Each of these checks leaves the cluster faulty.
+  const { profile, workload } = simulation;
+  const hasSlowLinks = profile.faults.slowLink !== undefined && workload.leases !== undefined;
+  if (hasSlowLinks && !profile.replacements?.length && random.happens(0.3)) await checkSlowLinks(simulation);
+  else await checkAutopilot(simulation, random);
 }
 
 /**

@@ -8,7 +8,7 @@
 import type { Channel, ChannelHandlers, CloseCause } from "@quorate/base";
 import { addChecksum, verifyChecksum } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../world/process.ts";
-import type { Scheduler } from "../world/scheduler.ts";
+import { quantised, type Scheduler } from "../world/scheduler.ts";
 import type { Trace } from "../world/trace.ts";
 import type { HealMode, Paths } from "./paths.ts";
 
@@ -24,6 +24,10 @@ type Packet =
 
 /** The longest time for which a frame is held back so that the next frame can overtake it. */
 const swapWithinMs = 20;
+
+/** The receiver of a slow frame notices each segment, but not more often than this. */
+const minProgressMs = 10;
+const segmentBytes = 1_460;
 
 /** The byte that overwrites a frame after its handler returns. */
 const poisonByte = 0xa5;
@@ -43,6 +47,9 @@ export class ChannelEnd implements Channel {
   /** Packets buffered while the path is cut, as TCP would buffer them. */
   private stuck: Packet[] = [];
   private stuckBytes = 0;
+  /** Packets that wait for bandwidth. The first is being transmitted. */
+  private readonly queued: Packet[] = [];
+  private queuedBytes = 0;
   private lastArrivalMs = 0;
   /** The sequence number of the next packet. */
   private posted = 0;
@@ -63,7 +70,7 @@ export class ChannelEnd implements Channel {
   }
 
   get bufferedBytes(): number {
-    return this.stuckBytes;
+    return this.stuckBytes + this.queuedBytes;
   }
 
   get hasStuck(): boolean {
@@ -139,6 +146,41 @@ export class ChannelEnd implements Channel {
   }
 
   private post(packet: Packet): void {
+    if (this.queued.length === 0 && this.wire.paths.bytesPerMs(this.host, this.peer.host) === Infinity) {
+      this.enterPath(packet);
+      return;
+    }
+    this.queuedBytes += sizeOf(packet);
+    if (this.queued.push(packet) === 1) this.transmit(sizeOf(packet));
+  }
+
+  /** Sends the rest of the first queued packet. Like a kernel, it continues while the process is paused or dead. */
+  private transmit(leftBytes: number): void {
+    const { paths, scheduler } = this.wire;
+    const bytesPerMs = paths.bytesPerMs(this.host, this.peer.host);
+    const bytes = Math.min(leftBytes, Math.ceil(Math.max(segmentBytes, minProgressMs * bytesPerMs)));
+    scheduler.schedule(quantised(bytes / bytesPerMs), undefined, () => {
+      this.queuedBytes -= bytes;
+      if (bytes < leftBytes) {
+        this.sendReceipt(() => this.peer.sendReceipt());
+        return this.transmit(leftBytes - bytes);
+      }
+      this.enterPath(this.queued.shift() as Packet);
+      if (this.queued[0] !== undefined) this.transmit(sizeOf(this.queued[0]));
+    });
+  }
+
+  sendReceipt(arrived?: () => void): void {
+    const { paths, scheduler } = this.wire;
+    const to = this.peer;
+    scheduler.schedule(paths.delayMs(), to.process, () => {
+      if (to.isClosed || paths.isCut(this.host, to.host) || paths.isClogged(this.host, to.host)) return;
+      to.handlers?.progress?.();
+      arrived?.();
+    });
+  }
+
+  private enterPath(packet: Packet): void {
     const { paths, trace } = this.wire;
     const to = this.peer;
     if (paths.isCut(this.host, to.host)) {
@@ -285,4 +327,8 @@ export class ChannelEnd implements Channel {
     this.break("failed", reason);
     this.post({ kind: "end", cause: "remote", reason, place: this.nextPlace() });
   }
+}
+
+function sizeOf(packet: Packet): number {
+  return packet.kind === "frame" ? packet.bytes.length : 0;
 }

@@ -54,6 +54,8 @@ function pathKey(from: string, to: string): string {
 
 export class Paths {
   link: LinkProfile = healthyLink;
+  /** The bytes per second of each connection of a host, if they are limited. */
+  readonly bandwidths: Map<string, number> = new Map();
   private readonly cuts = new Map<string, number>();
   private readonly extraLoss = new Map<string, number>();
   /** The pending deliveries of each clogged path, in order. */
@@ -158,6 +160,11 @@ export class Paths {
   setExtraLoss(from: string, to: string, loss: number): void {
     if (loss === 0) this.extraLoss.delete(pathKey(from, to));
     else this.extraLoss.set(pathKey(from, to), loss);
+  }
+
+  bytesPerMs(from: string, to: string): number {
+    if (this.bandwidths.size === 0 || from === to) return Infinity;
+    return Math.min(this.bandwidths.get(from) ?? Infinity, this.bandwidths.get(to) ?? Infinity) / 1_000;
   }
 
   delayMs(): number {

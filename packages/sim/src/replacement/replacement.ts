@@ -6,6 +6,7 @@
  * restores.
  */
 
+import { firstRevision } from "@quorate/kv";
 import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import {
   type AssembledNode,
@@ -163,7 +164,7 @@ class ReplacementPhase {
       process: world.process(name),
     }));
     if (kind === "wipeCluster") {
-      const minRevision = generation.keepsTermOrder ? now.getTime() * 1_000 : 0;
+      const minRevision = generation.keepsTermOrder ? firstRevision(now.getTime(), 0) : 0;
       await Promise.all(this.#hosts.map((host) => this.#start(host, generation, { peers, minRevision })));
       return;
     }

@@ -172,6 +172,7 @@ function faultFields(nodes: readonly string[], host: Schema<string>): Readonly<R
     pause: { node, timersFirst: flag, forMs },
     partition: { shape: withDefault(oneOf(partitionShapes), "halves"), cuts: paths, forMs },
     lossyPath: { from: node, to: node, loss: probability, forMs },
+    slowLink: { node: host, bytesPerSecond: number(1_000, 1e10), forMs },
     clog: { from: host, to: host, forMs },
     swizzleClog: { stops: paths, releases: paths, forMs },
     flapping: { paths, gapsMs: listOf(lengthMs, 0, 1_000), forMs },

@@ -40,6 +40,7 @@ export const actionWeights = {
   queues: { send: 10, receive: 8, cancel: 1, pause: 0.5, redrive: 1, purge: 0.5 },
   users: { allow: 3, restrict: 3, use: 8, fill: 1 },
   machines: { propose: 8, query: 3, deploy: 1 },
+  order: { burst: 6, large: 1 },
 } as const;
 
 export type WorkloadName = keyof typeof actionWeights;

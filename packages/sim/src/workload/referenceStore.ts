@@ -25,7 +25,7 @@ export interface LoggedCommand {
 }
 
 /** After one of these results, a command has not run, and may still run when it is sent again. */
-const refusals: readonly CommandResult["kind"][] = ["denied", "beyondWindow", "responsesFull"];
+const refusals: readonly CommandResult["kind"][] = ["denied", "outOfOrder", "responsesFull"];
 
 /**
  * Repeats each command alone, because a node does not show its state between two commands of one entry. This store

@@ -17,6 +17,7 @@ import { EtcdLeases } from "./etcdLeases.ts";
 import { Expiry } from "./expiry.ts";
 import type { Action, FeatureContext, Oracle } from "./feature.ts";
 import { Machines } from "./machines.ts";
+import { Order } from "./order.ts";
 import { Queues } from "./queues.ts";
 import { Ranges } from "./ranges.ts";
 import { Users } from "./users.ts";
@@ -28,6 +29,7 @@ const features: Record<WorkloadName, readonly [new (context: FeatureContext) => 
   queues: [Queues, "queue delivery"],
   users: [Users, "access control"],
   machines: [Machines, "hosted machines"],
+  order: [Order, "call order"],
 };
 
 /** The errors that are not retryable, but that a fault, a departure or another workload can cause. */
