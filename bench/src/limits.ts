@@ -94,6 +94,7 @@ async function measure(name: string, directory: string, children: ChildProcess[]
   }
   await sleep(300);
   const client = await RawClient.dial(leader);
+  await client.request([execute({ kind: "setLimits", limits: { quotaBytes: 2 ** 29 } })]);
   const session = await client.openSession();
   const most = (field: "term" | "pauseMs" | "ownPauseMs" | "rss"): number =>
     Math.max(...states.map((state) => state[field]));

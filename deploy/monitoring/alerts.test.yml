@@ -214,6 +214,28 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: QuorateQuotaExceedsMemory fires
+    interval: 1m
+    input_series:
+      - series: 'quorate_memory_needed_bytes{job="quorate",instance="a"}'
+        values: 384x30
+      - series: 'quorate_memory_limit_bytes{job="quorate",instance="a"}'
+        values: 256x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="QuorateQuotaExceedsMemory"}', value: 1 }]
+  - name: QuorateQuotaExceedsMemory does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_memory_needed_bytes{job="quorate",instance="a"}'
+        values: 384x30
+      - series: 'quorate_memory_limit_bytes{job="quorate",instance="a"}'
+        values: 512x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: QuorateLimitNearlyReached fires
     interval: 1m
     input_series:

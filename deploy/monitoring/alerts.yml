@@ -69,6 +69,13 @@ groups:
         annotations:
           summary: "The store on {{ $labels.instance }} uses more than 80% of its quota."
           runbook: docs/guide/monitoring.md#quoratequotanearlyfull
+      - alert: QuorateQuotaExceedsMemory
+        expr: quorate_memory_needed_bytes > quorate_memory_limit_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A full store would not fit into the memory of {{ $labels.instance }}."
+          runbook: docs/guide/monitoring.md#quoratequotaexceedsmemory
       - alert: QuorateLimitNearlyReached
         expr: quorate_limit_usage_ratio > 0.8
         for: 5m

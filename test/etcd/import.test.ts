@@ -7,7 +7,7 @@ import { EtcdSource } from "../../packages/cli/src/commands/import/source.ts";
 
 /** `run` calls `afterPage` once, after the first page of the source. */
 async function start(keys: number) {
-  const options = { id: "a", requestTimeoutMs: 30_000 };
+  const options = { id: "a", smallRevisions: true, requestTimeoutMs: 30_000 };
   const [from, to] = await Promise.all([
     join({ ...options, etcd: { listen: "http://127.0.0.1:0" } }),
     join(options),

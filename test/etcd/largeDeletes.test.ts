@@ -46,7 +46,7 @@ it("delays a large revision while memory is short, and cancels a watch if the re
   virtualCluster({ nodes: 1 }, async (world) => {
     await fill(world, 500, { value: new Uint8Array(5_000) });
     const { limits, unsent } = servicesOf(world, "n1")?.backend ?? expect.unreachable();
-    Object.assign(limits, { maxUnsentBytes: 3_000_000 });
+    Object.defineProperty(limits, "maxUnsentBytes", { value: 3_000_000 });
     const large = await callNode(world, "n1", "Watch", { create_request: { ...range, prev_kv: true } });
     const small = await callNode(world, "n1", "Watch", { create_request: range });
     const hasRoom = vi.spyOn(unsent, "hasRoom").mockImplementation((_, bytes) => bytes < 16_384);

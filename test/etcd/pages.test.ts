@@ -11,7 +11,9 @@ function withLargeValues(test: (world: VirtualWorld) => Promise<void>): Promise<
   return virtualCluster({ nodes: 1 }, async (world) => {
     for (const key of "abcdefghijklmnop")
       await callNode(world, "n1", "Put", { key, value: new Uint8Array(500_000) });
-    Object.assign(servicesOf(world, "n1")?.backend.limits ?? {}, { maxUnsentBytes: 12_500_000 });
+    Object.defineProperty(servicesOf(world, "n1")?.backend.limits ?? {}, "maxUnsentBytes", {
+      value: 12_500_000,
+    });
     await test(world);
   });
 }

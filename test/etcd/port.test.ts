@@ -23,7 +23,7 @@ const eventually = (check: () => unknown): Promise<unknown> =>
 
 async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerLimits> = {}) {
   const node = (await join({ id: "a", etcd, requestTimeoutMs: 30_000, ...options })) as AssembledNode;
-  Object.assign(node.server.limits, limits);
+  Object.defineProperties(node.server.limits, Object.getOwnPropertyDescriptors(limits));
   const client = new RawClient(node.node.etcdUrl as string);
   onTestFinished(() => node.close().then(() => client[Symbol.dispose]()));
   await node.roles.add("app", { write: ["app/"] });
@@ -609,7 +609,7 @@ it("a range delete returns more previous values than a transaction may read", as
 
 it("counts local reads in the request metrics", async () => {
   const { node, client } = await start();
-  for (const request_range of [{ key }, { key, revision: "99" }]) {
+  for (const request_range of [{ key }, { key, revision: String(2 ** 52) }]) {
     await client.call("Range", request_range);
     await client.call("Txn", { success: [{ request_range }] });
   }

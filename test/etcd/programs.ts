@@ -14,7 +14,7 @@ export interface Nodes extends Target {
 }
 
 /** Starts an empty cluster of three processes. */
-export async function startNodes(): Promise<Nodes> {
+export async function startNodes(quotaBytes?: number): Promise<Nodes> {
   const cluster = await RealCluster.prepare({ size: 3 });
   const port = await freePortBlock(3);
   const urls = cluster.nodes.map((_, index) => `http://127.0.0.1:${port + index}`);
@@ -24,6 +24,7 @@ export async function startNodes(): Promise<Nodes> {
     return cluster.healthy();
   };
   await startAll();
+  if (quotaBytes !== undefined) await (await cluster.client()).kv.limit({ quotaBytes });
   return {
     urls,
     async kill(index = -1) {

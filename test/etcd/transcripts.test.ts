@@ -5,7 +5,7 @@ import { startQuorate } from "./cluster.ts";
 import { Session } from "./differential/session.ts";
 
 it.for(["limits", "random"])("responds as etcd did in the %s transcript", async (name) => {
-  await using cluster = await startQuorate();
+  await using cluster = await startQuorate(true);
   using session = new Session(cluster.urls, "quorate");
   const lines = readFileSync(new URL(`differential/${name}.jsonl`, import.meta.url), "utf8")
     .trim()

@@ -8,7 +8,7 @@ import { ClientWire, connect, serverOf } from "./harness/clientWire.ts";
 import { FakeRaftNode } from "./harness/fakeRaftNode.ts";
 
 const wallMs = 1_800_000_000_000;
-const first = wallMs * 1_000;
+const first = 3_277_440_000_000;
 const clockAt = (timeMs: number) => ({ ...systemClock(), wallMs: () => timeMs });
 
 async function termOf(options: Partial<JoinOptions>, timeMs = wallMs): Promise<number> {
@@ -22,28 +22,31 @@ describe("a new cluster", () => {
     const dataDir = temporaryDirectory();
     expect(await termOf({ dataDir })).toBe(first + 1);
     expect(await termOf({ dataDir }, wallMs + 60_000)).toBeLessThan(first + 10);
-    expect(await termOf({ dataDir: temporaryDirectory() }, wallMs + 1)).toBe(first + 1_001);
+    expect(await termOf({ dataDir: temporaryDirectory() }, wallMs + 1)).toBe(first + 101);
   });
 
-  it("counts from 1 in memory or with smallRevisions, and keeps counting without the option", async () => {
+  it("counts from 1 only with smallRevisions, and keeps counting without the option", async () => {
     const dataDir = temporaryDirectory();
-    expect(await termOf({})).toBe(1);
-    expect(await termOf({ smallRevisions: false })).toBe(first + 1);
+    expect(await termOf({})).toBe(first + 1);
     expect(await termOf({ dataDir, smallRevisions: true })).toBe(1);
     expect(await termOf({ dataDir })).toBeLessThan(10);
   });
 
   it("starts at the higher of the clock and minRevision", async () => {
-    expect(await termOf({ smallRevisions: false, minRevision: 5 })).toBe(first + 1);
-    expect(await termOf({ smallRevisions: false, minRevision: 7e15 })).toBe(7e15 + 1);
+    expect(await termOf({ minRevision: 5 })).toBe(first + 1);
+    expect(await termOf({ minRevision: 7e15 })).toBe(7e15 + 1);
+  });
+
+  it("has tokens that Lua can print until 2057", async () => {
+    expect(await termOf({}, Date.UTC(2057, 0))).toBeLessThan(1e14);
   });
 
   it("grants nothing if its clock would take the tokens near 2^53", async () => {
-    await expect(termOf({ smallRevisions: false }, 9e12)).rejects.toThrow(/Check the clock/);
+    await expect(termOf({}, 9e13)).rejects.toThrow(/Check the clock/);
   });
 
   it("continues a watch and a read of the empty store", async () => {
-    await using cluster = await join({ id: "a", smallRevisions: false, clock: clockAt(wallMs) });
+    await using cluster = await join({ id: "a", clock: clockAt(wallMs) });
     const { revision } = await cluster.kv.list({ prefix: "" });
     await cluster.kv.put("k", 1);
     const events = cluster.kv.watch({ key: "k" }, { from: revision + 1 })[Symbol.asyncIterator]();

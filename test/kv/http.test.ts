@@ -43,7 +43,7 @@ function get(cluster: NodeCluster, path: string, headers = {}, method = "GET"): 
 }
 
 async function singleNode(secret?: string): Promise<NodeCluster> {
-  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret });
+  const cluster = await join({ id: "a", smallRevisions: true, listen: "ws://127.0.0.1:0", secret });
   ended.push(cluster);
   await cluster.kv.put("key", "value");
   return cluster;

@@ -89,14 +89,14 @@ describe("a restored cluster", () => {
     const old = oldStore();
     const { store, index } = old;
     expect([sessions(store).size, getPair(store, "alive")?.version]).toEqual([2, 1]);
-    const nowMicros = Date.now() * 1_000;
+    const first = (Date.now() - Date.UTC(2026, 0)) * 100;
     const { made, found } = await madeOf(old);
     expect(made).toMatchObject({ sessionsEnded: 2, member: expect.stringMatching(/^n\./) });
     expect(found.clusterId).toBe(made.clusterId);
     expect(sessions(found.store).size).toBe(0);
     expect(getPair(found.store, "alive")).toBeUndefined();
     expect(getPair(found.store, "plain")?.modRevision).toBe(1);
-    expect(revision(found.store)).toBeGreaterThanOrEqual(nowMicros);
+    expect(revision(found.store)).toBeGreaterThanOrEqual(first);
     expect(found.lastIncluded.index).toBeGreaterThan(index);
     expect(found.lastIncluded.term).toBe(3);
   });
@@ -119,11 +119,11 @@ describe("a restored cluster", () => {
     expect(reported).toContain("The cluster grants leases immediately");
   });
 
-  it("starts at the wall clock in microseconds, or at minRevision if that is higher", async () => {
+  it("starts at the wall clock, or at minRevision if that is higher", async () => {
     const start = async (options: Partial<NewClusterOptions>) =>
       (await madeOf(oldStore(), true, options)).found.store.revision;
-    expect(await start({ now: new Date(5) })).toBe(5_000);
-    expect(await start({ now: new Date(6), minRevision: 100 })).toBe(6_000);
+    expect(await start({ now: new Date(Date.UTC(2026, 0) + 50) })).toBe(5_000);
+    expect(await start({ now: new Date(Date.UTC(2026, 0) + 60), minRevision: 100 })).toBe(6_000);
     expect(await start({ now: new Date(0), minRevision: 7e15 })).toBe(7e15);
   });
 

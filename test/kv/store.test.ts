@@ -15,7 +15,7 @@ afterEach(async () => {
 });
 
 async function singleNode(): Promise<NodeCluster> {
-  const cluster = await join({ id: "a" });
+  const cluster = await join({ id: "a", smallRevisions: true });
   started.push(cluster);
   return cluster;
 }
@@ -24,7 +24,9 @@ async function three(): Promise<NodeCluster[]> {
   const peers = { a: "ws://10.0.0.1:7101", b: "ws://10.0.0.2:7101", c: "ws://10.0.0.3:7101" };
   const network = memoryNetwork();
   const clusters = await Promise.all(
-    Object.keys(peers).map((id) => join({ id, peers, memory: true, network, insecure: true })),
+    Object.keys(peers).map((id) =>
+      join({ id, peers, memory: true, network, insecure: true, smallRevisions: true }),
+    ),
   );
   started.push(...clusters);
   return clusters;

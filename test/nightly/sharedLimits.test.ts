@@ -11,7 +11,7 @@ it.for(["keyBytes", "headroomBytes", "relayedBytes"] as const)(
 );
 
 it.for([1, 4])("a node survives %i users that each fill all limits at once", async (count, { annotate }) => {
-  await using node = await SharedNode.start(1, count === 1 ? 512 : chartMiB / 4);
+  await using node = await SharedNode.start(1, 512);
   const names = Array.from({ length: count }, (_, at) => `user${at}`);
   const users = await Promise.all(names.map((name) => node.addUser(name)));
   let mostMiB = 0;
@@ -28,14 +28,16 @@ it.for([1, 4])("a node survives %i users that each fill all limits at once", asy
     "requests",
     "requestBytes",
     "unsentBytes",
+    "partialBytes",
     "connections",
   ];
-  const limits = documentedLimits().limits.filter(
+  const limits = documentedLimits().filter(
     (limit) => !["relayedBytes", "keepAliveBytes", "writeWindow"].includes(limit),
   );
   for (const limit of limits.sort((a, b) => last.indexOf(a) - last.indexOf(b))) {
     for (const user of users) await user[limit]();
     mostMiB = Math.max(mostMiB, node.residentMiB);
+    await annotate(`${node.residentMiB} MiB resident after ${limit}`);
   }
   if (count === 1) await node.expectOthersToWork();
   await annotate(`at most ${mostMiB} MiB resident`);

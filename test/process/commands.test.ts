@@ -266,7 +266,7 @@ describe("node security", () => {
     try {
       const args = ["put", "k", "v", "--endpoints", listen];
       const known = await run([...args, "--timeout", "20s", "--tls-ca", ca, "--secret-file", secret]);
-      expect(known).toEqual({ code: 0, stdout: expect.stringMatching(/^\d{13}001\n$/), stderr: "" });
+      expect(known).toEqual({ code: 0, stdout: expect.stringMatching(/^\d{11,12}01\n$/), stderr: "" });
       const noSecret = await run([...args, "--timeout", "1s", "--tls-ca", ca]);
       expect(noSecret.code).not.toBe(0);
       const noAuthority = await run([...args, "--timeout", "1s", "--secret-file", secret]);

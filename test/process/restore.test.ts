@@ -85,8 +85,8 @@ describe("quorate snapshot", () => {
     const live = await quorate("snapshot", "save", running, "--endpoints", peers.a as string, "--json");
     expect(live).toMatchObject({ code: 0, stderr: "" });
     const { revision } = JSON.parse(live.stdout) as { revision: number };
-    expect(revision % 1_000).toBe(20);
-    expect(revision).toBeGreaterThan(1e15);
+    expect(revision % 100).toBe(20);
+    expect(revision).toBeGreaterThan(2 ** 32);
     expect(JSON.parse(live.stdout)).toMatchObject({ pairs: 20, members: ["a"] });
     const early = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
     expect([early.code, early.stderr]).toEqual([1, expect.stringContaining("has")]);
@@ -103,12 +103,12 @@ describe("quorate snapshot", () => {
 
     const data = join(directory, "z");
     const args = ["--data-dir", data, "--id", "z", "--listen", peers.z as string];
-    const beforeMicros = Date.now() * 1_000;
+    const earliest = (Date.now() - Date.UTC(2026, 0)) * 100;
     const restored = await quorate("snapshot", "restore", running, ...args, "--json");
     expect(restored).toMatchObject({ code: 0, stderr: "" });
     const cluster = JSON.parse(restored.stdout) as { revision: number; clusterId: string };
-    expect(cluster.revision).toBeGreaterThanOrEqual(beforeMicros);
-    expect(cluster.revision).toBeLessThanOrEqual(Date.now() * 1_000);
+    expect(cluster.revision).toBeGreaterThanOrEqual(earliest);
+    expect(cluster.revision).toBeLessThanOrEqual((Date.now() - Date.UTC(2026, 0)) * 100);
     const twice = await quorate("snapshot", "restore", file, ...args);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 
@@ -201,7 +201,7 @@ describe("quorate snapshot", () => {
     expect(performance.now() - startedMs).toBeGreaterThan(18_000);
     expect(remainingMs).toBeGreaterThan(0);
     expect(held.remainingMs()).toBe(0);
-    expect(Number(waited.stdout)).toBeGreaterThan(held.term + 100_000);
+    expect(Number(waited.stdout)).toBeGreaterThan(held.term + 10_000);
     expect((await quorate("status", ...reach)).stdout).not.toContain("No lease is granted");
     await holding.close();
   });

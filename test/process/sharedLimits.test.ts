@@ -4,9 +4,9 @@ import { promisify } from "node:util";
 import { connect } from "@quorate/client";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { quorateCommand } from "./harness/nodeProcess.ts";
-import { chartMiB, documentedLimits, SharedNode, secret } from "./harness/sharedLimits.ts";
+import { documentedLimits, SharedNode, secret } from "./harness/sharedLimits.ts";
 
-const { limits, totalMiB } = documentedLimits();
+const limits = documentedLimits();
 let node: SharedNode;
 
 beforeAll(async () => {
@@ -14,11 +14,9 @@ beforeAll(async () => {
 });
 afterAll(() => node[Symbol.asyncDispose]());
 
-it("the table lists every limit that a node reports, and its total fits the chart's memory", async () => {
+it("the table lists every limit that a node reports", async () => {
   const reported = Object.keys(await node.metrics("limit_used"));
   expect(limits.toSorted()).toEqual([...reported, "largeFrames", "writeWindow"].sort());
-  expect(totalMiB).toBeGreaterThan(chartMiB / 2);
-  expect(totalMiB).toBeLessThanOrEqual(chartMiB);
 });
 
 it.each(limits.filter((limit) => !["keyBytes", "headroomBytes", "relayedBytes"].includes(limit)))(

@@ -113,7 +113,7 @@ it("shows a lease change hands when an administrator breaks it, in both themes",
   );
   expect(await card("billing").locator(".bar b").allTextContents()).toEqual(["worker-1", "worker-2"]);
   await shows(card("Requests per second"), /Nodes: a, b, c.*Writes \d/s);
-  await shows(page.locator(".revision"), /^\d{15,16}$/);
+  await shows(page.locator(".revision"), /^\d{13,14}$/);
   const lines = await page.evaluate("document.querySelector('.revision').getClientRects().length");
   expect(lines).toBe(1);
   await page.locator("h1").click();

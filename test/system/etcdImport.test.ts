@@ -19,7 +19,8 @@ beforeEach(({ skip }) => skip(missing !== undefined, missing));
 
 const batches = Number(process.env.QUORATE_TEST_IMPORT_KEYS ?? 4_000) / 100;
 const base64 = (bytes: string): string => Buffer.from(bytes, "latin1").toString("base64");
-const startNode = () => join({ id: "a", listen: "ws://127.0.0.1:0", memory: true, requestTimeoutMs: 30_000 });
+const startNode = () =>
+  join({ id: "a", listen: "ws://127.0.0.1:0", memory: true, smallRevisions: true, requestTimeoutMs: 30_000 });
 
 async function runImport(endpoint: string, args: readonly string[], interruptAt?: string) {
   const child = spawn(process.execPath, [quorateCommand, "import", "etcd", "--endpoints", endpoint, ...args]);

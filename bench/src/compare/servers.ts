@@ -101,10 +101,10 @@ export class Servers {
         return isListening(this.#base + index);
       });
     }
-    await this.findLeader();
+    await this.findLeader(true);
   }
 
-  async findLeader(): Promise<void> {
+  async findLeader(raisesQuota = false): Promise<void> {
     if (this.#kind === "redis" || this.#kind === "bare") return;
     const endpoints = this.indexes.map((index) => this.endpoint(index));
     await until("a leader", async () => {
@@ -114,7 +114,7 @@ export class Servers {
         this.leader = (await Promise.all(pages)).findIndex((page) => page.includes("server_is_leader 1"));
       } else {
         await using cluster = await connectTo(this.#checkout, endpoints);
-        await cluster.kv.get("probe");
+        await (raisesQuota ? cluster.kv.limit({ quotaBytes: 2 ** 29 }) : cluster.kv.get("probe"));
         const { nodes, leader, term } = await cluster.status();
         this.term = term;
         this.leader = nodes

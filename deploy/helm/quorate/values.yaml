@@ -18,16 +18,17 @@ existingSecret: ""
 tlsSecret: ""
 
 storage:
-  # Enough for the default quota of 512 MiB. If you raise the quota, see "Disk space" in docs/guide/operating.md.
+  # Enough for a quota of up to 512 MiB. For a larger quota, see "Disk space" in docs/guide/operating.md.
   size: 8Gi
   # If this is empty, the default storage class is used. Writes wait for disk syncs, so choose a fast one.
   className: ""
 
 # A CPU limit can pause the leader long enough to cause an election. The whole store is held in memory.
-# The request covers all default limits at once, in their worst case (see "Shared limits" in docs/reference/limits.md).
-# An idle node uses about 100 MiB, so request less if you trust your clients and the store is small.
+# The request covers the default quota, and a hostile user who fills every limit (see "Shared limits" in docs/reference/limits.md).
+# If you trust your clients, 384Mi is enough. If you raise the quota, add four times the increase, and raise the heap
+# limit (see "Configurable limits" there).
 resources:
-  requests: { cpu: 250m, memory: 5Gi }
+  requests: { cpu: 250m, memory: 1Gi }
 
 networkPolicy:
   enabled: true

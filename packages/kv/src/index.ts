@@ -12,7 +12,7 @@ export {
   membershipReport,
   targetVoters,
 } from "./server/handlers/members.ts";
-export { defaultServerLimits, type ServerLimits } from "./server/limits.ts";
+export { defaultServerLimits, followingQuota, type ServerLimits } from "./server/limits.ts";
 export { type ClientServer, createClientServer } from "./server/server.ts";
 export { createMachineHost, type MachineHost, withVersionCheck } from "./server/stateMachine.ts";
 export { ServedWatch } from "./server/watches/hub.ts";

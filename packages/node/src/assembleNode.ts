@@ -28,7 +28,13 @@ import {
   createCluster,
   type SessionListener,
 } from "@quorate/client/internal";
-import { createClientServer, createMachineHost, defaultServerLimits, type MachineHost } from "@quorate/kv";
+import {
+  createClientServer,
+  createMachineHost,
+  defaultServerLimits,
+  followingQuota,
+  type MachineHost,
+} from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
 import type { CommandResult } from "@quorate/protocol";
 import {
@@ -78,7 +84,7 @@ export interface NodePorts {
   /** The open etcd port, if any. It is closed when the node closes or fails to start. */
   readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
   /** Returns additional warnings for `status` and `health`. */
-  readonly warnings?: () => readonly string[];
+  readonly warnings?: (quotaBytes: number) => readonly string[];
   readonly observer?: StartOptions<unknown>["observer"];
   /** The application-defined machines that this node runs, by name. */
   readonly machines?: ReadonlyMap<string, MachineCode>;
@@ -218,7 +224,9 @@ function startReplica(
   const peers = options.peers ?? { [id]: address };
   const host = createMachineHost(options.machineVersion, ports.machines, options.thresholds);
   const mayBootstrap = options.seeds === undefined && Object.hasOwn(peers, id);
-  const transport = createTransport({ network, clock, random, logger });
+  // A handshake takes up to five round trips, each of which can approach the election timeout.
+  const linkSettings = { dialTimeoutMs: Math.max(2_000, 5 * raftOptions.electionTimeoutMaxMs) };
+  const transport = createTransport({ network, clock, random, logger, linkSettings });
   const raft = startNode({
     nodeId: id,
     peers,
@@ -256,14 +264,14 @@ function startReplica(
     {
       pid: options.pid,
       isVolatile: options.isVolatile,
-      warnings: ports.warnings,
+      warnings: () => ports.warnings?.(host.store.limits.quotaBytes) ?? [],
       listAlarms: (guard) => alarms.list(guard),
       minRevision: options.minRevision,
       revisionFromClock: options.revisionFromClock,
       address,
       configuredPeers: peers,
       ...raftOptions,
-      limits: { ...defaultServerLimits, ...options.limits },
+      limits: followingQuota({ ...defaultServerLimits, ...options.limits }, host.store),
     },
   );
   acceptor.open((hello, ...rest) =>

@@ -4,6 +4,7 @@ import {
   isUrl,
   type Logger,
   type Network,
+  QuorateError,
   type Random,
   systemClock,
   systemRandom,
@@ -31,7 +32,7 @@ import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
 import { loadMachines } from "./hosting/runner.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
-import { isDedicatedProcess } from "./isolation/tuning.ts";
+import { isDedicatedProcess, memoryLimitBytes, memoryWarnings } from "./isolation/tuning.ts";
 import type { Replica } from "./lifecycle.ts";
 import {
   checkNodeOptions,
@@ -46,6 +47,11 @@ import { retryAtStartup } from "./startupRetry.ts";
 
 /** Implements `join()`. The `quorate` package documents it, and loads this module on the first call. */
 export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
+  if (process.versions.bun !== undefined)
+    throw new QuorateError(
+      "UNSUPPORTED_VERSION",
+      "A node cannot run on Bun. Run it on Node.js, and use connect() on Bun.",
+    );
   const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
   const resolved = resolveJoinOptions(options);
   // A custom network has its own addresses.
@@ -125,6 +131,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       metrics: () => host?.metrics?.() ?? assembled.metrics(),
     });
   };
+  const memory = memoryLimitBytes();
   const ports = { log, network, clock, random, logger, machines, etcd, hold: holdProcess };
   const assembled = await assembleNode(
     {
@@ -136,7 +143,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       renewed: openRoutes,
       stopClient: host?.stopClient,
       onSessionOpened: host?.onSessionOpened,
-      warnings: () => [...delays.warnings(), ...archives.warnings()],
+      warnings: (quota) => [...delays.warnings(), ...archives.warnings(), ...memoryWarnings(quota, memory)],
     },
     node,
   );

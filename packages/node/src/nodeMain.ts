@@ -111,8 +111,10 @@ if (parentPort === null) {
   process.on("disconnect", exit);
   if (!process.connected) exit();
   // A node that is stuck in a loop misses the `disconnect` event, so a second thread checks whether the parent process
-  // is gone.
-  const watchdog = `setInterval(() => process.ppid === ${process.ppid} || process.kill(process.pid, "SIGKILL"), 500)`;
+  // is gone. Windows keeps reporting the id of a dead parent.
+  const check =
+    process.platform === "win32" ? `process.kill(${process.ppid}, 0)` : `process.ppid === ${process.ppid}`;
+  const watchdog = `setInterval(() => { try { if (${check}) return } catch {} process.kill(process.pid, "SIGKILL") }, 500)`;
   new Worker(watchdog, { eval: true });
 }
 (parentPort ?? process).on("message", (batch: Message[]) => link.receive(batch));

@@ -157,14 +157,14 @@ export interface JoinOptions extends CredentialOptions {
   readonly priority?: number;
   /**
    * The leader raises the store revision to this value before the next write, so all new fencing tokens are
-   * higher. Set this option on every node if tokens above the Unix time in microseconds are in use. The option has no
+   * higher. Set this option on every node if tokens above the first revision are in use. The option has no
    * effect once the revision has reached this value. Must be an integer from 0 to 8e15. Default 0.
    */
   readonly minRevision?: number | undefined;
   /**
-   * Makes a new cluster count its revisions and fencing tokens from 1. Otherwise they start at the Unix time in
-   * microseconds, and are therefore higher than the tokens of any earlier cluster. Set this option on every node, and
-   * only for tests and development. Default: true without `dataDir`, and false with it.
+   * Makes a new cluster count its revisions and fencing tokens from 1. Otherwise they start at 100 for each
+   * millisecond since 2026, and are therefore higher than the tokens of any earlier cluster. Set this option on every
+   * node, and only for demonstrations. Default false.
    */
   readonly smallRevisions?: boolean | undefined;
   /**
@@ -440,7 +440,7 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
     pid: process.pid,
     isVolatile: dataDir === undefined,
     minRevision: options.minRevision,
-    revisionFromClock: !(options.smallRevisions ?? dataDir === undefined),
+    revisionFromClock: !options.smallRevisions,
     signal: options.signal,
   };
   if (options.ui && listen === undefined) throw invalidOptions("ui requires a listen address");

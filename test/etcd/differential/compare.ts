@@ -42,7 +42,7 @@ const agrees = (step: Step | undefined): boolean => isDeepStrictEqual(step?.etcd
 /** Stops after the first difference. */
 async function runBoth(operations: readonly Operation[]): Promise<Step[]> {
   await using reference = await startEtcd();
-  await using subject = await startQuorate();
+  await using subject = await startQuorate(true);
   using left = new Session(reference.urls, "etcd");
   using right = new Session(subject.urls, "quorate");
   const steps: Step[] = [];

@@ -362,7 +362,7 @@ describe("a watch on a node", () => {
   });
 
   it("is not ended as slow while it is catching up", async () => {
-    applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions: 100 } });
+    applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions: 100, historyBytes: 2 ** 26 } });
     puts(200, "k", 100_000);
     const wire = connected();
     const id = wire.watch({ from: 101 });

@@ -58,7 +58,7 @@ contexts: [{ name: test, context: { cluster: test, user: test } }]`,
 it("Kubernetes schedules pods and loses nothing across a failover of Quorate", async ({ skip }) => {
   const missing = missingRequirement(["kube-apiserver", "kube-scheduler", "kubectl"], false);
   skip(missing !== undefined, missing);
-  await using nodes = await startNodes();
+  await using nodes = await startNodes(512 * 2 ** 20);
   const { command, kubectl, create, startScheduler, startApiServer } = await controlPlane(nodes.urls);
   const holder = () => kubectl("-n kube-system get lease kube-scheduler -o jsonpath={.spec.holderIdentity}");
   const events = () => kubectl("get events --field-selector involvedObject.name=before -o name");
@@ -110,7 +110,7 @@ it("Kubernetes schedules pods and loses nothing across a failover of Quorate", a
 it("the API server restarts with 100 Secrets of 700 KB", async ({ skip, annotate }) => {
   const missing = missingRequirement(["kube-apiserver", "kubectl"], false);
   skip(missing !== undefined, missing);
-  await using nodes = await startNodes();
+  await using nodes = await startNodes(512 * 2 ** 20);
   const { kubectl, create, startApiServer } = await controlPlane(nodes.urls);
   const apiServer = await startApiServer();
   const names = Array.from({ length: 100 }, (_, index) => `release${100 + index}`);

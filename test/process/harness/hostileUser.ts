@@ -85,7 +85,8 @@ export class HostileUser implements Disposable {
   }
 
   async keyBytes(): Promise<void> {
-    const put = { kind: "put", value: megabyte, format: "bytes", condition: { kind: "none" } } as const;
+    const value = megabyte.subarray(0, 131_072);
+    const put = { kind: "put", value, format: "bytes", condition: { kind: "none" } } as const;
     await this.#until("put", (round) => [execute({ ...put, key: `${this.#target.prefix}${round}` })]);
   }
 
@@ -99,7 +100,11 @@ export class HostileUser implements Disposable {
   }
 
   async connections(): Promise<void> {
-    await this.#partialFrames(Number.POSITIVE_INFINITY, 300_000);
+    await this.#partialFrames(Number.POSITIVE_INFINITY, 12_000);
+  }
+
+  async partialBytes(): Promise<void> {
+    await this.#partialFrames(1_000, 300_000);
   }
 
   /** The node keeps a request that has a large response for as long as the client does not read. */

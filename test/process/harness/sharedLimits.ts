@@ -1,9 +1,11 @@
 /** A cluster with access control and the memory that the Helm chart requests, and the checks for a hostile user. */
+
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, connect } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { defaultStoreLimits } from "@quorate/protocol";
 import { expect } from "vitest";
 import { HostileUser } from "./hostileUser.ts";
 import { RealCluster } from "./realCluster.ts";
@@ -21,14 +23,11 @@ export const chartMiB: number =
   1_024 *
   Number(/memory: (\d+)Gi/.exec(readFileSync(join(root, "deploy/helm/quorate/values.yaml"), "utf8"))?.[1]);
 
-/** The rows of the table of shared limits that have an owner, and the memory column of all rows. */
-export function documentedLimits(): { readonly limits: Limit[]; readonly totalMiB: number } {
+/** The rows of the table of shared limits that have an owner. */
+export function documentedLimits(): Limit[] {
   const text = readFileSync(join(root, "docs/reference/limits.md"), "utf8");
   const table = /## Shared limits.*?\n(\|.*?)\n\n/s.exec(text)?.[1] ?? "";
-  return {
-    limits: [...table.matchAll(/^\|[^|]*`(\w+)`/gm)].map(([, name]) => name as Limit),
-    totalMiB: [...table.matchAll(/(\d+) \|$/gm)].reduce((sum, [, size]) => sum + Number(size), 0),
-  };
+  return [...table.matchAll(/^\|[^|]*`(\w+)`/gm)].map(([, name]) => name as Limit);
 }
 
 export class SharedNode implements AsyncDisposable {
@@ -93,8 +92,8 @@ export class SharedNode implements AsyncDisposable {
   /** Takes the user's share of the limit, and waits until the node reports that. */
   async fill(user: HostileUser, limit: Limit): Promise<void> {
     await user[limit]();
-    // Large responses pause at half of the share.
-    const ratio = limit === "unsentBytes" ? 0.5 : 0.95;
+    // Large responses pause at half of the share, and the node closes stalled uploads.
+    const ratio = limit === "unsentBytes" || limit === "partialBytes" ? 0.5 : 0.95;
     const isFull = async (): Promise<boolean> =>
       ((await this.metrics("limit_usage_ratio"))[limit] ?? 0) >= ratio;
     if (!drained.includes(limit)) await until(`a full share of ${limit}`, isFull, deadline);
@@ -134,6 +133,8 @@ export class SharedNode implements AsyncDisposable {
   }
 
   async check(limit: Limit): Promise<number> {
+    // With the default quota, a user reaches its share of `leaseBytes` before that of `leases`.
+    await this.admin.kv.limit({ quotaBytes: (limit === "leases" ? 4 : 1) * defaultStoreLimits.quotaBytes });
     using user = await this.addUser(limit);
     await this.fill(user, limit);
     await this.expectOthersToWork();

@@ -31,7 +31,7 @@ exports.node = async (quorate, isolations) => {
     };
     const cluster = await quorate.join(options);
     const put = await fetch(`${cluster.node.etcdUrl}/v3/kv/put`, { method: "POST", body: '{"key":"aw=="}' });
-    assert.match((await put.json()).header.revision, /^\d{13}001$/);
+    assert.match((await put.json()).header.revision, /^\d{11,12}01$/);
     await exercise(quorate.connect({ endpoints: [cluster.node.address], requestTimeoutMs }), quorate);
     await exercise(cluster, quorate);
   }

@@ -3,13 +3,16 @@
 import { invalidArgument } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
 
+const epochMs = Date.UTC(2026, 0);
+const revisionsPerMs = 100;
+
 /**
- * Returns the Unix time in microseconds, or `minRevision` if that is higher. Every cluster writes fewer than a million
- * revisions per second, so its revision grows more slowly than the Unix time in microseconds. The result therefore
- * exceeds every fencing token of any cluster that started earlier, however long that cluster has run.
+ * Returns 100 for each millisecond since 2026, or `minRevision` if that is higher. The result exceeds every fencing
+ * token of an earlier cluster, if that cluster wrote fewer than 100,000 revisions per second on average over its life.
+ * It stays below 10^14 until 2057, because Lua prints only 14 digits.
  */
 export function firstRevision(wallMs: number, minRevision: number): number {
-  const revision = Math.max(Math.floor(wallMs) * 1_000, minRevision, 1);
+  const revision = Math.max(Math.floor(wallMs - epochMs) * revisionsPerMs, minRevision, 1);
   if (Number.isInteger(revision) && revision <= maxStartRevision) return revision;
   throw invalidArgument(
     `The first revision must be an integer of at most ${maxStartRevision}, but is ${revision}. ` +

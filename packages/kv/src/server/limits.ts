@@ -1,5 +1,5 @@
 /** Limits on the resources that clients can use on one node. */
-import { maxHttpRequests } from "@quorate/protocol";
+import { defaultStoreLimits, maxHttpRequests, type StoreLimits } from "@quorate/protocol";
 
 export interface ServerLimits {
   /** The maximum number of concurrent client connections. */
@@ -22,6 +22,8 @@ export interface ServerLimits {
   readonly maxEtcdCalls: number;
   /** Bytes of the requests in flight on the etcd port. */
   readonly maxEtcdBytes: number;
+  /** Bytes of incomplete frames on all connections (see `RequestReader`). */
+  readonly maxPartialBytes: number;
   /** How many connections can receive or decode a large frame at once. At the limit, further large frames wait. */
   readonly maxLargeFrames: number;
   /**
@@ -56,19 +58,40 @@ export const defaultServerLimits: ServerLimits = Object.freeze({
   maxRequests: 32_768,
   maxWaitsPerConnection: 32_768,
   maxWaits: 131_072,
-  maxPendingBytes: 128 * 1024 * 1024,
-  maxKeepAliveBytes: 32 * 1024 * 1024,
+  maxPendingBytes: 32 * 1024 * 1024,
+  maxKeepAliveBytes: 8 * 1024 * 1024,
   maxHttpRequests,
   maxEtcdCalls: 16_384,
-  maxEtcdBytes: 64 * 1024 * 1024,
+  maxEtcdBytes: 32 * 1024 * 1024,
+  maxPartialBytes: 64 * 1024 * 1024,
   maxLargeFrames: 16,
   maxWriteWeight: 4 * 1024 * 1024,
   busyBytes: 4 * 1024 * 1024,
-  maxUnsentBytes: 128 * 1024 * 1024,
-  maxRelayedBytes: 64 * 1024 * 1024,
+  maxUnsentBytes: 32 * 1024 * 1024,
+  maxRelayedBytes: 16 * 1024 * 1024,
   maxStalledMs: 10_000,
   maxSessionsPerBatch: 256,
   maxBatchesInFlight: 2,
   maxWatchesPerConnection: 65_536,
   maxWatches: 131_072,
 });
+
+const bufferLimits = [
+  "maxPendingBytes",
+  "maxKeepAliveBytes",
+  "maxEtcdBytes",
+  "maxPartialBytes",
+  "maxUnsentBytes",
+  "maxRelayedBytes",
+] as const;
+const maxBufferFactor = 4;
+
+/** Returns limits whose buffer sizes grow with a raised quota, so that the quota alone sizes a node. */
+export function followingQuota(limits: ServerLimits, store: { readonly limits: StoreLimits }): ServerLimits {
+  const factor = (): number =>
+    Math.min(maxBufferFactor, Math.max(1, store.limits.quotaBytes / defaultStoreLimits.quotaBytes));
+  const following = { ...limits };
+  for (const name of bufferLimits)
+    Object.defineProperty(following, name, { get: () => Math.floor(limits[name] * factor()) });
+  return following;
+}

@@ -23,6 +23,7 @@ import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from 
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
+import { memoryLimitBytes, neededMemoryBytes } from "../isolation/tuning.ts";
 import { type AlarmScan, alarmMetric, firstQueueKey, queueRoot } from "../jobs/jobAlarms.ts";
 import { readSchedules, scheduleMetrics } from "../jobs/scheduleMetrics.ts";
 import { selectNames } from "../jobs/userData.ts";
@@ -226,6 +227,12 @@ export class NodeMetrics {
       },
       gauge("store_used_bytes", "Bytes that count towards the quota", bytes + leaseBytes),
       gauge("store_quota_bytes", "The quota of the store", limits.quotaBytes),
+      gauge(
+        "memory_needed_bytes",
+        "The memory that this node needs with a full quota",
+        neededMemoryBytes(limits.quotaBytes),
+      ),
+      gauge("memory_limit_bytes", "The memory of this node's container or host", memoryLimitBytes()),
       {
         name: "server_request_duration_seconds",
         kind: "histogram",

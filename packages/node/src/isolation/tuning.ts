@@ -3,13 +3,37 @@
 import { totalmem } from "node:os";
 import { setFlagsFromString } from "node:v8";
 
+const MiB = 2 ** 20;
+
 /**
  * Returns the heap limit for a node with its own heap. Keys and many small values are on the heap, and the quota can
  * be raised while the node runs, so the limit follows the machine's memory instead of V8's maximum of 4 GiB.
  */
 export function heapLimitMiB(): number {
-  const memory = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  return Math.floor((0.75 * memory) / 2 ** 20);
+  return Math.floor((0.75 * memoryLimitBytes()) / MiB);
+}
+
+/** Returns the memory of the container, or else of the machine. */
+export function memoryLimitBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+}
+
+/** Returns the peak memory of a node with a full quota. See "Memory" in the embedding guide for the measurements. */
+export function neededMemoryBytes(quotaBytes: number): number {
+  return 128 * MiB + 4 * quotaBytes;
+}
+
+/** Warns before the store fills, because all replicas hold the same data and would be killed together. */
+export function memoryWarnings(quotaBytes: number, limitBytes: number): string[] {
+  const neededBytes = neededMemoryBytes(quotaBytes);
+  if (neededBytes <= limitBytes) return [];
+  const [quota, needed, limit] = [quotaBytes, neededBytes, limitBytes].map((bytes) =>
+    Math.round(bytes / MiB),
+  );
+  return [
+    `With a full quota of ${quota} MiB, this node needs ${needed} MiB of memory, but its container or host has ${limit} MiB. ` +
+      "Add memory, or lower quotaBytes with kv.limit() or quorate limits.",
+  ];
 }
 
 /**

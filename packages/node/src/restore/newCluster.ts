@@ -5,7 +5,7 @@
  * - The new cluster gets a new id, so that old clients cannot mistake it for the old cluster. The old sessions end,
  *   except for aliased sessions (etcd leases). An aliased session continues with a full TTL, because etcd clients use
  *   its attached keys as locks.
- * - The revision rises to the Unix time in microseconds, so that new fencing tokens are higher than all old ones.
+ * - The revision rises to that of a new cluster, so that new fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
 
@@ -63,7 +63,7 @@ export interface NewClusterOptions {
   /** The time from which the new cluster's first revision is computed. Default: the current time. */
   readonly now?: Date;
   /**
-   * A lower bound for the first revision. Required if the Unix time in microseconds is not above the store's revision.
+   * A lower bound for the first revision. Required if that of a new cluster is not above the store's revision.
    */
   readonly minRevision?: number | undefined;
   readonly onProgress?: OnProgress | undefined;

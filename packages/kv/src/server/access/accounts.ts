@@ -14,6 +14,7 @@ export type Resource =
   | "requests"
   | "requestBytes"
   | "keepAliveBytes"
+  | "partialBytes"
   | "waits"
   | "watches"
   | "httpRequests"
@@ -28,6 +29,7 @@ const resources: Record<Resource, readonly [noun: string, limit: keyof ServerLim
   requests: ["requests in flight", "maxRequests"],
   requestBytes: ["bytes of requests in flight", "maxPendingBytes"],
   keepAliveBytes: ["bytes of keep-alives in flight", "maxKeepAliveBytes"],
+  partialBytes: ["bytes of incomplete frames", "maxPartialBytes"],
   waits: ["requests that wait for a change", "maxWaits"],
   watches: ["watches", "maxWatches"],
   httpRequests: ["HTTP requests in progress", "maxHttpRequests"],
@@ -44,8 +46,8 @@ interface Pool {
   /** Less than `limit` if the process has few file descriptors. The listener then enforces the total. */
   portLimit: number;
   used: number;
-  /** The part of `used` that users hold above their shares. */
-  excess: number;
+  /** The users who held more than their share at their last change. */
+  readonly greedy: Set<Account>;
 }
 
 /** A watch or a waiting request counts once more for each of this many bytes in its range or name. */
@@ -97,10 +99,10 @@ export class Account {
   /** Returns why the caller cannot have more of `resource`, if it cannot. See `Pool.portLimit`. */
   refusal(resource: Resource, portLimit?: number): string | undefined {
     const pool = this.#pools[resource];
-    if (portLimit !== undefined) pool.portLimit = Math.min(pool.limit, portLimit);
+    if (portLimit !== undefined) pool.portLimit = portLimit;
     if (pool.used >= pool.limit)
       return `This node has reached its limit of ${pool.limit} ${resources[resource][0]}.`;
-    const share = this.share < 1 ? Math.ceil(pool.portLimit * this.share) : pool.limit;
+    const share = this.share < 1 ? Math.ceil(Math.min(pool.limit, pool.portLimit) * this.share) : pool.limit;
     if (this.held[resource] < share) return undefined;
     return `The user "${this.user}" has reached its share of ${share} ${resources[resource][0]} on this node.`;
   }
@@ -113,12 +115,11 @@ export class Account {
   /** Adds `amount`, which is negative when the caller gives something back. */
   add(resource: Resource, amount: number): void {
     const pool = this.#pools[resource];
-    const before = this.held[resource];
-    this.held[resource] = before + amount;
+    this.held[resource] += amount;
     pool.used += amount;
     if (this.user === undefined) return;
-    const share = Math.ceil(pool.limit * userShare);
-    pool.excess += Math.max(share, before + amount) - Math.max(share, before);
+    if (this.held[resource] > pool.limit * userShare) pool.greedy.add(this);
+    else pool.greedy.delete(this);
   }
 
   /** Returns how much of `resource` all callers together hold. */
@@ -128,7 +129,9 @@ export class Account {
 
   /** Like `total`, but counts each user only up to its share. */
   totalWithinShares(resource: Resource): number {
-    const { used, excess } = this.#pools[resource];
+    const { used, greedy, limit } = this.#pools[resource];
+    let excess = 0;
+    for (const { held } of greedy) excess += Math.max(0, held[resource] - Math.ceil(limit * userShare));
     return used - excess;
   }
 }
@@ -146,10 +149,14 @@ export class Accounts {
   constructor(store: StoreState, limits: ServerLimits) {
     this.#store = store;
     this.#limits = limits;
-    this.#pools = eachResource((name) => {
-      const limit = limits[resources[name][1]];
-      return { limit, portLimit: limit, used: 0, excess: 0 };
-    });
+    this.#pools = eachResource((name) => ({
+      get limit() {
+        return limits[resources[name][1]];
+      },
+      portLimit: Number.POSITIVE_INFINITY,
+      used: 0,
+      greedy: new Set(),
+    }));
     this.node = new Account(this.#pools, limits);
   }
 
@@ -189,7 +196,8 @@ export class Accounts {
   report(): { name: string; used: number; ratio: number; warning: string | undefined }[] {
     const local = eachResource((name): LimitUsage => {
       const users = new Map([...this.#users].map(([id, { held }]) => [id, held[name]]));
-      const { portLimit: limit, used } = this.#pools[name];
+      const { portLimit, used } = this.#pools[name];
+      const limit = Math.min(this.#pools[name].limit, portLimit);
       return {
         name,
         limit,

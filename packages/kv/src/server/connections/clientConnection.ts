@@ -123,7 +123,8 @@ export class ClientConnection {
     this.#reader = new RequestReader({
       clock,
       queue: this.#queue("io"),
-      largeFrames: account.largeFrames,
+      account,
+      sendReceipt: () => channel.sendReceipt?.(),
       take: (request) => this.#take(request),
       close,
     });
@@ -142,6 +143,7 @@ export class ClientConnection {
     channel.open({
       readable: (read) => this.#reader.readable(read),
       frame: (bytes) => this.#reader.frame(bytes),
+      progress: () => unsent.progressed(this.#writer),
       closed: (_cause, reason) => {
         // A connection that is closing still takes a place in the listener, so it counts until now.
         account.add("connections", -1);

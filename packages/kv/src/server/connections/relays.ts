@@ -106,6 +106,7 @@ export class Relays {
         to.send(new Uint8Array(bytes));
         this.#enforceLimit(relay);
       },
+      progress: () => to.sendReceipt?.(),
       closed: (_cause, reason) => {
         relay.account.add("connections", -1);
         this.#end(relay, reason);

@@ -9,17 +9,21 @@ import type { Cancel, Clock } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
 import type { WorkQueue } from "@quorate/raft";
 import { requestsIn } from "@quorate/transport/links";
-import type { Semaphore } from "../semaphore.ts";
+import type { Account } from "../access/accounts.ts";
 
 export interface ReaderPorts {
   readonly clock: Clock;
   readonly queue: WorkQueue;
-  /** Limits how many connections of the node hold a large frame in memory. */
-  readonly largeFrames: Semaphore;
+  readonly account: Account;
+  readonly sendReceipt: () => void;
   readonly take: (request: Request) => void;
   readonly close: (reason: string) => void;
 }
 
+/** The start of a frame is always accepted, so that small requests never fail because of other connections. */
+const uncountedBytes = 16_384;
+/** What a connection can have read when it waits for its turn to send a large frame. `largeFrames` bounds the rest. */
+const maxCountedBytes = 131_072;
 const largeFrameBytes = 65_536;
 /** No client sends a frame of half this size. Only peers need the transport's larger limit. */
 const maxFrameBytes = 4_194_304;
@@ -27,13 +31,15 @@ const maxFrameBytes = 4_194_304;
  * While other connections wait to send a large frame, the current sender must deliver this many bytes every
  * `largeFrameTimeoutMs`. A slower sender is disconnected.
  */
-const minProgressBytes = 262_144;
+const minProgressBytes = 65_536;
 const largeFrameTimeoutMs = 3_000;
+const receiptIntervalMs = 200;
 
 export class RequestReader {
   readonly #ports: ReaderPorts;
   #isReadDue = false;
   #partialBytes = 0;
+  #countedBytes = 0;
   #holdsSlot = false;
   #cancelTimeout: Cancel | undefined;
   #isClosed = false;
@@ -46,14 +52,15 @@ export class RequestReader {
   readable(read: () => number): void {
     if (this.#isReadDue) return;
     this.#isReadDue = true;
-    const { queue, largeFrames, close } = this.#ports;
+    const { queue, account, close } = this.#ports;
     queue.add(() => {
       this.#isReadDue = false;
       this.#partialBytes = read();
+      this.#count();
       if (this.#partialBytes > maxFrameBytes) close(`a frame is larger than ${maxFrameBytes} bytes`);
       if (this.#partialBytes <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
       this.#holdsSlot = true;
-      largeFrames.acquire(1, queue);
+      if (!account.largeFrames.acquire(1, queue)) this.#sendReceipts();
       queue.add(() => this.#startTimeout());
     });
   }
@@ -75,16 +82,37 @@ export class RequestReader {
 
   close(): void {
     this.#isClosed = true;
+    this.#count();
     this.#releaseSlot();
   }
 
+  /** A frame that has been counted once may finish, so that some uploads make progress at the limit. */
+  #count(): void {
+    const { account, close } = this.#ports;
+    const bytes = this.#isClosed || this.#partialBytes <= uncountedBytes ? 0 : maxCountedBytes;
+    if (bytes === this.#countedBytes) return;
+    const refusal = bytes > 0 ? account.refusal("partialBytes") : undefined;
+    if (refusal !== undefined) close(refusal);
+    else {
+      account.add("partialBytes", bytes - this.#countedBytes);
+      this.#countedBytes = bytes;
+    }
+  }
+
+  /** The node does not read a connection that waits for its turn, so it cannot answer the client's probes. */
+  #sendReceipts(): void {
+    this.#ports.sendReceipt();
+    this.#cancelTimeout = this.#ports.clock.after(receiptIntervalMs, () => this.#sendReceipts());
+  }
+
   #startTimeout(): void {
+    this.#cancelTimeout?.();
     if (!this.#holdsSlot) return;
-    const { clock, largeFrames, close } = this.#ports;
+    const { clock, account, close } = this.#ports;
     const expectedBytes = this.#partialBytes + minProgressBytes;
     this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
       // If input is waiting to be read, this node caused the delay, not the client.
-      if (largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
+      if (account.largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
         close(`a large frame made too little progress in ${largeFrameTimeoutMs} ms`);
       else this.#startTimeout();
     });
@@ -95,6 +123,6 @@ export class RequestReader {
     this.#holdsSlot = false;
     this.#cancelTimeout?.();
     // Queue the release, so that it runs after the slot is granted and after the frame is decoded.
-    this.#ports.queue.add(() => this.#ports.largeFrames.release(1));
+    this.#ports.queue.add(() => this.#ports.account.largeFrames.release(1));
   }
 }
