@@ -11,6 +11,7 @@ import {
   type Hello,
   type Listener,
   type Network,
+  onAbort,
   QuorateError,
   type Refusal,
 } from "@quorate/base";
@@ -145,7 +146,7 @@ export class SimulatedNetwork {
         if (isSettled) return;
         isSettled = true;
         cancelTimer();
-        options.signal.removeEventListener("abort", aborted);
+        removeListener();
         run();
       };
       const fail = (why: string): void =>
@@ -157,11 +158,11 @@ export class SimulatedNetwork {
       const cancelTimer = process.clock.after(options.timeoutMs, () =>
         fail(`no response within ${options.timeoutMs} ms`),
       );
+      const removeListener = onAbort(options.signal, aborted);
       if (options.signal.aborted) {
         aborted();
         return;
       }
-      options.signal.addEventListener("abort", aborted, { once: true });
       const attempt = { process, host, address, hello: { ...hello } };
       this.request(attempt, {
         isWanted: () => !isSettled,

@@ -14,6 +14,7 @@ import {
   ConnectionRefusedError,
   type DialOptions,
   type Hello,
+  onAbort,
   QuorateError,
   timers,
 } from "@quorate/base";
@@ -82,11 +83,11 @@ export async function dialWebSocket(
   });
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
-  const onAbort = (): void => {
+  const aborted = (): void => {
     abort.abort(new QuorateError("ABORTED", `The connection attempt to ${address} was aborted.`));
   };
-  if (signal.aborted) onAbort();
-  signal.addEventListener("abort", onAbort, { once: true });
+  if (signal.aborted) aborted();
+  const removeListener = onAbort(signal, aborted);
   // The time of a DNS lookup does not count. It has its own limit, and a retry would only queue behind it.
   let isResolving = false;
   const timer = timers.setTimeout(
@@ -102,7 +103,7 @@ export async function dialWebSocket(
   } finally {
     agent.destroy(); // This does not close an upgraded socket, which has left the pool.
     timers.clearTimeout(timer);
-    signal.removeEventListener("abort", onAbort);
+    removeListener();
   }
 }
 
@@ -159,12 +160,12 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
     });
     let answer: IncomingMessage | undefined;
     const end = (error: unknown): void => {
-      signal.removeEventListener("abort", onAbort);
+      signal.removeEventListener("abort", aborted);
       webSocket.terminate();
       reject(error);
     };
-    const onAbort = (): void => end(signal.reason);
-    signal.addEventListener("abort", onAbort, { once: true });
+    const aborted = (): void => end(signal.reason);
+    signal.addEventListener("abort", aborted, { once: true });
     // This event listener stays attached after a failure, because `terminate` emits another error.
     webSocket.on("error", (error) => end(failed(address, error.message, error)));
     webSocket.on("unexpected-response", (_request, response) => {
@@ -181,7 +182,7 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
         end(anchors);
         return;
       }
-      signal.removeEventListener("abort", onAbort);
+      signal.removeEventListener("abort", aborted);
       webSocket.removeAllListeners("error");
       const stopWatching = options.credentials.onRevoked(anchors, (reason) => channel.close(reason));
       const channel = new WebSocketChannel(
