@@ -18,7 +18,7 @@ const html = '<img src="x" onerror="console.log(1)">';
 const problems: string[] = [];
 let supervisor: SupervisorProcess;
 let nodes: readonly SupervisedNode[];
-/** Nodes with production defaults. Those of `quorate cluster` have small revisions. */
+/** Nodes with production defaults. */
 let production: Awaited<ReturnType<typeof join>>[] = [];
 let dataDir: string | undefined;
 let browser: Browser;
