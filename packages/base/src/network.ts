@@ -45,6 +45,8 @@ export interface Channel {
   sendReceipt?(): void;
   /** Bytes passed to `send` that have not reached the operating system yet. */
   readonly bufferedBytes: number;
+  /** True once a FIN or RST has ended the channel although neither side called `close`, as when a process dies. */
+  readonly isBroken?: boolean;
   /** Closes the channel and sends `reason` (at most 120 bytes) to the other side. Idempotent. */
   close(reason: string): void;
   /** Call this after `close` to discard unsent frames at once, instead of waiting for the other side to read them. */

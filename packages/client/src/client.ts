@@ -50,9 +50,9 @@ import { createShards } from "./recipes/shards/shards.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
 import { type CallContext, CallTracker, callOptions } from "./rpc/context.ts";
 import { type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
-import { Router } from "./rpc/router.ts";
+import { Router, type RouterPorts } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
-import { type SessionListener, SessionWriter } from "./session/sessionWriter.ts";
+import { SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter, type Writer } from "./session/writer.ts";
 import { Supervisor } from "./supervision/supervisor.ts";
 
@@ -65,7 +65,8 @@ export interface ClusterPorts {
   readonly hold?: (() => Cancel) | undefined;
   /** The default `holder` of leases and recipes. See `processHolder`. */
   readonly holder?: string | undefined;
-  readonly onSessionOpened?: SessionListener | undefined;
+  /** See `processLifeline`. */
+  readonly lifeline?: ((logger: Logger) => string | undefined) | undefined;
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {
@@ -124,11 +125,12 @@ function rawMethods(ports: RequestPorts, writer: Writer): ClientCluster["raw"] {
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
   const { clock, logger, hold = () => () => {}, holder = "" } = ports;
   const { requestTimeoutMs, sessionTtlMs, preferredEndpoint } = options;
-  const router = new Router(ports, { ...options, preferred: preferredEndpoint, limits });
+  const clientId = clientIdFor(options, ports.random);
+  const router = new Router({ ...ports, clientId }, { ...options, preferred: preferredEndpoint, limits });
   const calls = new CallTracker(clock, maxCalls, hold);
   const retrier = new Retrier(router);
   const losses = new SessionLossReporter(clock, logger);
-  const sessions = createSessionWriter({ ...ports, retrier, router }, options, losses);
+  const sessions = createSessionWriter({ ...ports, retrier, router, clientId }, options, losses);
   const writer = sessions ?? sessionlessWriter(retrier);
   const watches = new Watches({ router, clock, logger, hold, requestTimeoutMs });
   const closeHooks = new CloseHooks(clock);
@@ -201,14 +203,21 @@ async function closeClient(cluster: ClientCluster, given: StopOptions | undefine
   await cluster.stop(closedReason);
 }
 
+function clientIdFor({ session, failureDetector }: ClusterOptions, random: Random): string | undefined {
+  if (!session || failureDetector !== "connection") return undefined;
+  return Array.from({ length: 4 }, () => random.uint32().toString(16)).join("-");
+}
+
 function createSessionWriter(
-  ports: ConstructorParameters<typeof SessionWriter>[0],
-  { session, sessionTtlMs: ttlMs, requestTimeoutMs }: ClusterOptions,
+  ports: ClusterPorts & RouterPorts & { readonly retrier: Retrier; readonly router: Router },
+  { failureDetector, session, sessionTtlMs: ttlMs, requestTimeoutMs }: ClusterOptions,
   losses: SessionLossReporter,
 ): SessionWriter | undefined {
   if (!session) return undefined;
+  const { lifeline, logger, clientId } = ports;
+  const detectorIds = () => (failureDetector === "ttl" ? {} : { lifeline: lifeline?.(logger), clientId });
   return new SessionWriter(
-    ports,
+    { ...ports, detectorIds },
     { ttlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
     losses,
   );

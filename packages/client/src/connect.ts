@@ -6,6 +6,7 @@ import { withClientVariables } from "./environment.ts";
 import { processHolder } from "./lease/options.ts";
 import { checkOptions, resolveClientOptions } from "./options.ts";
 import { holdProcess } from "./rpc/context.ts";
+import { processLifeline } from "./session/lifeline.ts";
 
 /**
  * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first
@@ -24,7 +25,7 @@ export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Clus
     options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls, expectsTls });
   const { clock = systemClock(), random = systemRandom() } = options;
   return createCluster(
-    { network, clock, random, logger, hold: holdProcess, holder: processHolder() },
+    { network, clock, random, logger, hold: holdProcess, holder: processHolder(), lifeline: processLifeline },
     resolved,
   );
 }

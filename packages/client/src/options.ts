@@ -192,6 +192,7 @@ export const clientSettings: OptionSet<ClientOptions, keyof ClientOptions> = opt
   requestTimeoutMs: withDefault(number(1, maxRequestTimeoutMs), 5_000),
   sessionTtlMs: withDefault(integer(1, maxSessionTtlMs), defaultSessionTtlMs),
   session: withDefault(boolean, true),
+  failureDetector: withDefault(oneOf(["witness", "connection", "ttl"]), "witness"),
   followUnrelatedCluster: withDefault(boolean, false),
 });
 
@@ -470,13 +471,22 @@ export interface ResolvedClientOptions {
   readonly requestTimeoutMs: number;
   readonly sessionTtlMs: number;
   readonly session: boolean;
+  readonly failureDetector?: ClientOptions["failureDetector"];
   readonly followUnrelatedCluster?: boolean;
 }
 
 /** Ignores the other options of `connect()`. */
 export function resolveClientOptions(options: ClientOptions): ResolvedClientOptions {
-  const { endpoints, requestTimeoutMs, sessionTtlMs, session, followUnrelatedCluster } = options;
-  const given = { endpoints, requestTimeoutMs, sessionTtlMs, session, followUnrelatedCluster };
+  const { endpoints, requestTimeoutMs, sessionTtlMs, session, failureDetector, followUnrelatedCluster } =
+    options;
+  const given = {
+    endpoints,
+    requestTimeoutMs,
+    sessionTtlMs,
+    session,
+    failureDetector,
+    followUnrelatedCluster,
+  };
   const parsed = parseOptions(clientSettings, given, "connect()");
   const trimmed = [...new Set(parsed.endpoints.map((each) => each.replace(/\/$/, "")))];
   return Object.freeze({ ...parsed, endpoints: Object.freeze(trimmed) });

@@ -25,15 +25,17 @@ import type { Cluster, TransferResult } from "@quorate/client";
 import {
   type ClientCluster,
   type ClusterOptions,
+  type ClusterPorts,
   createCluster,
-  type SessionListener,
 } from "@quorate/client/internal";
 import {
   createClientServer,
   createMachineHost,
   defaultServerLimits,
   followingQuota,
+  type Lifelines,
   type MachineHost,
+  type WitnessPorts,
 } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
 import type { CommandResult } from "@quorate/protocol";
@@ -74,8 +76,9 @@ export interface NodePorts {
   readonly hold?: () => Cancel;
   /** See `ClusterPorts`. */
   readonly holder?: string;
-  /** Observes the sessions of the embedded client. */
-  readonly onSessionOpened?: SessionListener | undefined;
+  readonly lifeline?: ClusterPorts["lifeline"];
+  /** Makes the node a witness for the processes on its host. A closing node waits for `saved`. */
+  readonly lifelines?: Lifelines & { readonly saved?: Promise<void> };
   /**
    * Stops the application's client. Used if that client runs in another thread. The node keeps serving until the client
    * has stopped.
@@ -218,6 +221,7 @@ function startReplica(
   ports: NodePorts,
   options: NodeOptions,
   { acceptor, address, joins, listeners }: Endpoints,
+  witness: WitnessPorts | undefined,
 ): Replica {
   const { clock, random, logger, network, log, observer, wrap } = ports;
   const { id, raft: raftOptions, autopilot } = options;
@@ -259,12 +263,15 @@ function startReplica(
     },
   );
   const alarms = new AlarmScan({ host, clock });
-  const server = createClientServer(
-    { node: raft, host, membership, network, clock, logger },
+  const server: Replica["server"] = createClientServer(
+    { node: raft, host, membership, witness, network, clock, logger },
     {
       pid: options.pid,
       isVolatile: options.isVolatile,
-      warnings: () => ports.warnings?.(host.store.limits.quotaBytes) ?? [],
+      warnings: () => [
+        ...(ports.warnings?.(host.store.limits.quotaBytes) ?? []),
+        ...(server.witness?.warnings() ?? []),
+      ],
       listAlarms: (guard) => alarms.list(guard),
       minRevision: options.minRevision,
       revisionFromClock: options.revisionFromClock,
@@ -280,25 +287,34 @@ function startReplica(
   return { raft, host, server, alarms };
 }
 
-function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
-  const { clock, random, logger, network, hold, holder, renew } = ports;
-  const { acceptor, address, loopback, listeners } = listening;
-  const { id, peers = {}, seeds } = options;
-  const replica = startReplica(ports, options, listening);
-  const endpoints = endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]);
-  const clientFor = (caller: Caller, onSessionOpened?: SessionListener): ClientCluster => {
-    const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
-    return createCluster(
-      { network: limited, clock, random, logger, hold, holder, onSessionOpened },
-      local.options,
-    );
-  };
-  const local: LocalEndpoint = {
-    options: { ...options.client, endpoints, preferredEndpoint: address },
+function localEndpoint(
+  { clock, random, logger, network, hold, holder, lifeline }: NodePorts,
+  { client, peers = {}, seeds }: NodeOptions,
+  { acceptor, address, loopback }: Endpoints,
+): LocalEndpoint {
+  const endpoints = endpointsOf(address, [...Object.values(peers), ...(seeds?.endpoints ?? [])]);
+  const options = { ...client, endpoints, preferredEndpoint: address };
+  return {
+    options,
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
-    clientFor,
+    clientFor(caller) {
+      const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
+      return createCluster({ network: limited, clock, random, logger, hold, holder, lifeline }, options);
+    },
   };
-  const client = clientFor({ kind: "peer" }, ports.onSessionOpened);
+}
+
+function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
+  const { clock, random, logger, network, renew, lifelines } = ports;
+  const { address, listeners } = listening;
+  const { id, peers = {}, seeds } = options;
+  const local = localEndpoint(ports, options, listening);
+  const client = local.clientFor({ kind: "peer" });
+  const witness: WitnessPorts | undefined = lifelines && {
+    lifelines,
+    submit: (proposal) => client.raw.request({ kind: "execute", proposal }),
+  };
+  const replica = startReplica(ports, options, listening, witness);
   const lifecycle: NodeLifecycle = new NodeLifecycle(
     {
       clock,
@@ -311,7 +327,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
             session: false,
             followUnrelatedCluster: false,
             clusterId,
-            endpoints: [...new Set([...endpoints.slice(1), ...more])],
+            endpoints: [...new Set([...local.options.endpoints.slice(1), ...more])],
           },
         ),
       renew:
@@ -319,7 +335,12 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
         renew &&
         (async () => {
           const changed = await renew(lifecycle.replica.raft.member);
-          const empty = startReplica({ ...ports, ...changed }, options, { ...listening, joins: undefined });
+          const empty = startReplica(
+            { ...ports, ...changed },
+            options,
+            { ...listening, joins: undefined },
+            witness,
+          );
           ports.renewed?.(empty);
           return empty;
         }),
@@ -328,7 +349,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
         if (ports.stopClient !== undefined) await ports.stopClient(reason, hasFailed);
         await client.stop(reason, hasFailed);
       },
-      closeListeners: () => Promise.all(listeners.map((listener) => listener.close())),
+      closeListeners: () => Promise.all([...listeners.map((listener) => listener.close()), lifelines?.saved]),
     },
     { ...options.client, ...options.raft, address, peers, votes: seeds?.votes ?? true },
     replica,

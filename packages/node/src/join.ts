@@ -9,7 +9,7 @@ import {
   systemClock,
   systemRandom,
 } from "@quorate/base";
-import { type ClusterMetrics, holdProcess, processHolder } from "@quorate/client/internal";
+import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
 import { incarnationOf, type LogStore, type MemberId, type NodeId } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory } from "@quorate/storage";
@@ -34,6 +34,7 @@ import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess, memoryLimitBytes, memoryWarnings } from "./isolation/tuning.ts";
 import type { Replica } from "./lifecycle.ts";
+import { HostLifelines } from "./lifelines.ts";
 import {
   checkNodeOptions,
   type JoinOptions,
@@ -41,7 +42,6 @@ import {
   type ResolvedJoin,
   resolveJoinOptions,
 } from "./options.ts";
-import { expireDeadSessions, sessionRecorder, takeDeadSessions } from "./previousProcess.ts";
 import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
@@ -60,10 +60,9 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
 }
 
 function start(options: JoinSettings, resolved: ResolvedJoin): Promise<NodeCluster> {
-  const { isolation, node, dataDir, hasPeers } = resolved;
+  const { isolation, node } = resolved;
   const logger = guardLogger(options.logger);
-  const onSessionOpened = dataDir === undefined || hasPeers ? undefined : sessionRecorder(dataDir, logger);
-  if (isolation === "inline") return runNode(options, { onSessionOpened });
+  if (isolation === "inline") return runNode(options);
   const network = networkOf(options, { logger });
   const ports = {
     network,
@@ -72,8 +71,9 @@ function start(options: JoinSettings, resolved: ResolvedJoin): Promise<NodeClust
     logger,
     hold: holdProcess,
     holder: processHolder(),
+    lifeline: processLifeline,
   };
-  return runIsolated({ ...options, isolation }, { ...ports, onSessionOpened }, node.listen !== undefined);
+  return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
 }
 
 /** Converts the URL objects in `machines` to strings, because a URL object cannot be copied to another thread. */
@@ -82,8 +82,8 @@ function withCloneableMachines(options: JoinSettings): JoinSettings {
   return { ...options, machines: options.machines.map((each) => (isUrl(each) ? each.href : each)) };
 }
 
-/** The application's client. Only an isolated node needs `stopClient` and `metrics`. */
-interface HostClient extends Pick<NodePorts, "stopClient" | "onSessionOpened"> {
+/** The application's client, if the node is isolated. */
+interface HostClient extends Pick<NodePorts, "stopClient"> {
   metrics?(): ClusterMetrics | undefined;
 }
 
@@ -112,7 +112,8 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       attempt: () => openStorage(dataDir, nodeId, random, logger),
     },
   );
-  const dead = dataDir === undefined ? [] : await takeDeadSessions(dataDir, logger);
+  const lifelines = new HostLifelines(logger);
+  if (dataDir !== undefined) await lifelines.load(dataDir);
   const delays = delayMonitor(resolved, logger);
   const archives = new RejoinArchives(dataDir, logger);
   await archives.refresh();
@@ -132,7 +133,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
     });
   };
   const memory = memoryLimitBytes();
-  const ports = { log, network, clock, random, logger, machines, etcd, hold: holdProcess };
+  const ports = { log, network, clock, random, logger, machines, etcd, lifelines, hold: holdProcess };
   const assembled = await assembleNode(
     {
       ...ports,
@@ -142,13 +143,12 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       }),
       renewed: openRoutes,
       stopClient: host?.stopClient,
-      onSessionOpened: host?.onSessionOpened,
+      lifeline: processLifeline,
       warnings: (quota) => [...delays.warnings(), ...archives.warnings(), ...memoryWarnings(quota, memory)],
     },
     node,
   );
   openRoutes(assembled);
-  if (dead.length > 0) expireDeadSessions(assembled, dead, shared);
   if (dataDir !== undefined) logBootstrap(assembled, log, resolve(dataDir), logger);
   // Do not monitor delays if the node has a custom network, clock or random source. The monitor's warnings recommend
   // isolation, which such a node cannot use.

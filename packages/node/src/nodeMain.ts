@@ -13,6 +13,8 @@ import { runNode } from "./join.ts";
 const statusIntervalMs = 50;
 /** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */
 const stopClientTimeoutMs = 2_000;
+/** How long a child process outlives its host, to notice the death and to report it. */
+const linger = { stepMs: 20, maxMs: 450 };
 
 let running: AssembledNode;
 let hostMetrics: ClusterMetrics | undefined;
@@ -62,7 +64,7 @@ const methods: NodeMethods = {
 
 const link = new Link<HostMethods>((batch) => {
   if (parentPort !== null) parentPort.postMessage(batch);
-  else process.send?.(batch, (error: Error | null) => error && exit());
+  else process.send?.(batch, (error: Error | null) => error && void exit());
 }, methods);
 
 function stopClient(reason: string, hasFailed: boolean): Promise<void> {
@@ -95,10 +97,15 @@ function log(level: keyof Logger): (fields: LogFields, message: string) => void 
 }
 
 /**
- * Ends this process with SIGKILL, because `process.exit` would hang if the disk does not respond. The data directory
- * stays valid no matter when the process is killed.
+ * Ends this process after its witness has ended the sessions of the dead host. Uses SIGKILL, because `process.exit`
+ * would hang if the disk does not respond. The data directory stays valid no matter when the process is killed.
  */
-function exit(): void {
+async function exit(): Promise<void> {
+  const endMs = performance.now() + linger.maxMs;
+  for (let idleSteps = 0; idleSteps < 3 && performance.now() < endMs; ) {
+    await sleep(linger.stepMs);
+    if (!running?.server.witness?.pendingReports) idleSteps += 1;
+  }
   process.kill(process.pid, "SIGKILL");
 }
 
@@ -109,12 +116,12 @@ if (parentPort === null) {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"]) process.on(signal, () => {});
   // The operating system closes the IPC channel when the host exits, even after a crash.
   process.on("disconnect", exit);
-  if (!process.connected) exit();
+  if (!process.connected) void exit();
   // A node that is stuck in a loop misses the `disconnect` event, so a second thread checks whether the parent process
   // is gone. Windows keeps reporting the id of a dead parent.
   const check =
     process.platform === "win32" ? `process.kill(${process.ppid}, 0)` : `process.ppid === ${process.ppid}`;
-  const watchdog = `setInterval(() => { try { if (${check}) return } catch {} process.kill(process.pid, "SIGKILL") }, 500)`;
+  const watchdog = `setInterval(() => { try { if (${check}) return } catch {} setTimeout(() => process.kill(process.pid, "SIGKILL"), ${linger.maxMs}) }, 500)`;
   new Worker(watchdog, { eval: true });
 }
 (parentPort ?? process).on("message", (batch: Message[]) => link.receive(batch));

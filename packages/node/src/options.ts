@@ -190,6 +190,8 @@ export interface JoinOptions extends CredentialOptions {
    * election timeout (`electionTimeoutMs.max`). Default 15,000.
    */
   readonly sessionTtlMs?: number;
+  /** What ends the sessions of the returned client if its process dies, as for `connect()`. Default witness. */
+  readonly failureDetector?: "witness" | "connection" | "ttl" | undefined;
   /** Lets the returned client switch to an unrelated cluster, as for `connect()`. Default false. */
   readonly followUnrelatedCluster?: boolean | undefined;
   /** Replaces the WebSocket network, for tests. */
@@ -378,6 +380,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
   machines: unchecked,
   requestTimeoutMs: client.requestTimeoutMs,
   sessionTtlMs: client.sessionTtlMs,
+  failureDetector: client.failureDetector,
   followUnrelatedCluster: client.followUnrelatedCluster,
   ...portOptions,
 });

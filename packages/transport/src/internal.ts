@@ -14,4 +14,4 @@ export { CredentialStore } from "./websocket/credentials.ts";
 export { limitHandshakes } from "./websocket/handshakeQueue.ts";
 export { type HostPolicy, hostPolicy } from "./websocket/hostPolicy.ts";
 export { type HttpRoutes, serveRequests } from "./websocket/http.ts";
-export { readBufferOf, SocketBudget } from "./websocket/socketBudget.ts";
+export { descriptorLimit, readBufferOf, SocketBudget } from "./websocket/socketBudget.ts";

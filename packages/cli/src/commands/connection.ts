@@ -47,6 +47,8 @@ export async function withCluster<Result>(
   const { connect } = await import("@quorate/client");
   const cluster = connect({
     endpoints: options.endpoints,
+    // A command that runs under a lease can outlive this process.
+    failureDetector: "ttl",
     ...session,
     requestTimeoutMs: options.timeoutMs,
     ...options.credentials,

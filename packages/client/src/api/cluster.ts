@@ -343,6 +343,17 @@ export interface ClientOptions {
   /** How long the client's session survives without a renewal. Default: 15,000. */
   readonly sessionTtlMs?: number;
   /**
+   * What ends the client's sessions before their TTL if its process dies. Sessions with an infinite TTL are exempt.
+   *
+   * - `witness`: a node on the same host has proof that the process has ended. A live holder is never affected.
+   * - `connection`: as `witness`, and also if the client's connection to the leader breaks and the client does not
+   *   return within 500 ms. Two holders can then pass `check()` at once, so use it only for fenced or idempotent work.
+   * - `ttl`: nothing. Use it if the work can outlive the process.
+   *
+   * Default: `witness`.
+   */
+  readonly failureDetector?: "witness" | "connection" | "ttl" | undefined;
+  /**
    * If true, the client sends its writes through a session, so that each write is executed exactly once despite
    * retries. If false, a write whose response is lost is not retried and fails with `outcome: "unknown"`. Default:
    * true.

@@ -61,7 +61,7 @@ export interface GroupWatchOptions {
   readonly onError?: (error: unknown) => unknown;
 }
 
-/** The live instances of a service. A member that dies is removed after its client's `sessionTtlMs`. */
+/** The live instances of a service. A member that dies is removed within its client's `sessionTtlMs`. */
 export interface Group<Metadata = Json> {
   readonly name: string;
   /** Resolves when the member is registered for the first time. */

@@ -218,6 +218,8 @@ export interface LeaseGrant {
    * - `released`, `closed`, `cancelled`: the holder ended it.
    * - `lost`: the holder's local deadline passed while its session was still alive.
    * - `expired`: the session was not renewed within its TTL.
+   * - `crashed`: a node on the holder's host saw that the holder's process had ended.
+   * - `disconnected`: the holder uses `failureDetector: "connection"`, and its connection broke.
    * - `revoked`: it was broken without `force`, and ended once the holder's deadline had passed.
    * - `preempted`: a higher-ranked waiter preempted it, and it ended once the holder's deadline had passed.
    * - `forced`: a forced break ended it immediately.

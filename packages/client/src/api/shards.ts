@@ -9,7 +9,7 @@ export interface ShardsOptions {
    * `run` rejects with `INVALID_ARGUMENT`. This option has no effect after a call of `setKeys`.
    */
   readonly keys?: readonly string[];
-  /** The time after which the shards of a dead worker move. Default: the client's `sessionTtlMs`. */
+  /** The time after which the shards of a silent worker move. Default: the client's `sessionTtlMs`. */
   readonly ttlMs?: number;
   /** A human-readable name for this worker, at most 256 bytes. Default: `HOST/PID`. */
   readonly holder?: string;

@@ -52,6 +52,8 @@ export interface ConnectionLimits {
 export interface ConnectionPorts {
   readonly network: Network;
   readonly clock: Clock;
+  /** Set if a broken connection may end the client's sessions. See `failureDetector`. */
+  readonly clientId?: string | undefined;
 }
 
 /** Callbacks for a response stream. After `lost` has been called, neither callback is called again. */
@@ -84,7 +86,11 @@ export async function dialNode(
   signal: AbortSignal,
   relay?: string,
 ): Promise<Connection> {
-  const greeting = relay === undefined ? clientHello() : { ...clientHello(), relay: endpoint };
+  const greeting = {
+    ...clientHello(),
+    ...(relay && { relay: endpoint }),
+    ...(ports.clientId && { "client-id": ports.clientId }),
+  };
   const startMs = ports.clock.nowMs();
   const { channel, hello } = await ports.network.dial(relay ?? endpoint, greeting, {
     signal,

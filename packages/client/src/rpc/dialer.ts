@@ -100,7 +100,9 @@ export class Dialer {
     const { wasReached = false, failingSinceMs = nowMs } = this.#reachability.get(endpoint) ?? {};
     const mayBePrivate = !wasReached && !configured.includes(endpoint);
     const stillLeads = member.id === this.reportedLeader && nowMs - failingSinceMs >= unreachableLeaderMs;
-    if (!mayBePrivate && !stillLeads) return undefined;
+    // With a `clientId`, the sessions would end before `unreachableLeaderMs` has passed.
+    const isUrgent = this.#ports.clientId !== undefined && nowMs > failingSinceMs;
+    if (!mayBePrivate && !stillLeads && !isUrgent) return undefined;
     const relays = all.filter(
       (other) =>
         other !== endpoint && other !== this.#options.preferred && this.#reachability.get(other)?.wasReached,

@@ -20,6 +20,7 @@ import {
   type Logger,
   QuorateError,
   type Random,
+  sleep,
   Wakeup,
   withTimeout,
 } from "@quorate/base";
@@ -89,6 +90,11 @@ const memberListMs = 5_000;
 const outageMs = 1_000;
 /** The time limit of a handshake or a status request. A connection that stays silent closes much sooner. */
 const slowStepMs = 30_000;
+/**
+ * How a client with a `clientId` redials. A node waits only 500 ms, and may learn of the break at any time until its
+ * keep-alive times out.
+ */
+const redial = { delayMs: 100, timeoutMs: 300, forMs: 8_000 };
 
 export class Router {
   readonly endpointSet: EndpointSet;
@@ -102,6 +108,7 @@ export class Router {
   readonly #dialing: Map<string, Promise<Connection>> = new Map();
   /** The one dial to each endpoint that may take `slowStepMs`. */
   readonly #slowDials: Map<string, Promise<Connection>> = new Map();
+  readonly #redialUntilMs: Map<string, number> = new Map();
   readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
   readonly #dials = new AbortController();
   readonly #dialer: Dialer;
@@ -443,6 +450,8 @@ export class Router {
     this.#leader = connection;
     this.#warmConnections.check();
     this.#warmConnections.start();
+    // If the leader dies with this client, the next leader must have seen a connection break.
+    if (this.#ports.clientId !== undefined) void this.#connectToMembers();
     this.trim();
     return connection;
   }
@@ -613,6 +622,20 @@ export class Router {
     }
   }
 
+  async #redial(lost: Connection): Promise<void> {
+    const { endpoint } = lost;
+    if (lost !== this.#leader && !warmEndpoints(this.endpointSet).includes(endpoint)) return;
+    const isRunning = this.#redialUntilMs.has(endpoint);
+    this.#redialUntilMs.set(endpoint, this.clock.nowMs() + redial.forMs);
+    if (isRunning) return;
+    while (await sleep(this.clock, redial.delayMs, this.#dials.signal)) {
+      if (this.#open.has(endpoint) || this.clock.nowMs() > Number(this.#redialUntilMs.get(endpoint))) break;
+      // `#dial` records the failure.
+      await Promise.allSettled([this.#dial(endpoint, redial.timeoutMs)]);
+    }
+    this.#redialUntilMs.delete(endpoint);
+  }
+
   #adopt(connection: Connection): void {
     const { endpoint } = connection;
     this.#open.set(endpoint, connection);
@@ -624,6 +647,7 @@ export class Router {
       this.#open.delete(endpoint);
       this.#membersExpireMs = Number.NEGATIVE_INFINITY;
       this.#warmConnections.check();
+      if (this.#ports.clientId !== undefined) void this.#redial(connection);
       this.endpointSet.record(endpoint, connection.closeReason ?? "closed");
       this.#ports.logger.debug(
         { endpoint, reason: connection.closeReason },

@@ -18,6 +18,7 @@ import { type Cancel, InFlightMap, QuorateError, TaskSet, within } from "@quorat
 import {
   allOps,
   type Command,
+  type CommandOf,
   encodeProposal,
   maxAcquisitionsPerSession,
   maxRequestTimeoutMs,
@@ -39,10 +40,10 @@ export type SessionOptions = Pick<
 /** Options for a session that is dedicated to one lease. */
 export type DedicatedSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewIntervalMs" | "mayRenew">;
 
-/** `open` returns the client's open sessions at the time of its call. */
-export type SessionListener = (open: () => readonly Pick<ClientSession, "id" | "options">[]) => void;
-
-type WriterPorts = SessionPorts & { readonly onSessionOpened?: SessionListener | undefined };
+type WriterPorts = SessionPorts & {
+  /** Returns the ids by which nodes detect the failure of this client. */
+  readonly detectorIds: () => Pick<CommandOf<"openSession">, "lifeline" | "clientId">;
+};
 
 interface Write {
   readonly serial: number;
@@ -248,7 +249,7 @@ export class SessionWriter implements Writer {
     if (ttlMs === Number.POSITIVE_INFINITY) return this.#openInfinite(options, context);
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
-      command: { kind: "openSession", ttlMs },
+      command: { kind: "openSession", ttlMs, ...this.#ports.detectorIds() },
     });
     const reply = await this.#ports.retrier.call({ kind: "execute", proposal }, opening, context);
     return this.#register(executedOf(reply), options, reply.sentMs);
@@ -314,7 +315,6 @@ export class SessionWriter implements Writer {
     this.#sessions.add(session);
     this.#openById.set(session.id, session);
     this.#openedCount += 1;
-    this.#ports.onSessionOpened?.(() => [...this.#openById.values()]);
     return session;
   }
 

@@ -8,6 +8,7 @@
  * release does not support, or if an invariant fails. A failed invariant stops every node, so neither a command nor a
  * snapshot that `sections` accepts may be able to cause one.
  */
+
 import {
   allOps,
   type ByteString,
@@ -33,7 +34,8 @@ import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
 import { queueHandlers } from "./queue/handlers.ts";
-import { sessionHandlers, sessionsEndedBy } from "./sessions.ts";
+import { deliveredTo } from "./queueState.ts";
+import { endDeadSessions, sessionHandlers, sessionsEndedBy } from "./sessions.ts";
 import {
   type AppliedEntry,
   type ApplyContext,
@@ -82,6 +84,7 @@ const slowKinds: ReadonlySet<CommandKind | undefined> = new Set([
   "forceCloseSession",
   "closeAliasedSession",
   "expireSessions",
+  "endDeadSessions",
   "breakLease",
   "leasesDue",
 ]);
@@ -89,7 +92,7 @@ const slowKinds: ReadonlySet<CommandKind | undefined> = new Set([
 type AnyHandler = (context: ApplyContext, command: Command) => CommandResult | undefined;
 
 /** The compiler reports an error if a command has no handler here. */
-const handlers: Handlers<Exclude<CommandKind, "transaction">> = {
+const handlers: Handlers<Exclude<CommandKind, "transaction" | "endDeadSessions">> = {
   ...kvHandlers,
   ...sessionHandlers,
   ...leaseHandlers,
@@ -126,12 +129,17 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
   return finish(applyInSteps(state, entry));
 }
 
-/** Returns true if the entry may delete so many keys that applying it in one step could cause an election. */
+/** Returns true if the entry may change so many keys or messages that one step could cause an election. */
 export function isSlow(state: StoreState, { kind, data }: AppliedEntry): boolean {
   const mayBeSlow = kind === "command" && slowKinds.has(peekCommandKind(data));
   const decoded = mayBeSlow ? decodeProposal(data) : undefined;
   if (decoded === undefined || decoded.kind === "malformed") return false;
   const { command } = decoded.proposal;
+  if (
+    command.kind === "endDeadSessions" &&
+    command.sessions.some((id) => deliveredTo(state, id, 1).length > 0)
+  )
+    return true;
   let keys = 0;
   for (const session of sessionsEndedBy(state, command)) keys += session.keys.size;
   for (const op of command.kind === "transaction" ? allOps(command) : [])
@@ -166,10 +174,10 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Appl
 function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {
   const { bytes } = context.state;
   const keyBytes = sharedKeyBytes(context.state);
-  const result =
-    command.kind === "transaction"
-      ? yield* runTransaction(context, command)
-      : (handlers[command.kind] as AnyHandler)(context, command);
+  let result: CommandResult | undefined;
+  if (command.kind === "transaction") result = yield* runTransaction(context, command);
+  else if (command.kind === "endDeadSessions") yield* endDeadSessions(context, command);
+  else result = (handlers[command.kind] as AnyHandler)(context, command);
   for (const keys of context.orphans) {
     for (const [at, key] of [...keys].sort().entries()) {
       if (at % context.state.thresholds.keysPerStep === 0) yield;

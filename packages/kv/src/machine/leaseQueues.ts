@@ -259,7 +259,7 @@ function removeFromSession(context: ApplyContext, acquisition: Acquisition): voi
 
 /** Returns whether the grant ended before its holder could finish its work. */
 export function isUnclean(end: GrantEnd): boolean {
-  return end === "expired" || end === "revoked" || end === "preempted" || end === "lost";
+  return ["expired", "revoked", "preempted", "lost", "crashed", "disconnected"].includes(end);
 }
 
 /**

@@ -34,7 +34,7 @@ export interface Message {
   /** Orders the deliveries of the queue: the revision at which the message became due. */
   readonly position: number;
   readonly attempts: number;
-  /** How many of the attempts have timed out. */
+  /** How many of the attempts ended without an answer. */
   readonly crashes: number;
   /** Why the latest failed delivery failed, or "". */
   readonly reason: ByteString;
@@ -49,6 +49,8 @@ export interface Message {
 export interface Delivery {
   /** The fencing token, which is the revision of the receive. */
   readonly term: number;
+  /** The session that received the message. It may have ended since. */
+  readonly session: number;
   readonly holder: ByteString;
   readonly maxAttempts: number;
   readonly retentionMs: number;
@@ -79,6 +81,8 @@ export interface Queues {
   readonly byName: OrderedMap<ByteString, QueueState>;
   /** The delayed messages of all queues, earliest first. */
   readonly delayed: OrderedMap<Message, undefined>;
+  /** The messages in flight of all queues. */
+  readonly delivered: OrderedMap<readonly [session: number, id: number], Message>;
   /** The part of `StoreState.bytes` that belongs to queues. */
   bytes: number;
 }
@@ -97,11 +101,20 @@ export const queueOverheadBytes = 2_048;
 
 export function createQueues(): Queues {
   const delayed: Queues["delayed"] = createOrderedMap((a, b) => a.atMs - b.atMs || a.id - b.id);
-  return { byName: createKeyMap(), delayed, bytes: 0 };
+  const delivered: Queues["delivered"] = createOrderedMap((a, b) => a[0] - b[0] || a[1] - b[1]);
+  return { byName: createKeyMap(), delayed, delivered, bytes: 0 };
 }
 
-export function queuesView({ byName, delayed, bytes }: Queues): Queues {
-  return { byName: byName.clone(), delayed: delayed.clone(), bytes };
+export function queuesView({ byName, delayed, delivered, bytes }: Queues): Queues {
+  return { byName: byName.clone(), delayed: delayed.clone(), delivered: delivered.clone(), bytes };
+}
+
+/** Returns the oldest messages that a session has received and not answered. */
+export function deliveredTo({ queues }: Pick<Store, "queues">, session: number, limit: number): Message[] {
+  return queues.delivered
+    .getRange([session, 0], [session + 1, 0], false, limit)
+    .slice(0, limit)
+    .map(([, message]) => message);
 }
 
 export function bytesOfMessage({ name, value, orderingKey = "", deduplication }: Message): number {
@@ -217,10 +230,11 @@ function firstOfKey({ keyed }: QueueState, message: Message): Message | undefine
 
 /** Adds a message to the maps and counts if `sign` is 1, or removes it if `sign` is -1. */
 function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1): void {
-  const { id, state, timer } = message;
+  const { id, state, timer, delivery } = message;
   const { pending, running } = store.keyTimers;
   update(queue.messages[state], id, message, sign);
   if (state === "delayed") update(store.queues.delayed, message, undefined, sign);
+  if (delivery !== undefined) update(store.queues.delivered, [delivery.session, id], message, sign);
   if (state !== "dead" && message.orderingKey !== undefined) update(queue.keyed, message, undefined, sign);
   if (timer !== undefined) update(timer.dueMs === 0 ? pending : running, timer, undefined, sign);
   if (state === "inFlight" && lineOf(message) === "lastChance") queue.lastChanceInFlight += sign;

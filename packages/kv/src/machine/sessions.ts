@@ -22,7 +22,8 @@ import {
 import { charge, shareRefusal } from "./accounts.ts";
 import { dropResponses } from "./exactlyOnce.ts";
 import { dropAll } from "./leaseQueues.ts";
-import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
+import { returnMessages } from "./queue/handlers.ts";
+import type { Acquisition, ApplyContext, Handlers, Work } from "./state.ts";
 import {
   createSession,
   entryRevision,
@@ -33,6 +34,7 @@ import {
   type StoreState,
 } from "./state.ts";
 
+type Death = CommandOf<"endDeadSessions">;
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
 type IdleMarks = CommandOf<"recordIdleTimes">;
@@ -42,8 +44,10 @@ const unaliasedSessions = 64;
 
 const nothing: CommandResult = { kind: "nothing" };
 
-export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
-  openSession: (context, { ttlMs }) => openSession(context, ttlMs),
+export const sessionHandlers: Handlers<Exclude<keyof typeof sessionCommands, "endDeadSessions">> = {
+  openSession: (context, { ttlMs, lifeline, clientId }) =>
+    // A session with an infinite TTL is meant to outlive its process.
+    openSession(context, ttlMs, ttlMs < Number.POSITIVE_INFINITY ? { lifeline, clientId } : {}),
   closeSession: (context, { session }) => closeSession(context, session),
   forceCloseSession(context, { session }) {
     const existed = context.state.sessions.has(session);
@@ -53,7 +57,7 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   openAliasedSession: (context, { ttlMs, alias }) =>
     context.state.aliases.has(alias)
       ? rejected(context.state, "aliasExists")
-      : openSession(context, ttlMs, alias),
+      : openSession(context, ttlMs, { alias }),
   closeAliasedSession: (context, { alias }) => closeAliasedSession(context, alias),
   expireSession,
   expireSessions,
@@ -63,7 +67,12 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
 };
 
 /** The session id is the log index of the entry, so it is never reused. */
-function openSession(context: ApplyContext, ttlMs: number, alias?: bigint): CommandResult {
+function openSession(
+  context: ApplyContext,
+  ttlMs: number,
+  ids: Partial<Pick<SessionState, "alias" | "lifeline" | "clientId">>,
+): CommandResult {
+  const { alias } = ids;
   const { state, index, user } = context;
   if (state.sessions.size >= maxSessions) {
     const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
@@ -74,7 +83,7 @@ function openSession(context: ApplyContext, ttlMs: number, alias?: bigint): Comm
   const refusal = shareRefusal(context, "sessions", alias === undefined ? 1 : 1 + unaliasedSessions);
   if (refusal !== undefined) return refusal;
   charge(state, "sessions", user, 1);
-  state.sessions.set(index, { ...createSession(ttlMs, state.generation, user), alias });
+  state.sessions.set(index, { ...createSession(ttlMs, state.generation, user), ...ids });
   if (alias !== undefined) state.aliases.set(alias, index);
   return { kind: "sessionOpened", session: index };
 }
@@ -118,6 +127,22 @@ function expireSessions(context: ApplyContext, { leaderTerm, sessions }: Expirie
     idle.map(({ session }) => session),
     "expired",
   );
+}
+
+/** Returns the listed sessions that belong to the process or client that the command names. */
+function deadSessions(state: StoreState, { end, detectorId, sessions }: Death): number[] {
+  const field = end === "crashed" ? "lifeline" : "clientId";
+  return sessions.filter((id) => state.sessions.get(id)?.[field] === detectorId);
+}
+
+/**
+ * Only this command returns a session's messages. After an expiry the worker may be alive, and it relies on their
+ * visibility timeouts.
+ */
+export function* endDeadSessions(context: ApplyContext, command: Death): Work<void> {
+  const dead = deadSessions(context.state, command);
+  endSessions(context, dead, command.end);
+  for (const session of dead) yield* returnMessages(context, session, `worker ${command.end}`);
 }
 
 /**
@@ -179,6 +204,8 @@ export function sessionsEndedBy(state: StoreState, command: Command): SessionSta
       return find([{ session: state.aliases.get(command.alias) ?? 0 }]);
     case "expireSessions":
       return find(command.sessions);
+    case "endDeadSessions":
+      return find(deadSessions(state, command).map((session) => ({ session })));
     case "breakLease":
       return find(state.leases.get(command.name)?.grants ?? []).filter(mayEnd);
     case "leasesDue":

@@ -109,6 +109,9 @@ export interface SessionState {
   owner: number;
   /** The etcd lease id, if the session implements an etcd lease. See `openAliasedSession`. */
   alias: bigint | undefined;
+  /** See `detectorFields`. */
+  readonly lifeline: string | undefined;
+  readonly clientId: string | undefined;
   /** The store's `generation` when this object was created. Any view that was taken later shares this object. */
   generation: number;
   readonly ttlMs: number;
@@ -205,6 +208,8 @@ export function createSession(ttlMs: number, generation: number, owner = 0): Ses
   return {
     owner,
     alias: undefined,
+    lifeline: undefined,
+    clientId: undefined,
     generation,
     ttlMs,
     ackedBelow: 1,

@@ -31,7 +31,7 @@ import { AccessControl } from "./access/accessControl.ts";
 import { type Account, Accounts } from "./access/accounts.ts";
 import { AuditLog } from "./access/audit.ts";
 import { ClientConnection } from "./connections/clientConnection.ts";
-import { Relays } from "./connections/relays.ts";
+import { brokenBeforeRelay, Relays } from "./connections/relays.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
 import { WatchService } from "./connections/watchService.ts";
 import { type HandlerOptions, RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
@@ -41,12 +41,15 @@ import { QueueLines } from "./handlers/queues.ts";
 import type { ServerLimits } from "./limits.ts";
 import type { MachineHost } from "./stateMachine.ts";
 import { CorruptionChecker } from "./tasks/corruptionChecker.ts";
+import { Disconnections } from "./tasks/disconnections.ts";
 import { KeyExpirer } from "./tasks/keyExpirer.ts";
 import { LeaseStats } from "./tasks/leaseStats.ts";
 import { LeaseTimers } from "./tasks/leaseTimers.ts";
 import { SessionExpirer } from "./tasks/sessionExpirer.ts";
+import type { SessionGroups } from "./tasks/sessionGroups.ts";
 import { SessionReleaser } from "./tasks/sessionReleaser.ts";
 import { MachineUpgrade } from "./tasks/upgrade.ts";
+import { Witness, type WitnessPorts } from "./tasks/witness.ts";
 
 export interface ServerPorts {
   readonly node: RaftNode<CommandResult>;
@@ -54,6 +57,7 @@ export interface ServerPorts {
   readonly membership: MembershipService;
   /** The network that this node uses to connect to other members when it relays a client's connection. */
   readonly network: Network;
+  readonly witness?: WitnessPorts | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -74,6 +78,7 @@ export interface ClientServer {
   /** See `HandlerOptions.minSessionTtlMs`. */
   readonly minSessionTtlMs: number;
   readonly sessionExpirer: SessionExpirer;
+  readonly witness: Witness | undefined;
   readonly requestCounts: RequestCounts;
   readonly leaseStats: LeaseStats;
   /** The number of session expiries that this process has applied. */
@@ -112,6 +117,7 @@ class Server implements ClientServer {
   readonly access: AccessControl;
   readonly sessionExpirer: SessionExpirer;
   readonly leaseStats: LeaseStats;
+  readonly witness: Witness | undefined;
   sessionsExpired = 0;
   readonly #ports: ServerPorts;
   readonly #options: ServerOptions;
@@ -121,6 +127,7 @@ class Server implements ClientServer {
   readonly #leaseTimers: LeaseTimers;
   readonly #keyExpirer: KeyExpirer;
   readonly #sessionReleaser: SessionReleaser;
+  readonly #disconnections: Disconnections;
   readonly #upgrade: MachineUpgrade;
   readonly requestCounts: RequestCounts = new RequestCounts();
   readonly #watches: WatchService;
@@ -170,8 +177,9 @@ class Server implements ClientServer {
       },
       { ...options, ...options.limits },
     );
-    host.onLeasesChanged = (applied, index) => this.#leasesChanged(applied, index);
-    host.onSessionOpened = (session) => this.sessionExpirer.opened(session);
+    const detecting = { ...ports, store: host.store, queue: node.scheduler.queue("node") };
+    this.witness = ports.witness && new Witness({ ...detecting, ...ports.witness });
+    this.#disconnections = new Disconnections(detecting);
     const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
     this.#handler = new RequestHandler(
       {
@@ -199,6 +207,17 @@ class Server implements ClientServer {
 
   #followMachine(checker: CorruptionChecker): void {
     const { host } = this.#ports;
+    const groups: SessionGroups[] = [this.#disconnections, this.witness].flatMap(
+      (each) => each?.sessions ?? [],
+    );
+    host.onSessionOpened = (session) => {
+      this.sessionExpirer.opened(session);
+      for (const each of groups) each.update(session);
+    };
+    host.onLeasesChanged = (applied, index) => {
+      this.#leasesChanged(applied, index);
+      for (const session of applied.sessions) for (const each of groups) each.update(session);
+    };
     host.onApplied = (entry) => {
       this.access.applied();
       this.#watches.hubs.applied();
@@ -213,6 +232,7 @@ class Server implements ClientServer {
       this.access.applied();
       this.#waits.restored();
       this.#watches.hubs.replaced();
+      for (const each of groups) this.#queue.run(each.rebuild());
     };
   }
 
@@ -270,6 +290,8 @@ class Server implements ClientServer {
       const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
       return { kind: "refuse", code: "ROLE", reason };
     }
+    const { "client-id": clientId } = hello;
+    if (clientId !== undefined) this.#disconnections.returned(clientId);
     const client = effectiveCaller(hello, caller);
     const guard = this.access.authenticate(client);
     if ("code" in guard) return guard;
@@ -281,11 +303,13 @@ class Server implements ClientServer {
       return { kind: "refuse", code: "BUSY", reason };
     }
     const { relay = this.#options.address, ...passedOn } = hello;
-    if (relay !== this.#options.address) return this.#acceptRelay(relay, passedOn, client, guard.account);
+    if (relay !== this.#options.address)
+      return this.#acceptRelay(relay, { ...passedOn, relayed: "1" }, client, guard.account);
     return {
       kind: "accept",
       hello: serverHello(nodeIdOf(this.#ports.node.member), this.#ports.node.status().clusterId),
       opened: (channel) => {
+        if (clientId !== undefined) this.#disconnections.opened(clientId);
         const connection = new ClientConnection(
           {
             clock: this.#ports.clock,
@@ -301,6 +325,9 @@ class Server implements ClientServer {
             expect: () => this.#watchDeadlines(),
             closed: (closed, reason) => {
               this.#connections.delete(closed);
+              // The end of a relay says nothing about its client.
+              const isBroken = hello.relayed ? reason === brokenBeforeRelay : channel.isBroken === true;
+              if (clientId !== undefined) this.#disconnections.closed(clientId, isBroken);
               this.#ports.logger.debug({ reason }, "Client connection closed.");
             },
           },
@@ -348,6 +375,8 @@ class Server implements ClientServer {
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);
     this.#relays.close(reason);
+    this.witness?.stop();
+    this.#disconnections.stop();
     this.unsent.stop();
     this.access.audit.flush();
     this.#waits.stop();

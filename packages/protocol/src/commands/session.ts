@@ -1,6 +1,16 @@
 /** Commands that open, renew and end sessions. */
 
-import { integer, nonNegative, positive, type Shape, struct, where } from "@quorate/base/pure";
+import {
+  byteString,
+  integer,
+  nonNegative,
+  oneOf,
+  optional,
+  positive,
+  type Shape,
+  struct,
+  where,
+} from "@quorate/base/pure";
 import { isSessionTtl, maxAliasedSessionTtlMs, maxSessionTtlMs } from "../limits.ts";
 import { aliasField, ttlField } from "../types.ts";
 import { batchOf, command, proposalTerm } from "./row.ts";
@@ -30,12 +40,30 @@ const timeToLive = where(ttlField, (ttlMs) =>
   isSessionTtl(ttlMs) ? undefined : `its time to live is not from 1 to ${maxSessionTtlMs} milliseconds`,
 );
 
+/** The random name of a process or a client. A node makes a socket path from it, so it has few characters. */
+export const detectorIdField = where(byteString(1, 64), (id, name) =>
+  /^[0-9a-f-]+$/.test(id) ? undefined : `${name} is not hexadecimal`,
+);
+
+/** What lets a session end before its TTL. See the client option `failureDetector`. */
+export const detectorFields = {
+  /** The name of a local socket that exists for as long as the client's process. */
+  lifeline: optional(detectorIdField),
+  /** The id in the hello of the client's connections. */
+  clientId: optional(detectorIdField),
+};
+
 export const sessionCommands = {
   /**
    * The id of the new session is the index of this command's log entry. If `ttlMs` is Infinity, the session never
    * expires.
    */
-  openSession: command({ opcode: 2, since: 1, access: "user", fields: { ttlMs: timeToLive } }),
+  openSession: command({
+    opcode: 2,
+    since: 1,
+    access: "user",
+    fields: { ttlMs: timeToLive, ...detectorFields },
+  }),
   closeSession: command({
     opcode: 3,
     since: 1,
@@ -44,6 +72,20 @@ export const sessionCommands = {
   }),
   /** Like `closeSession`, but also ends the session's grants, as a forced break does. */
   forceCloseSession: command({ opcode: 80, since: 1, access: "admin", fields: { session: positive } }),
+  /**
+   * Ends those of the sessions whose `lifeline` (if `crashed`) or `clientId` (if `disconnected`) is `detectorId`, and
+   * returns their messages. A witness that is not the leader submits this command as a client.
+   */
+  endDeadSessions: command({
+    opcode: 82,
+    since: 1,
+    access: "admin",
+    fields: {
+      end: oneOf(["crashed", "disconnected"]),
+      detectorId: detectorIdField,
+      sessions: batchOf(positive),
+    },
+  }),
   /** An aliased session only holds keys: it sends no commands and acquires no leases. It survives a restore. */
   openAliasedSession: command({
     opcode: 70,

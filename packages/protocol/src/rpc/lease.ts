@@ -75,6 +75,10 @@ export const grantEnds = [
   "preempted",
   /** The holder's local deadline passed while its session was still alive. */
   "lost",
+  /** A witness saw that the holder's process had ended. */
+  "crashed",
+  /** The holder's connection broke, and the holder did not return in time. */
+  "disconnected",
 ] as const;
 
 /** How a grant ended. */

@@ -23,6 +23,7 @@ import { readBufferOf } from "./socketBudget.ts";
 const normalClosure = 1_000;
 const protocolError = 1_002;
 const unsupportedData = 1_003;
+const abnormalClosure = 1_006;
 const internalError = 1_011;
 
 const maxCloseReasonBytes = 120;
@@ -50,6 +51,7 @@ interface End {
 }
 
 export class WebSocketChannel implements Channel, Monitored {
+  isBroken = false;
   readonly #webSocket: WebSocket;
   readonly #socket: Socket;
   readonly #logger: Logger;
@@ -88,6 +90,7 @@ export class WebSocketChannel implements Channel, Monitored {
     webSocket.on("close", (code, reason) => {
       keepAlive.forget(this);
       this.#setCloseCause({ cause: "remote", reason: reason.toString() || `closed with code ${code}` });
+      this.isBroken = this.#end?.cause === "remote" && code === abnormalClosure;
       this.#isClosed = true;
       ended();
       this.#notifyClosed();

@@ -36,10 +36,17 @@ interface SocketLimits {
 }
 
 const activeBudgets = new Set<SocketBudget>();
-let descriptorLimit: number | undefined;
+let knownLimit: number | undefined;
+
+/** Returns how many files this process may have open. */
+export function descriptorLimit(): number {
+  knownLimit ??= readDescriptorLimit();
+  return knownLimit;
+}
 
 export class SocketBudget {
   readonly #maxConnections: number;
+  readonly #descriptors: number = descriptorLimit();
   readonly #socketBytes: number;
   /** TCP sockets by address. A TLS socket has the same key as the TCP socket that it wraps. */
   readonly #sockets = new Map<string, Entry>();
@@ -53,7 +60,6 @@ export class SocketBudget {
     this.#maxConnections = maxConnections;
     // The socket, its parser and incomplete headers. TLS adds its state and buffers.
     this.#socketBytes = isSecure ? 98_304 : 32_768;
-    descriptorLimit ??= readDescriptorLimit();
   }
 
   /** Claims this listener's share of the descriptors until `close` is called. */
@@ -72,7 +78,7 @@ export class SocketBudget {
   }
 
   get limits(): SocketLimits {
-    const share = Math.floor((descriptorLimit ?? Number.POSITIVE_INFINITY) / 2 / activeBudgets.size);
+    const share = Math.floor(this.#descriptors / 2 / activeBudgets.size);
     const handshakes = Math.min(reservedHandshakes, Math.ceil(share / 8));
     const longPolls = Math.min(maxHttpRequests, Math.ceil(share / 8));
     const peers = Math.min(maxIncomingPeers, Math.ceil(share / 8));

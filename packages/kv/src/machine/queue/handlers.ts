@@ -1,4 +1,5 @@
 /** Handles the commands and timers of queues. Only a send, or pausing an empty queue, can exceed the quota. */
+import { invariant } from "@quorate/base/pure";
 import {
   type ByteString,
   type CommandOf,
@@ -20,6 +21,7 @@ import type { MessageTimer } from "../mvcc/keyTimers.ts";
 import {
   bytesOfMessage,
   type Delivery,
+  deliveredTo,
   findMessage,
   hashOfContent,
   type Message,
@@ -28,7 +30,7 @@ import {
   setPaused,
   sizeOf,
 } from "../queueState.ts";
-import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
+import { type ApplyContext, entryRevision, type Handlers, type Work } from "../state.ts";
 import { nextMessage } from "./reads.ts";
 
 const done: CommandResult = { kind: "messageChanged", outcome: "done" };
@@ -161,6 +163,7 @@ function markerOf(
 function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessages">): CommandResult {
   const { name, holder, maxAttempts, retentionMs, visibilityTimeoutMs } = command;
   if (context.sender === undefined) return noSession;
+  const { session } = context.sender;
   const messages: ReceivedMessage[] = [];
   touch(context, name);
   for (let bytes = 0; ; ) {
@@ -172,7 +175,7 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     if (message === undefined || isFull || refusal !== undefined)
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
     const { id, attempts, value, format } = message;
-    const delivery = { term: entryRevision(context), holder, maxAttempts, retentionMs, serial: 0 };
+    const delivery = { term: entryRevision(context), session, holder, maxAttempts, retentionMs, serial: 0 };
     const timer = timerOf(context, message, visibilityTimeoutMs);
     change(context, message, { ...message, state: "inFlight", attempts: attempts + 1, delivery, timer });
     messages.push({ id, attempt: attempts + 1, value, format });
@@ -232,16 +235,28 @@ export function startMessageTimer({ state }: ApplyContext, timer: MessageTimer):
   if (message !== undefined) replaceMessage(state, message, { ...message, timer });
 }
 
-export function endMessageTimer(context: ApplyContext, { key, id, ttlMs }: MessageTimer): void {
+export function endMessageTimer(context: ApplyContext, { key, id }: MessageTimer): void {
   const message = findMessage(context.state, key, id);
-  if (message !== undefined) change(context, message, afterTimer(context, message, ttlMs));
+  if (message === undefined) return;
+  if (message.state === "inFlight") countCrash(context, message, "visibility timeout expired");
+  else change(context, message, message.state === "dead" ? undefined : due(context, message));
 }
 
-function afterTimer(context: ApplyContext, message: Message, ttlMs: number): Message | undefined {
-  const { name, id, state, delivery } = message;
-  if (delivery === undefined) return state === "dead" ? undefined : due(context, message);
-  const crashed = { ...message, crashes: message.crashes + 1, reason: "visibility timeout expired" };
-  touch(context, name, crashed.reason);
-  if (crashed.crashes >= maxCrashes) return dead(context, crashed, delivery);
-  return due(context, crashed, crashDelayMs(String(id), crashed.crashes, ttlMs));
+/** Ends the deliveries of a session whose worker is gone. */
+export function* returnMessages(context: ApplyContext, session: number, reason: ByteString): Work<void> {
+  for (;;) {
+    const [message] = deliveredTo(context.state, session, 1);
+    if (message === undefined) return;
+    yield countCrash(context, message, reason);
+  }
+}
+
+function countCrash(context: ApplyContext, message: Message, reason: ByteString): void {
+  const { name, id, delivery, timer } = message;
+  invariant(delivery !== undefined && timer !== undefined, "a message in flight has a delivery and a timer");
+  const crashed = { ...message, crashes: message.crashes + 1, reason };
+  touch(context, name, reason);
+  if (crashed.crashes >= maxCrashes) change(context, message, dead(context, crashed, delivery));
+  else
+    change(context, message, due(context, crashed, crashDelayMs(String(id), crashed.crashes, timer.ttlMs)));
 }

@@ -25,6 +25,7 @@ import {
   bodyFields,
   candidacyFields,
   deduplicationField,
+  detectorFields,
   dueKinds,
   endingField,
   expiryField,
@@ -232,6 +233,7 @@ const sessions = section({
     fields: struct<Omit<SessionState, SessionParts | "generation" | "lastSequence">>({
       owner: nonNegative,
       alias: optional(aliasField),
+      ...detectorFields,
       ttlMs: ttlField,
       ackedBelow: nonNegative,
       renewals: nonNegative,
@@ -512,6 +514,7 @@ const messages = section({
     delivery: orUndefined(
       struct<Delivery>({
         term: positive,
+        session: positive,
         holder: holderField,
         maxAttempts: positive,
         retentionMs: keyTtlField,

@@ -92,7 +92,9 @@ export class AuditLog {
     isForeignAlias: (alias: bigint) => boolean,
   ): ((response: ResponseBody) => void) | undefined {
     const action = adminActionOf(body, isForeignAlias);
-    if (action === undefined) return undefined;
+    // A witness logs its own reports.
+    if (action === undefined || (action.kind === "endDeadSessions" && actor.user === undefined))
+      return undefined;
     // Decide now, because the action may take the role from its own caller.
     const isPrivileged = isAdmin();
     return (response) => {

@@ -30,6 +30,9 @@ interface Relay {
   bytes: number;
 }
 
+/** The close reason that tells one end that the other end broke. See `Channel.isBroken`. */
+export const brokenBeforeRelay = "the connection to the relay broke";
+
 const dialTimeoutMs = 1_000;
 /** Reading from one end pauses while the other end has more than this many unsent bytes. */
 const highWaterBytes = 262_144;
@@ -109,7 +112,7 @@ export class Relays {
       progress: () => to.sendReceipt?.(),
       closed: (_cause, reason) => {
         relay.account.add("connections", -1);
-        this.#end(relay, reason);
+        this.#end(relay, from.channel.isBroken ? brokenBeforeRelay : reason);
       },
     });
   }

@@ -18,7 +18,14 @@ const maxNames = 10_000;
 /** The maximum number of flapping warnings in the status. */
 const maxWarnings = 8;
 
-const losses: ReadonlySet<GrantEnd> = new Set(["expired", "revoked", "unclaimed", "lost"]);
+const losses: ReadonlySet<GrantEnd> = new Set([
+  "expired",
+  "revoked",
+  "unclaimed",
+  "lost",
+  "crashed",
+  "disconnected",
+]);
 
 export class LeaseStats {
   readonly #clock: Clock;

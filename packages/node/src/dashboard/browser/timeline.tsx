@@ -17,6 +17,8 @@ const reasons: Record<string, string> = {
   cancelled: "the client cancelled the request",
   closed: "the client closed its session",
   expired: "the session was not renewed in time",
+  crashed: "the holder's process ended",
+  disconnected: "the holder's connection broke",
   revoked: "an administrator broke it",
   forced: "an administrator broke it without a delay",
   unclaimed: "the waiter did not claim it",

@@ -1,0 +1,109 @@
+/**
+ * Connects a witness to the lifelines on its host. A file in the data directory lists those that the node has reached,
+ * so that a node that died with its application can end the application's sessions after a restart. If the file is
+ * missing, damaged or from another place, those sessions expire after their TTL.
+ */
+import { readFile, readlink, rm, stat, writeFile } from "node:fs/promises";
+import { connect } from "node:net";
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import { type Cancel, errorCode, errorText, type Logger } from "@quorate/base";
+import { lifelinePath } from "@quorate/client/internal";
+import type { Lifelines } from "@quorate/kv";
+import { descriptorLimit } from "@quorate/transport/internal";
+
+const maxConnections = 256;
+const maxRemembered = 2 * maxConnections;
+
+export class HostLifelines implements Lifelines {
+  /** Listeners may use half of the descriptors, and storage needs some of the rest. */
+  readonly capacity: number = Math.min(maxConnections, Math.floor(descriptorLimit() / 16));
+  /** Resolves when the file is up to date. */
+  saved: Promise<void> = Promise.resolve();
+  readonly #logger: Logger;
+  /** Oldest first. */
+  readonly #reached: Set<string> = new Set();
+  readonly #connected: Set<string> = new Set();
+  #file: { readonly path: string; readonly scope: string } | undefined;
+  #isSaveQueued = false;
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  /** Reads the file, and keeps it up to date from now on. The directory must be locked. */
+  async load(dataDir: string): Promise<void> {
+    try {
+      this.#file = { path: resolve(dataDir, ".lifelines"), scope: await scopeOf(dataDir) };
+      const [scope, ...lifelines] = (await readFile(this.#file.path, "utf8")).split("\n", 1 + maxRemembered);
+      if (scope === this.#file.scope) for (const lifeline of lifelines) this.#reached.add(lifeline);
+    } catch (error) {
+      if (errorCode(error) !== "ENOENT") this.#failed(error);
+    }
+  }
+
+  wasReached(lifeline: string): boolean {
+    return this.#reached.has(lifeline);
+  }
+
+  connect(lifeline: string, closed: (isAbsent: boolean) => void): Cancel {
+    const path = lifelinePath(lifeline);
+    const socket = connect(path, () => this.#remember(lifeline)).unref();
+    let isAbsent = false;
+    socket.on("data", () => socket.destroy());
+    socket.on("error", (error) => {
+      isAbsent = ["ECONNREFUSED", "ENOENT"].includes(String(errorCode(error)));
+      if (process.platform === "linux" || !this.wasReached(lifeline)) return;
+      // A socket file can be deleted, and macOS also refuses a connection if the backlog is full.
+      isAbsent &&= isGone(Number.parseInt(lifeline, 10));
+      if (isAbsent && process.platform !== "win32") rm(path, { force: true }).catch(this.#failed);
+    });
+    socket.on("close", () => {
+      this.#connected.delete(lifeline);
+      closed(isAbsent);
+    });
+    return () => void socket.destroy();
+  }
+
+  #remember(lifeline: string): void {
+    this.#connected.add(lifeline);
+    if (this.#reached.has(lifeline)) return;
+    this.#reached.add(lifeline);
+    for (const old of this.#reached)
+      if (this.#reached.size > maxRemembered && !this.#connected.has(old)) this.#reached.delete(old);
+    if (this.#file === undefined || this.#isSaveQueued) return;
+    const { path, scope } = this.#file;
+    this.#isSaveQueued = true;
+    this.saved = this.saved.then(() => {
+      this.#isSaveQueued = false;
+      return writeFile(path, [scope, ...this.#reached].join("\n"), { mode: 0o600 }).catch(this.#failed);
+    });
+  }
+
+  readonly #failed = (error: unknown): void => {
+    this.#logger.debug({ error: errorText(error) }, "Failed to access a file of the witness.");
+  };
+}
+
+/**
+ * Identifies the place in which the name of a lifeline has a meaning. Linux reuses the id of a network namespace only
+ * after all of its sockets have closed. Other systems have no such id, so a copy of the directory must not count.
+ */
+async function scopeOf(dataDir: string): Promise<string> {
+  if (process.platform === "linux") {
+    const bootId = await readFile("/proc/sys/kernel/random/boot_id", "utf8");
+    return `${hostname()} ${bootId.trim()} ${await readlink("/proc/self/ns/net")}`;
+  }
+  const { dev, ino } = await stat(dataDir, { bigint: true });
+  return `${hostname()} ${dev} ${ino}`;
+}
+
+/** A reused process id counts as a living process. */
+function isGone(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return false;
+  } catch (error) {
+    return errorCode(error) === "ESRCH" && pid > 0;
+  }
+}
