@@ -8,6 +8,8 @@ import { traceLogger } from "./nodeFactory.ts";
 export interface ClientSetup extends ClusterOptions {
   /** Default: the name of the process. */
   readonly host?: string;
+  /** The nodes that can see the death of the process. Default: none. */
+  readonly witnesses?: readonly string[];
   /** Called for each new connection. Without a token, the client has full access. */
   readonly token?: (() => string) | undefined;
   /** Intercepts the client's connections. */
@@ -22,7 +24,7 @@ export interface SimulatedClient extends ClientCluster {
 /** Creates a production client in a simulated process. */
 export function connectClient(world: World, process: SimulatedProcess, setup: ClientSetup): SimulatedClient {
   const { name, clock } = process;
-  const { host = name, token, wrap = (network) => network, ...options } = setup;
+  const { host = name, witnesses = [], token, wrap = (network) => network, ...options } = setup;
   const count = (world.clientHosts.get(host) ?? 0) + 1;
   world.clientHosts.set(host, count);
   if (count === 1) for (const listener of world.clientListeners) listener(host);
@@ -32,8 +34,9 @@ export function connectClient(world: World, process: SimulatedProcess, setup: Cl
     listen: port.listen,
   });
   const random = world.random(`client ${host} ${count}`);
+  const lifeline = (): string => world.network.lifelines.open(process, witnesses);
   const client = createCluster(
-    { network, clock, random, logger: traceLogger(world, name), holder: name },
+    { network, clock, random, logger: traceLogger(world, name), holder: name, lifeline },
     options,
   );
   return Object.assign(client, { processClock: clock });

@@ -1,4 +1,5 @@
 import type { AnyMachineDefinition } from "@quorate/client";
+import type { ResolvedClientOptions } from "@quorate/client/internal";
 import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
 import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandlers } from "@quorate/raft";
 import { SimulatedDirectory } from "../disk/directory.ts";
@@ -84,7 +85,11 @@ export class SimulatedHost {
   /** The application-defined machines of the host's key-value node. Takes effect when the node next starts. */
   machines: readonly AnyMachineDefinition[] = [];
   /** The options of the embedded client. Takes effect when the node next starts. */
-  clientOptions = { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true };
+  clientOptions: Omit<ResolvedClientOptions, "endpoints"> = {
+    requestTimeoutMs: 2_000,
+    sessionTtlMs: 5_000,
+    session: true,
+  };
   /** The application that embeds the node. If it closes the node, the process exits when it is idle. */
   application:
     | { start(process: SimulatedProcess): void; idle(process: SimulatedProcess): Promise<void> }

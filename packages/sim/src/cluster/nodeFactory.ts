@@ -212,11 +212,14 @@ export function storeNodeFactory(
       const opened = await openPorts(cluster, host, process);
       // A node can request to join by itself, but only an operator can make it replace another node.
       if (host.joins?.replaces !== undefined) await joinOf(cluster, host, process, opened);
+      const { lifelines } = cluster.world.network;
       const store = await assembleNode(
         {
           ...opened,
           ...checkedPorts(cluster, host, opened),
           clock: process.clock,
+          lifeline: () => lifelines.open(process, [host.name]),
+          lifelines: lifelines.portOf(process, host.name),
           machines: await loadMachines(host.machines, opened.logger, process.clock),
           renew: async () => checkedPorts(cluster, host, await renewPorts(cluster, host, process)),
         },

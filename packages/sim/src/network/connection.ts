@@ -29,6 +29,8 @@ const swapWithinMs = 20;
 const minProgressMs = 10;
 const segmentBytes = 1_460;
 
+const processEnded = "the process ended";
+
 /** The byte that overwrites a frame after its handler returns. */
 const poisonByte = 0xa5;
 
@@ -36,6 +38,7 @@ export class ChannelEnd implements Channel {
   readonly process: SimulatedProcess;
   readonly host: string;
   isClosed = false;
+  isBroken = false;
   /** Set when the connection is made. */
   peer!: ChannelEnd;
   /** The listener that accepted the connection, or undefined if this end dialled. */
@@ -103,7 +106,7 @@ export class ChannelEnd implements Channel {
     if (this.isClosed) return;
     this.isClosed = true;
     if (isSilent) return;
-    this.post({ kind: "end", cause: "remote", reason: "the process ended", place: this.nextPlace() });
+    this.post({ kind: "end", cause: "remote", reason: processEnded, place: this.nextPlace() });
   }
 
   /**
@@ -113,6 +116,7 @@ export class ChannelEnd implements Channel {
   break(cause: "remote" | "failed", reason: string): void {
     if (this.isClosed) return;
     this.isClosed = true;
+    this.isBroken = cause === "remote";
     this.endSoon(cause, reason);
   }
 
@@ -272,7 +276,7 @@ export class ChannelEnd implements Channel {
 
   private take(packet: Packet): void {
     if (this.isClosed) return;
-    if (packet.kind === "end") this.isClosed = true;
+    if (packet.kind === "end") [this.isClosed, this.isBroken] = [true, packet.reason === processEnded];
     this.deliver(packet);
   }
 

@@ -3,6 +3,7 @@
  * process dies, its listeners and connections close. When a machine loses power, its peers notice only when their
  * connections time out.
  */
+
 import {
   type Accept,
   type Channel,
@@ -17,6 +18,7 @@ import {
 } from "@quorate/base";
 import type { SimulatedProcess } from "../world/process.ts";
 import { ChannelEnd, type NetworkContext } from "./connection.ts";
+import { SimulatedLifelines } from "./lifelines.ts";
 
 interface Listening {
   readonly host: string;
@@ -32,6 +34,7 @@ export class SimulatedNetwork {
    * can dial it.
    */
   readonly unresolved: Set<string> = new Set();
+  readonly lifelines: SimulatedLifelines;
   private readonly wire: NetworkContext;
   private readonly listeners = new Map<string, Listening>();
   private ends: ChannelEnd[] = [];
@@ -39,6 +42,7 @@ export class SimulatedNetwork {
 
   constructor(wire: NetworkContext) {
     this.wire = wire;
+    this.lifelines = new SimulatedLifelines(wire.scheduler);
     wire.paths.onHeal((from, to) => {
       wire.trace.observer?.ended("cut", from, to);
       for (const end of this.ends) {
@@ -78,8 +82,22 @@ export class SimulatedNetwork {
     this.wire.paths.unclog(from, to);
   }
 
+  /** Resets the far side of each connection of a live process, as a proxy can. The process itself is not told. */
+  resetPeersOf(process: SimulatedProcess): void {
+    this.lifelines.disconnect(process);
+    for (const end of this.ends) {
+      if (end.process !== process) continue;
+      end.peer.break("remote", "the connection was reset");
+      this.wire.scheduler.schedule(this.wire.paths.link.silenceMs, undefined, () =>
+        end.break("failed", "keep-alive timed out"),
+      );
+    }
+  }
+
   /** Called when a process ends. `isSilent` is true if its machine lost power. */
   processEnded(process: SimulatedProcess, isSilent: boolean): void {
+    this.lifelines.processEnded(process, isSilent);
+    if (!isSilent) process.clock.passDeadlines();
     for (const [address, listening] of this.listeners) {
       if (listening.process === process) this.listeners.delete(address);
     }

@@ -15,7 +15,7 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
-import type { Cluster } from "@quorate/client";
+import type { Cluster, ConnectOptions } from "@quorate/client";
 import { nodeCount, seed } from "../schedule/schedule.ts";
 import { timelineOption } from "../virtual/failure.ts";
 import type { ProcessContext } from "../virtual/processes.ts";
@@ -57,7 +57,7 @@ export interface ServiceOptions<State>
   /** If true, each node is embedded in a replica, which has the node's name. Default: false. */
   readonly embedded?: boolean;
   /** The options of the replicas' clients. Default: the defaults of `connect()`. */
-  readonly client?: { readonly requestTimeoutMs?: number; readonly sessionTtlMs?: number };
+  readonly client?: Pick<ConnectOptions, "requestTimeoutMs" | "sessionTtlMs" | "failureDetector">;
   /** The number of runs with faults. Default: 100. */
   readonly runs?: number;
   /** The seed that determines all runs. Default: 1. */
@@ -133,6 +133,7 @@ const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet(
 const clientOptions = optionSet<NonNullable<ServiceOptions<unknown>["client"]>>({
   requestTimeoutMs: unchecked,
   sessionTtlMs: unchecked,
+  failureDetector: unchecked,
 });
 
 export function resolveServiceOptions(

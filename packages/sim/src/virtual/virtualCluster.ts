@@ -243,11 +243,11 @@ export function openVirtualStage(options: VirtualClusterOptions, client: Partial
   if (parsed.startsAt) stage.world.epochMs = parsed.startsAt.getTime();
   stage.world.paths.link = { ...healthyLink, ...parsed.link };
   for (const host of stage.cluster.hosts) {
-    const { requestTimeoutMs, sessionTtlMs, session } = resolveClientOptions({
+    const { requestTimeoutMs, sessionTtlMs, session, failureDetector } = resolveClientOptions({
       endpoints: [host.address],
       ...client,
     });
-    host.clientOptions = { requestTimeoutMs, sessionTtlMs, session };
+    host.clientOptions = { requestTimeoutMs, sessionTtlMs, session, failureDetector };
     host.machines = parsed.machines ?? [];
   }
   return stage;

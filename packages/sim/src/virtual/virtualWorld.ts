@@ -72,6 +72,7 @@ const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedClust
   requestTimeoutMs: unchecked,
   sessionTtlMs: unchecked,
   session: unchecked,
+  failureDetector: unchecked,
   token: satisfying("a string or a function", (token) => ["string", "function"].includes(typeof token)),
 });
 
@@ -279,7 +280,10 @@ export class VirtualWorld {
     }
   }
 
-  /** Kills a process. If `silent` is true, its machine loses power, so its peers detect the crash only by a timeout. */
+  /**
+   * Kills a process. A witness ends the sessions of a client at once, and those of a node when the node restarts. If
+   * `silent` is true, the machine loses power, so its peers detect the crash only by a timeout.
+   */
   crash(name: string, options: { readonly silent?: boolean } = {}): void {
     const { silent = false } = parseOptions(crashOptions, options, "this call");
     const process = this.#process(name);
@@ -482,6 +486,7 @@ export class VirtualWorld {
     const { world, hosts } = this.#cluster;
     const setup = {
       ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options }),
+      witnesses: this.#hostNames,
       token: typeof token === "string" ? () => token : token,
     };
     return () => {

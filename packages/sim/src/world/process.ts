@@ -232,6 +232,13 @@ class ProcessClock implements Clock {
     this.scheduler.schedule(0, this.process, fn);
   }
 
+  /** Moves `bootMs` of a dead process past every deadline, so that a test does not count its leases as valid. */
+  passDeadlines(): void {
+    const yearsMs = 1e12;
+    this.suspendedMs += yearsMs;
+    this.wallOffsetMs -= yearsMs;
+  }
+
   /** Makes the clock run `rate` times as fast as true time. */
   setRate(rate: number): void {
     if (rate === this.rate) return;

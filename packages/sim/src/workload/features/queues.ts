@@ -109,7 +109,14 @@ export class Queues implements Feature<"queues"> {
     for (const [id, message] of this.messages) {
       const isDead = queue?.messages.dead.has(id) === true;
       if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
-        assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        // The deliveries of a dead process have no time left.
+        const seen = this.deliveries.get(formatMessageId(id))?.message;
+        if (
+          logged.command.kind === "endDeadSessions" &&
+          !(seen?.term === message.term && seen.remainingMs() > 0)
+        )
+          message.hidden = undefined;
+        else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
         Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
       }
       assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);

@@ -256,6 +256,7 @@ export class StoreWorkload implements Workload {
     };
     const cluster = connectClient(world, process, {
       host: clientsHost,
+      witnesses: this.clientsMade % 2 === 0 ? ["n1"] : [],
       wrap: (network) => observeSends(network, sent),
       endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
       requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),

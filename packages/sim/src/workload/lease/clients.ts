@@ -5,7 +5,7 @@
  */
 
 import { QuorateError } from "@quorate/base";
-import type { Cluster, Lease } from "@quorate/client";
+import type { Cluster, ConnectOptions, Lease } from "@quorate/client";
 import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedProcess } from "../../world/process.ts";
@@ -94,7 +94,8 @@ export class LeaseClients implements LeaseLiveness {
 
   perform(operation: LeaseOperation): void {
     const place = operation.client;
-    if (this.clients[place]?.process.isAlive !== true) this.clients[place] = this.connect();
+    if (this.clients[place]?.process.isAlive !== true)
+      this.clients[place] = this.connect(this.random.happens(0.2) ? "connection" : "witness");
     const client = this.clients[place] as LeaseClient;
     switch (operation.kind) {
       case "leaseLeave":
@@ -134,7 +135,8 @@ export class LeaseClients implements LeaseLiveness {
   }
 
   candidate(): LeaseCandidate {
-    return new LeaseCandidate(this.cluster, this.connect());
+    // The liveness checks must exercise the expiry, which a failure detector would hide.
+    return new LeaseCandidate(this.cluster, this.connect("ttl"));
   }
 
   leftOver(): string | undefined {
@@ -168,7 +170,7 @@ export class LeaseClients implements LeaseLiveness {
     return { kind: "acquire", client, names, timeoutMs, holdMs, ttlMs, priority, lockDelayMs };
   }
 
-  private connect(): LeaseClient {
+  private connect(failureDetector: ConnectOptions["failureDetector"]): LeaseClient {
     const { hosts, world } = this.cluster;
     this.clientCount += 1;
     const name = `l${this.clientCount}`;
@@ -179,12 +181,15 @@ export class LeaseClients implements LeaseLiveness {
       client.sentMs = process.clock.bootMs();
     };
     const sessionTtlMs = this.random.pick(sessionTtlsMs);
+    if (failureDetector === "connection") this.oracle.mayOverlap.add(name);
     const cluster = connectClient(world, process, {
       wrap: (network) => observeSends(network, sent),
       endpoints: this.random.shuffled(hosts).map((host) => host.address),
       requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
       sessionTtlMs,
       session: true,
+      failureDetector,
+      witnesses: hosts.filter(() => this.random.happens(0.3)).map((host) => host.name),
     });
     const client: LeaseClient = {
       name,
@@ -284,7 +289,7 @@ export class LeaseClients implements LeaseLiveness {
     });
   }
 
-  private cut({ name }: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
+  private cut({ name, process }: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
     const { checks, hosts, world } = this.cluster;
     world.trace.note(name, `cut off, loses ${lost}`);
     checks.history.probe(`lease client cut off: ${lost}`);
@@ -293,6 +298,7 @@ export class LeaseClients implements LeaseLiveness {
       ...(lost === "requests" ? [] : [[host.name, name] as const]),
     ]);
     for (const [from, to] of paths) world.network.cut(from, to);
+    if (this.random.happens(0.3)) world.network.resetPeersOf(process);
     world.scheduler.schedule(forMs, undefined, () => {
       for (const [from, to] of paths) world.network.heal(from, to);
     });

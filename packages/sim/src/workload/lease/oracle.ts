@@ -2,7 +2,8 @@
  * Tracks the leases that clients consider valid, and compares them with the log and with each other.
  *
  * Two clients must never hold the same lease at the same time, and a grant must not end in the log before its holder's
- * deadline. These two rules do not apply after a forced break or excessive clock drift. Fencing is always checked.
+ * deadline. These two rules do not apply after a forced break or excessive clock drift, or to a disconnected client
+ * that has chosen `failureDetector: "connection"`. Fencing is always checked.
  */
 
 import { QuorateError } from "@quorate/base";
@@ -53,11 +54,14 @@ const passedOn: Partial<Record<Command["kind"], string>> = {
   cancelAcquire: "lease passed on by a cancel",
   closeSession: "lease passed on by a session that was closed",
   expireSessions: "lease passed on by an expiry",
+  endDeadSessions: "lease passed on by a failure detector",
   breakLease: "lease passed on by a break",
   leasesDue: "lease passed on by a timer of the leader",
 };
 
 export class LeaseOracle {
+  /** The holders that have chosen `failureDetector: "connection"`. */
+  readonly mayOverlap: Set<string> = new Set();
   private readonly history: History;
   private readonly bound: ClockBound;
   /** The state of each lease after the previous command. */
@@ -203,7 +207,9 @@ export class LeaseOracle {
   private ended(name: string, old: Acquisition, command: Command): void {
     if (!old.claimed) this.history.probe("lease ended before it was claimed");
     const held = this.leases.find(({ lease }) => lease.term === old.term && lease.names.includes(name));
-    if (command.kind === "breakLease" && command.force) this.forced.add(old.term);
+    const isDropped =
+      command.kind === "endDeadSessions" && command.end === "disconnected" && this.mayOverlap.has(old.holder);
+    if (isDropped || (command.kind === "breakLease" && command.force)) this.forced.add(old.term);
     else if (held !== undefined) this.endedUnder(held, name, `${command.kind} ended it`);
   }
 
@@ -258,6 +264,7 @@ function probeCommand(history: History, command: Command, result: CommandResult)
   if (command.kind === "recordIdleTimes") history.probe("session idle time recorded");
   if (command.kind === "renewSessions") history.probe("renewal logged after a progress record");
   if (command.kind === "expireSessions") history.probe("sessions expired");
+  if (command.kind === "endDeadSessions") history.probe(`sessions ${command.end}`);
   if (command.kind === "leasesDue") for (const { what } of command.due) history.probe(`lease timer ${what}`);
 }
 
