@@ -89,6 +89,8 @@ export interface ExitEvent {
   readonly code: number | null;
   readonly signal: string | null;
   readonly expected: boolean;
+  /** When the runner sent SIGKILL, if it did. The runner sees the exit only later. */
+  readonly killTime?: number;
   /** The end of the process's log, if the exit was not expected. */
   readonly log?: string;
 }

@@ -353,6 +353,16 @@ describe("lock and election", () => {
     observe(from, "lease-valid", { token, from, until: from + 1_900 }, token);
   const external = (time: number, token: number, end = {}) => op(time, "write-external", { token }, end);
   const overlap = [hold(5_000, 1), hold(6_000, 5)];
+  const killed = (killTime: number) =>
+    ({
+      kind: "exit",
+      time: 7_000,
+      name: "c1",
+      code: null,
+      signal: "SIGKILL",
+      expected: true,
+      killTime,
+    }) as const;
   const fastClock = (end: number) => ({ ...fault(0, end), exceedsClockBound: true });
   cases(
     "lock",
@@ -361,6 +371,8 @@ describe("lock and election", () => {
       ["a holder after an expiry", null, hold(10, 1), hold(2_000, 5)],
       ["a holder after a release", null, overlap, observe(5_500, "lease-ended", { token: 1 })],
       ["two holders", "both held the lease for 0.900 s", overlap, fault(0, 9_000), restore],
+      ["a holder after a kill", null, overlap, killed(5_900)],
+      ["a holder before a kill", "both held", overlap, killed(6_100)],
       ["two holders while a clock is too fast", null, overlap, fastClock(5_500)],
       ["two holders long after a clock fault", "both held", overlap, fastClock(3_900)],
       ["a lower token after a restore", "Token 3 was granted after token 5", restore, acquire(300, 3)],

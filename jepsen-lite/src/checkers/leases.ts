@@ -1,4 +1,5 @@
 /** The checkers for locks and elections: mutual exclusion, rising fencing tokens and fenced writes. */
+
 import { type FencedInput, type FencedOutput, type FencedState, fencedResourceModel } from "@quorate/sim";
 import type { CheckResult, History, Step } from "../history.ts";
 import { checkLinearizable, type Specification } from "./linearizable.ts";
@@ -7,6 +8,7 @@ import {
   groupBy,
   illegalStep,
   isOk,
+  killTimesOf,
   type Operation,
   observationsOf,
   operationsOf,
@@ -34,7 +36,7 @@ type StoreWrite = Operation<{ readonly token: number; readonly revision: number 
 
 /**
  * Returns all holds, sorted by start time. A hold lasts until the last deadline that `lease.check()` reported, unless
- * the lease's signal aborted earlier. A paused or killed client therefore holds its lease until that deadline.
+ * the lease's signal aborted or the client was killed earlier. A paused client holds its lease until that deadline.
  */
 export function holdsOf(history: History): Hold[] {
   const idOf = (event: {
@@ -47,11 +49,12 @@ export function holdsOf(history: History): Hold[] {
     history,
     "lease-valid",
   );
+  const killTimeOf = killTimesOf(history);
   return [...groupBy(checks, idOf)]
     .map(([id, group]) => {
       const { workload, client, value } = group[0]!;
       const deadline = Math.max(...group.map((check) => check.value.until));
-      const end = Math.min(deadline, ends.get(id)?.[0]?.time ?? Infinity);
+      const end = Math.min(deadline, killTimeOf(client), ends.get(id)?.[0]?.time ?? Infinity);
       return { workload, client, token: value.token, key: value.key, start: value.from, end };
     })
     .sort((a, b) => a.start - b.start);

@@ -102,3 +102,9 @@ export function requireFinalRead(history: History, result: CheckResult): CheckRe
   if (result.valid !== true || operationsOf(history, "final-read").some(isOk)) return result;
   return { ...result, valid: "unknown", summary: "No final read succeeded." };
 }
+
+/** Returns a function that tells when a client was killed, or Infinity. A client holds nothing after that time. */
+export function killTimesOf(history: History): (client: string) => number {
+  const times = new Map(eventsOf(history, "exit").map(({ name, killTime }) => [name, killTime]));
+  return (client) => times.get(client) ?? Infinity;
+}

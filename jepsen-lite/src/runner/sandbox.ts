@@ -24,8 +24,12 @@ export class Child {
   running = true;
   /** The end of the standard error output. */
   log = "";
+  /** See `ExitEvent.killTime`. */
+  killTime: number | undefined;
+  readonly #recorder: Recorder;
 
-  constructor(process: ChildProcess) {
+  constructor(process: ChildProcess, recorder: Recorder) {
+    this.#recorder = recorder;
     this.process = process;
     process.on("error", (error) => {
       this.log += `${error.message}\n`;
@@ -44,6 +48,7 @@ export class Child {
   /** Ends the process and returns how it exited. After SIGTERM, only exit code 0 is expected. */
   stop(signal: "SIGKILL" | "SIGTERM" = "SIGKILL"): Promise<number | string> {
     this.expectedExits.add(signal === "SIGKILL" ? signal : 0);
+    if (signal === "SIGKILL") this.killTime ??= this.#recorder.now();
     this.process.kill(signal);
     return withTimeout(`a process to exit after ${signal}`, 30_000, this.exited);
   }
@@ -81,6 +86,7 @@ export class Sandbox {
         code,
         signal,
         expected,
+        ...(child.killTime !== undefined && { killTime: child.killTime }),
         ...(expected ? {} : { log: child.log }),
       });
     });
@@ -109,7 +115,7 @@ export class Sandbox {
       env: { ...process.env, ...environment },
       stdio: ["ignore", "ignore", "pipe", ipc ? "ipc" : "ignore"],
     });
-    const child = new Child(spawned);
+    const child = new Child(spawned, this.#recorder);
     this.#children.add(child);
     this.#reaper.stdin?.write(`+${spawned.pid}\n`);
     spawned.stderr?.on("data", (text) => appendFileSync(join(this.#logs, `${name}.log`), text));

@@ -2,6 +2,7 @@
  * Sends unique messages to one queue, some with ordering keys. Messages are received singly, in batches and by
  * `process`. Receivers acknowledge most deliveries, and return or abandon the others.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Queue, QueueMessage } from "quorate";
 import {
@@ -9,6 +10,7 @@ import {
   groupBy,
   illegalStep,
   isOk,
+  killTimesOf,
   type Operation,
   observationsOf,
   operationsOf,
@@ -62,27 +64,28 @@ function deliveriesOf(history: History): Delivery[] {
     .sort((a, b) => a.start - b.start);
 }
 
+/** What can end a delivery before its deadline. */
+interface Faults {
+  readonly clocks: readonly FaultEvent[];
+  killTimeOf(client: string): number;
+}
+
 /** Returns true if `next` arrived before the receiver of `held` lost it. `operations` are those of `held`'s message. */
-function isEarly(
-  next: Delivery,
-  held: Delivery,
-  operations: readonly Delivery[],
-  clockFaults: readonly FaultEvent[],
-): boolean {
+function isEarly(next: Delivery, held: Delivery, operations: readonly Delivery[], faults: Faults): boolean {
   const own = operations.filter(({ value }) => value.term === held.value.term);
   const untilMs = Math.max(...own.map(({ value }) => value.untilMs ?? 0));
   const ends = own.filter(({ f }) => endings.includes(f)).map(({ start }) => start);
   // A fast clock can shorten only a visibility timeout that overlaps the fault.
-  const isExempt = clockFaults.some(
+  const isExempt = faults.clocks.some(
     ({ time, endTime }) => time <= next.end && endTime >= next.end - options.visibilityTimeoutMs,
   );
-  return !isExempt && next.end < Math.min(untilMs, ...ends);
+  return !isExempt && next.end < Math.min(untilMs, faults.killTimeOf(held.actor.replace(/,.*/, "")), ...ends);
 }
 
 /** A message must wait for every delivery of the messages that were sent before it with the same key. */
 function* orderViolations(
   messages: ReadonlyMap<number, readonly Delivery[]>,
-  clockFaults: readonly FaultEvent[],
+  faults: Faults,
 ): Generator<Violation> {
   const sends = [...messages.values()].flat().filter(({ f, value }) => f === "send" && value.key);
   const operations = ({ value }: Delivery): readonly Delivery[] => messages.get(value.body) ?? [];
@@ -94,7 +97,7 @@ function* orderViolations(
         (other) =>
           isOk(other.send) &&
           other.send.end < send.start &&
-          isEarly(delivery, other.delivery, operations(other.send), clockFaults),
+          isEarly(delivery, other.delivery, operations(other.send), faults),
       );
       if (earlier === undefined) continue;
       const message = `Message ${send.value.body} overtook message ${earlier.send.value.body} of key ${key}.`;
@@ -109,7 +112,7 @@ function* violationsOf(
   body: number,
   operations: readonly Delivery[],
   isStored: boolean | undefined,
-  clockFaults: readonly FaultEvent[],
+  faults: Faults,
 ): Generator<Violation> {
   const all = (f: string): Delivery[] => operations.filter((each) => each.f === f && each.type !== "fail");
   const violation = (problem: string, culprit = operations.at(-1)): Violation => ({
@@ -133,7 +136,7 @@ function* violationsOf(
     const isReleased = all("release").some(({ value }) => value.term === term);
     if (next.value.attempt < attempt + (isReleased ? 0 : 1) || next.value.term === term)
       yield violation("was delivered twice with the same attempt or term", next);
-    if (isEarly(next, previous, operations, clockFaults)) yield violation("had two receivers at once", next);
+    if (isEarly(next, previous, operations, faults)) yield violation("had two receivers at once", next);
   }
 }
 
@@ -216,12 +219,13 @@ export const queue: Workload = {
     const messages = groupBy(operations, ({ value }) => value.body);
     const read = operationsOf<number[]>(history, "final-read").findLast(isOk);
     const stored = read && new Set(read.value);
-    const clockFaults = eventsOf(history, "fault").filter((fault) => fault.exceedsClockBound);
+    const clocks = eventsOf(history, "fault").filter((fault) => fault.exceedsClockBound);
+    const faults = { clocks, killTimeOf: killTimesOf(history) };
     const bodies = new Set([...messages.keys(), ...(stored ?? [])]);
     const violations = [...bodies].flatMap((body) => [
-      ...violationsOf(body, messages.get(body) ?? [], stored?.has(body), clockFaults),
+      ...violationsOf(body, messages.get(body) ?? [], stored?.has(body), faults),
     ]);
-    violations.push(...orderViolations(messages, clockFaults));
+    violations.push(...orderViolations(messages, faults));
     const acked = operations.filter((each) => each.f === "ack" && isOk(each)).length;
     const summary = `${acked} messages were acknowledged once, and ${stored?.size} are still stored.`;
     return [requireFinalRead(history, resultOf("exclusive delivery without loss", violations, summary))];
