@@ -165,6 +165,18 @@ export const commands: fc.Arbitrary<Command> = fc.oneof(
     kind: fc.constantFrom("closeSession" as const, "forceCloseSession" as const),
     session: counts,
   }),
+  fc.record({
+    kind: fc.constant("openSession" as const),
+    ttlMs: timesToLive,
+    lifeline: fc.uuid(),
+    clientId: fc.uuid(),
+  }),
+  fc.record({
+    kind: fc.constant("endDeadSessions" as const),
+    end: fc.constantFrom("crashed" as const, "disconnected" as const),
+    detectorId: fc.uuid(),
+    sessions: fc.array(counts, { minLength: 1 }),
+  }),
   fc.record({ kind: fc.constant("expireSession" as const), session: counts, term: counts }),
   storeCommands(basics),
 );

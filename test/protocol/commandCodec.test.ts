@@ -27,8 +27,8 @@ function put(key: string, value: Uint8Array): Proposal {
 /** One example of each encoding. */
 const numbers: readonly (readonly [Command, readonly number[]])[] = [
   [{ kind: "delete", key: "k", condition: { kind: "absent" } }, [1, 1, 0, 0, 0, 1, 1, 107]],
-  [{ kind: "openSession", ttlMs: 1_200 }, [1, 2, 0, 0, 0xb0, 0x09]],
-  [{ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY }, [1, 2, 0, 0, 0]],
+  [{ kind: "openSession", ttlMs: 1_200 }, [1, 2, 0, 0, 0, 0xb0, 0x09]],
+  [{ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY }, [1, 2, 0, 0, 0, 0]],
   [{ kind: "closeSession", session: 5 }, [1, 3, 0, 0, 5]],
   [{ kind: "expireSession", session: 5, term: 2 }, [1, 4, 0, 0, 5, 2]],
   [
@@ -250,7 +250,7 @@ describe("an encoded proposal", () => {
     ["an empty batch", [1, 9, 0, 0, 0], "sessions must have 1 to 1024 items"],
     [
       "a TTL above a day",
-      [1, 2, 0, 0, 129, 184, 153, 41],
+      [1, 2, 0, 0, 0, 129, 184, 153, 41],
       "its time to live is not from 1 to 86400000 milliseconds",
     ],
   ])("with %s is rejected with a reason", (_what, bytes, reason) => {

@@ -294,7 +294,7 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [9, /format 9; this version reads up to format 7/],
+    [9, /format 9; this version reads up to format 8/],
     [1, /written by a pre-release build/],
     [3, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
@@ -304,7 +304,7 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      json.write(json.toString("utf8").replace('"format":7', `"format":${format}`), "utf8");
+      json.write(json.toString("utf8").replace('"format":8', `"format":${format}`), "utf8");
       superblock.writeUInt32BE(crc32(superblock.subarray(copy + 4, copy + 8 + length)), copy);
     }
     writeFileSync(path, superblock);

@@ -74,6 +74,7 @@ const levels: Record<string, Level> = {
   awaitSession: "owner",
   closeSession: "owner",
   forceCloseSession: "admin",
+  endDeadSessions: "admin",
   closeAliasedSession: "owner",
   sessionTime: "owner",
   listSessions: "monitor",

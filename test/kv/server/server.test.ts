@@ -251,6 +251,7 @@ describe("commands that a client may not submit", () => {
     "openSession",
     "closeSession",
     "forceCloseSession",
+    "endDeadSessions",
     "acquireLease",
     "cancelAcquire",
     "claimLease",

@@ -33,10 +33,11 @@ describe("a day of clients that connect and leave", () => {
       const store = host.running?.store;
       expect(sessions(store!.host.store).size).toBe(0);
       expect(store!.server.sessionExpirer.tracked).toBe(0);
-      expect(store!.server.connections).toBe(0);
+      // The witness n1 has reported through its own client, which stays connected.
+      expect(store!.server.connections).toBe(1);
       expect(store!.server.requestsInFlight).toBe(0);
     }
-    expect(world.network.openEnds()).toBe(before.ends);
+    expect(world.network.openEnds()).toBe(before.ends + 2 * (cluster.hosts.length - 1));
     expect(world.scheduler.size).toBeLessThanOrEqual(before.events + 10);
     expect(verdict(simulation)).toBe("nothing violated");
   }, 300_000);

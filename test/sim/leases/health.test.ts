@@ -66,7 +66,7 @@ describe("cluster.health()", () => {
     withLeases({ seed: 64, withinMs: 40_000 }, async ({ world, a, b, connect }) => {
       for (let n = 0; n < 5; n += 1) {
         await connect(`holder${n}`).lease.acquire("x");
-        world.crash(`holder${n}`);
+        world.crash(`holder${n}`, { silent: true });
         await world.sleep(2 * ttlMs);
       }
       const health = await a.health();

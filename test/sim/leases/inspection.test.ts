@@ -10,7 +10,7 @@ describe("the lease history", () => {
         (await lease.history("x", { atMs })).map(({ holder }) => holder);
       const startMs = clock.wallMs();
       await world.connect("a").lease.acquire("x", { holder: "a", ttlMs: 2_000 });
-      world.crash("a");
+      world.crash("a", { silent: true });
       const held = await lease.acquire("x", { holder: "b" });
       world.crash(world.leader!);
       await world.sleep(2_000);

@@ -35,7 +35,7 @@ describe("with a leader crash every half TTL", () => {
           inherited = lease;
         });
         await world.sleep(200);
-        world.crash(`victim${round}`);
+        world.crash(`victim${round}`, { silent: true });
         const atMs = world.nowMs;
         await killEvery(world, ttlMs / 2, 4 * ttlMs, () => inherited !== undefined);
         passedMs.push(world.nowMs - atMs);
@@ -56,7 +56,7 @@ describe("with two leader changes per second", () => {
       await dead.lease.acquire("x");
       void waiter.lease.acquire("x");
       await world.sleep(2 * ttlMs);
-      world.crash("dead");
+      world.crash("dead", { silent: true });
       for (let elapsedMs = 0; elapsedMs < 2 * ttlMs; elapsedMs += 500) {
         if (cause === "transfer") world.inject({ kind: "transfer", target: "", times: 1, forMs: 0 });
         else if (world.leader !== undefined) killLeader(world, 100);
@@ -76,7 +76,7 @@ describe("many sessions that stop renewing together", () => {
       await Promise.all(
         crowd.map((name, at) => world.connect(name, { sessionTtlMs: 2_000 }).lease.acquire(`l/${at}`)),
       );
-      for (const client of crowd) world.crash(client);
+      for (const client of crowd) world.crash(client, { silent: true });
       const atMs = world.nowMs;
       const { store } = stage.cluster.leader()!.running!.store!.host;
       const before = stage.cluster.leader()!.running!.raft.status().lastIndex;

@@ -26,7 +26,7 @@ describe("a lease", () => {
       const next = b.lease.acquire("x");
       await world.sleep(700);
       const atMs = world.nowMs;
-      world.crash("a");
+      world.crash("a", { silent: true });
       const { term } = await next;
       expect(world.nowMs - atMs).toBeLessThan(ttlMs + 150);
       expect(await b.lease.history("x")).toMatchObject([

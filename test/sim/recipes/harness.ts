@@ -25,7 +25,7 @@ export interface RecipeClient {
   readonly clock: Clock;
   /** Aborts when the workload must finish. */
   readonly signal: AbortSignal;
-  /** False after a crash. The leases of a dead process still report remaining time. */
+  /** False after a crash. After a power failure, the leases of the process still report remaining time. */
   readonly isAlive: boolean;
   /** Waits on the clock of the process, so a pause delays it, and it never resolves after a crash. */
   sleep(ms: number): Promise<void>;

@@ -112,7 +112,7 @@ describe("a read-write lock", () => {
       const writer = await write.acquire({ ttlMs: 1_500, progressMs: 500 });
       void world.connect("dead").readWriteLock("rw").read.acquire();
       await world.sleep(200);
-      world.crash("dead");
+      world.crash("dead", { silent: true });
       const [reading, writing] = [read.acquire({ timeoutMs: 600 }), write.acquire()];
       await world.sleep(100);
       const downgrading = writer.downgrade();

@@ -23,6 +23,8 @@ it("completes every action of every workload, and reaches the rare states", () =
     ...Object.entries(actionWeights).flatMap(([name, actions]) =>
       Object.keys(actions).map((action) => `completed ${name} ${action}`),
     ),
+    "sessions crashed",
+    "sessions disconnected",
     "batch retried",
     "batch split by a cancelled call",
     "batch cut off by a leader change",

@@ -113,13 +113,9 @@ describe.each(["a", "n1"])("the process %s", (name) => {
       const startMs = world.nowMs;
       expect(await world.stop(name)).toEqual({ code });
       expect(Math.floor((world.nowMs - startMs) / 1_000)).toBe(seconds);
-      const next = world.connect("b").lease.acquire("l", { timeoutMs: 2_000 });
-      expect(
-        await next.then(
-          () => "released",
-          () => "held",
-        ),
-      ).toBe(code === 0 ? "released" : "held");
+      await sleep(2_000);
+      const [grant] = await world.connect("b").lease.history("l");
+      expect(["released", "closed"].includes(String(grant?.end))).toBe(code === 0);
     });
     expect(process.listenerCount("SIGTERM")).toBe(listeners);
   });
