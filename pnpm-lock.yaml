@@ -242,6 +242,9 @@ importers:
       linkedom:
         specifier: 'catalog:'
         version: 0.18.15
+      pg:
+        specifier: 'catalog:'
+        version: 8.23.1
       quorate:
         specifier: workspace:*
         version: link:../packages/cli

@@ -90,6 +90,9 @@ func prepare(j job, c *clientv3.Client, pool string) func(caller, serial int) {
 			check(locks[caller].Lock(ctx))
 			check(locks[caller].Unlock(ctx))
 		}
+	case "hold-lock":
+		lock := concurrency.NewMutex(must(concurrency.NewSession(c, concurrency.WithTTL(3))), fmt.Sprint("hold-", j.Keys))
+		return func(_, _ int) { check(lock.Lock(ctx)) }
 	case "watch":
 		watches := make([]clientv3.WatchChan, 1000)
 		for i := range watches {

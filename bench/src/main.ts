@@ -44,9 +44,12 @@ const positive =
   };
 
 const command: Command = new Command("pnpm bench")
-  .argument("[names...]", 'groups or scenarios, "all", or "report" to measure nothing (default: table)')
-  .option("--runs <count>", "interleaved runs per scenario", positive(1), 5)
-  .option("--seconds <seconds>", "the duration of one run", positive(), 1)
+  .argument(
+    "[names...]",
+    'groups or scenarios, "all", or "report" to measure nothing (default: takeover table)',
+  )
+  .option("--runs <count>", "interleaved runs per scenario", positive(1), 20)
+  .option("--seconds <seconds>", "the duration of one run", positive(), 0.25)
   .option("--keys <count>", "preloaded keys", positive(1_000), 100_000)
   .option("--max-keys <count>", 'the largest store of the group "keys"', positive(1_000), 1_000_000)
   .option("--soak-seconds <seconds>", 'the duration of "soak" per peer', positive(), 600)
@@ -65,7 +68,8 @@ function listNames(): string {
 }
 
 const options = command.parse().opts<Options>();
-const [first = "table", ...rest] = command.args;
+const mainGroups = ["takeover", "table"];
+const [first = "", ...rest] = command.args.length > 0 ? command.args : mainGroups;
 const [names, args] = standalone.includes(first) ? [[first], rest] : [[first, ...rest], []];
 const isChosen = (...aliases: string[]): boolean => ["all", ...aliases].some((name) => names.includes(name));
 const known = scenarios(options);
@@ -104,7 +108,7 @@ for (const [index, scenario] of chosen.entries()) {
   save();
   console.error();
   for (const peer of Object.keys({ ...result.samples, ...result.problems }))
-    console.error(`  ${peer.padEnd(12)}${result.problems[peer] ?? cell(result, peer).replaceAll("*", "")}`);
+    console.error(`  ${peer.padEnd(13)}${result.problems[peer] ?? cell(result, peer).replaceAll("*", "")}`);
 }
 await runner.stop();
 
@@ -139,7 +143,7 @@ for (const name of standalone.filter((each) => isChosen(each))) {
 console.log(`\n${writeReport(results, options.out)}\nThe report, JSON and plots are in ${options.out}.`);
 if (options.readme) {
   const rows = known
-    .filter(({ group }) => group === "table")
+    .filter(({ group }) => mainGroups.includes(group))
     .map(({ id }) => results[id] ?? command.error(`The README needs a result for ${id}.`));
   writeReadme(rows, root);
 }

@@ -1,9 +1,11 @@
 /** The measured operations for each Node.js client. go/load.go has the same operations for etcd's Go client. */
+
 import assert from "node:assert";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
-import type { Cluster } from "quorate";
+import type { Cluster, ConnectOptions } from "quorate";
 import { WebSocket } from "ws";
 
 export interface Job {
@@ -12,7 +14,7 @@ export interface Job {
   readonly endpoints: readonly string[];
   readonly callers: number;
   readonly connections: number;
-  /** The number of distinct keys or locks. For `process`, the number of messages that stay in the queue. */
+  /** The number of keys or locks. For `process`, the messages that stay in the queue. For `hold-*`, the name. */
   readonly keys: number;
   readonly valueBytes: number;
   /** Callers stop after `seconds`, but not before they have started `count` operations. */
@@ -33,13 +35,16 @@ export interface JobQueue {
 }
 
 export type Operation = (caller: number, serial: number) => Promise<unknown>;
-export type ClientName = "quorate" | "etcd3" | "redlock" | "bullmq" | "bare";
+export type ClientName = "quorate" | "connection" | "postgresql" | "etcd3" | "redlock" | "bullmq" | "bare";
 export interface Client {
   /** Each function prepares an operation. The preparation is not measured. */
   readonly operations: Record<string, () => Operation | Promise<Operation>>;
   readonly queue?: JobQueue;
   close(): unknown;
 }
+
+/** The TTL of every peer in the `hold-*` operations. go/load.go has the same value. */
+export const holderTtlMs = 3_000;
 
 // Use random values for fairness, because LevelDB would compress repetitive values and etcd would not.
 const pool = randomBytes(1 << 22);
@@ -61,12 +66,54 @@ function crash(error: unknown): void {
 }
 
 /** Connects with the client of the given checkout, because protocols differ between checkouts. */
-export async function connectTo(checkout: string, endpoints: readonly string[]): Promise<Cluster> {
+export async function connectTo(
+  checkout: string,
+  endpoints: readonly string[],
+  options: Partial<ConnectOptions> = {},
+): Promise<Cluster> {
   const { connect } = await import(pathToFileURL(`${checkout}/packages/client/dist/index.js`).href);
-  return connect({ endpoints: endpoints.map((endpoint) => `ws://${endpoint}`), requestTimeoutMs: 60_000 });
+  return connect({
+    endpoints: endpoints.map((endpoint) => `ws://${endpoint}`),
+    requestTimeoutMs: 60_000,
+    ...options,
+  });
+}
+
+/** Each operation finishes when its work has started. The work never ends. */
+async function holder(job: Job, checkout: string, options: Partial<ConnectOptions> = {}): Promise<Client> {
+  const cluster = await connectTo(checkout, job.endpoints, { ...options, sessionTtlMs: holderTtlMs });
+  const name = `hold-${job.keys}`;
+  const hold = (start: (work: () => Promise<void>) => unknown) => () => () =>
+    new Promise<void>((started) => start(() => new Promise(() => started())));
+  const queue = cluster.queue(name, { visibilityTimeoutMs: holderTtlMs });
+  const operations = {
+    "hold-lock": hold((work) => cluster.lock(name).run(work)),
+    "hold-leader": hold((work) => cluster.election(name).lead(work)),
+    "hold-cron": hold((work) => cluster.schedule(name, "* * * * * *", work)),
+    "hold-message": hold((work) => [queue.process(work), queue.send("", { deduplicationId: "only" })]),
+  };
+  return { operations, close: () => cluster.close() };
+}
+
+/** Each operation is a put, followed by its arrival at a client that only reads from a follower. */
+async function throughFollower(job: Job, checkout: string): Promise<Client> {
+  const writer = await connectTo(checkout, job.endpoints);
+  const reader = await connectTo(checkout, job.endpoints.slice(1, 2));
+  const put = () => writer.kv.put("followed", value(job));
+  const operations: Client["operations"] = {
+    "follower-get": () => () => put().then(() => reader.kv.get("followed")),
+    async "follower-watch"() {
+      const watch = reader.kv.watch({ key: "followed" });
+      await watch.started();
+      return () => Promise.all([put(), watch.next()]);
+    },
+  };
+  return { operations, close: () => Promise.all([writer.close(), reader.close()]) };
 }
 
 async function quorate(job: Job, checkout: string): Promise<Client> {
+  if (job.op.startsWith("hold-")) return holder(job, checkout);
+  if (job.op.startsWith("follower-")) return throughFollower(job, checkout);
   const cluster = await connectTo(checkout, job.endpoints);
   const { kv } = cluster;
   const put = () => kv.put(key(job), value(job));
@@ -146,10 +193,20 @@ async function redlock(job: Job): Promise<Client> {
     await mutex.acquire();
     await mutex.release();
   };
+  const timing = { lockTimeout: holderTtlMs, refreshInterval: holderTtlMs / 3, acquireTimeout: 60_000 };
+  const hold = () => new RedlockMutex(servers, `hold-${job.keys}`, timing).acquire();
   return {
-    operations: { lock: () => lock },
+    operations: { lock: () => lock, "hold-lock": () => hold },
     close: () => Promise.all(servers.map((server) => server.quit())),
   };
+}
+
+async function postgresql(job: Job): Promise<Client> {
+  const pg = createRequire(import.meta.url)("pg");
+  const client = new pg.Client(`postgres://postgres@${job.endpoints[0]}/postgres`);
+  await client.connect();
+  const hold = () => client.query("SELECT pg_advisory_lock($1)", [job.keys]);
+  return { operations: { "hold-lock": () => hold }, close: () => client.end() };
 }
 
 /** Uses only the first Redis server. */
@@ -191,6 +248,8 @@ async function bare(job: Job): Promise<Client> {
 
 export const clients: Record<ClientName, (job: Job, checkout: string) => Promise<Client>> = {
   quorate,
+  connection: (job, checkout) => holder(job, checkout, { failureDetector: "connection" }),
+  postgresql,
   etcd3,
   redlock,
   bullmq,

@@ -1,11 +1,13 @@
 /**
- * The load generator process: `node load.js CLIENT CHECKOUT`. It reads one `Job` per line and prints one `Timings` per
- * line. Later jobs reuse the same connections and operation until a "close" job arrives. Any failed operation ends the
- * process.
+ * The load generator process: `node load.js CLIENT CHECKOUT [TUNNELS]`. It reads one `Job` per line and prints one
+ * `Timings` per line. Later jobs reuse the same connections and operation until a "close" job arrives. Any failed
+ * operation ends the process.
  */
+
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, type ClientName, clients, type Job, type JobQueue, type Operation } from "./clients.ts";
+import { openTunnels } from "./tunnel.ts";
 
 export interface Timings {
   readonly seconds: number;
@@ -78,7 +80,7 @@ process.on("uncaughtException", (error) => {
   console.error(String(error));
   process.exit(1);
 });
-const [name, checkout] = process.argv.slice(2) as [ClientName, string];
+const [name, checkout, tunnels] = process.argv.slice(2) as [ClientName, string, string?];
 const open: Client[] = [];
 const operations: Operation[] = [];
 for await (const line of createInterface({ input: process.stdin })) {
@@ -90,6 +92,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log(JSON.stringify({ seconds: 0, micros: [] }));
     continue;
   }
+  if (tunnels !== undefined && open.length === 0) openTunnels("inside", tunnels, job.endpoints);
   while (open.length < job.connections) {
     const client = await clients[name](job, checkout);
     open.push(client);

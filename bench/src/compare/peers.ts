@@ -1,12 +1,14 @@
 /** A peer is one of the compared systems: a kind of server and its client. Each peer is a column in the results. */
+
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { build, encodeIntoCompressedBase64 } from "hdr-histogram-js";
 import type { ClientName, Job } from "./clients.ts";
 import type { Timings } from "./load.ts";
-import { Child, root, script } from "./processes.ts";
-import { type ServerKind, type Servers, secondPort } from "./servers.ts";
+import { Child, root, scratch, script } from "./processes.ts";
+import { postgresPath, type ServerKind, type Servers, secondPort } from "./servers.ts";
+import { inNamespace } from "./tunnel.ts";
 
 export interface PeerSpec {
   readonly server: ServerKind;
@@ -14,6 +16,8 @@ export interface PeerSpec {
   readonly checkout: string;
   /** If set, the peer has its own servers with this many keys, in every scenario. */
   readonly keys?: number;
+  /** If true, the client runs in its own network namespace, where no node can be its witness. */
+  readonly isRemote?: boolean;
   /** Builds the peer's programs, and describes their versions and durability. Throws if a program is missing. */
   prepare(): string;
 }
@@ -57,9 +61,23 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     prepare,
     checkout,
   });
+  const remote = (client: ClientName, options: string): PeerSpec => ({
+    ...peer("quorate", client, () => {
+      output("env", ...inNamespace, "true");
+      return `the same cluster as quorate, clients in other network namespaces, ${options}`;
+    }),
+    isRemote: true,
+  });
   return {
     quorate: peer("quorate", "quorate", quorate),
     ...(baseline ? { baseline: peer("quorate", "quorate", () => quorate(baseline), baseline) } : {}),
+    connection: remote("connection", '`failureDetector: "connection"`'),
+    "no-witness": remote("quorate", "default settings"),
+    postgresql: peer(
+      "postgresql",
+      "postgresql",
+      () => `one server of PostgreSQL ${version(postgresPath("postgres"))}, advisory locks, ${npm("pg")}`,
+    ),
     small: { ...peer("quorate", "quorate", () => `${quorate()}, 1,000 keys, 50 versions`), keys: 1_000 },
     etcd: peer("etcd", "go", () => `${etcd()}, ${go()}`),
     etcd3: peer("etcd", "etcd3", () => `${etcd()}, npm ${npm("etcd3")}`),
@@ -88,7 +106,8 @@ export class Peer {
   constructor(spec: PeerSpec, servers: Servers) {
     this.spec = spec;
     this.servers = servers;
-    this.generator = new Child(spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout));
+    const command = spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout);
+    this.generator = new Child(spec.isRemote ? [...inNamespace, ...command, scratch] : command);
     this.#lines = createInterface({ input: this.generator.process.stdout })[Symbol.asyncIterator]();
   }
 

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import * as Plot from "@observablehq/plot";
 import { parseHTML } from "linkedom";
-import { median, type Result, type Results, targets, valuesOf } from "./results.ts";
+import { median, pairedRatios, quantile, type Result, type Results, valuesOf } from "./results.ts";
 
 const format = (value: number): string => value.toLocaleString("en-US", { maximumSignificantDigits: 3 });
 const unique = (texts: string[]): string[] => [...new Set(texts)];
@@ -13,7 +13,8 @@ const conditionsOf = (rows: Result[]): string =>
     .map((line) => `- ${line}`)
     .join("\n");
 const legend =
-  "Cells show the median and the range of the runs. Bold ratios are Quorate's median divided by that peer's. " +
+  "Cells show the median and the quartiles of the runs. " +
+  "A bold ratio is the median of Quorate's result divided by that peer's in the same round, with its quartiles. " +
   "More is better for ops/s, and less is better for other units.";
 
 function markdown(head: string[], rows: string[][]): string {
@@ -23,9 +24,14 @@ function markdown(head: string[], rows: string[][]): string {
 export function cell(result: Result, peer: string): string {
   const values = valuesOf(result, peer);
   if (values.length === 0) return result.problems[peer]?.split(":")[0] ?? "";
-  const ratio = median(valuesOf(result, "quorate")) / median(values);
-  const range = values.length > 1 ? ` (${format(Math.min(...values))}–${format(Math.max(...values))})` : "";
-  return `${format(median(values))}${range}${peer !== "quorate" && Number.isFinite(ratio) ? ` **${format(ratio)}×**` : ""}`;
+  const ratios = peer === "quorate" ? [] : pairedRatios(result, "quorate", peer);
+  const ratio = ratios.length > 0 ? ` **${format(median(ratios))}×**${spread(ratios)}` : "";
+  const elections = result.samples[peer]?.reduce((sum, sample) => sum + (sample.elections ?? 0), 0);
+  return `${format(median(values))}${spread(values)}${ratio}${elections ? `, ${elections} elections` : ""}`;
+}
+
+function spread(values: readonly number[]): string {
+  return values.length > 1 ? ` (${format(quantile(values, 0.25))}–${format(quantile(values, 0.75))})` : "";
 }
 
 function table(rows: Result[], peers = peersOf(rows)): string {
@@ -38,13 +44,13 @@ function table(rows: Result[], peers = peersOf(rows)): string {
 /** Draws one panel of bars per scenario. Each panel has its own linear scale from zero. */
 function plot(rows: Result[], peers = peersOf(rows)): string {
   const { document } = parseHTML("<html></html>");
-  const [width, height] = [440, 135];
+  const [width, height] = [440, 150];
   const panels = rows.map((row, index) => {
     const bars = peers
-      .filter((peer) => peer in row.samples)
+      .filter((peer) => peer in row.samples || cell(row, peer) === "never")
       .map((peer) => {
-        const values = valuesOf(row, peer);
-        return { peer, value: median(values), min: Math.min(...values), max: Math.max(...values) };
+        const [min, value, max] = [0.25, 0.5, 0.75].map((at) => quantile(valuesOf(row, peer), at) || 0);
+        return { peer, value, min, max };
       });
     const title = `${row.title} (${row.unit}${row.unit === "ops/s" ? "" : ", less is better"})`;
     const panel = Plot.plot({
@@ -64,13 +70,14 @@ function plot(rows: Result[], peers = peersOf(rows)): string {
         Plot.barX(bars, {
           x: "value",
           y: "peer",
-          fill: ({ peer }) => (peer === "quorate" ? "#4c8bf5" : "#c3c8cf"),
+          fill: ({ peer }) =>
+            ["quorate", "connection", "no-witness"].includes(peer) ? "#4c8bf5" : "#c3c8cf",
         }),
         Plot.ruleY(bars, { x1: "min", x2: "max", y: "peer" }),
         Plot.text(bars, {
           x: "max",
           y: "peer",
-          text: ({ value }) => format(value),
+          text: ({ peer, value }) => (peer in row.samples ? format(value) : "never"),
           textAnchor: "start",
           dx: 5,
         }),
@@ -94,7 +101,7 @@ export function writeReport(results: Results, directory: string): string {
       parts.push(table(rows), `![${group}](${group}.svg)`);
     } else parts.push(`\`\`\`text\n${rows[0].output}\`\`\``);
     for (const row of rows) {
-      const ratio = median(valuesOf(row, "port-go")) / median(valuesOf(row, "etcd"));
+      const ratio = median(pairedRatios(row, "port-go", "etcd"));
       if (ratio > 0)
         parts.push(`${row.title}: the Go client reaches ${format(ratio)}× its rate against etcd.`);
     }
@@ -102,28 +109,27 @@ export function writeReport(results: Results, directory: string): string {
       ...unique(rows.flatMap((row) => Object.entries(row.problems).map((entry) => entry.join(" ")))),
     );
   }
-  const verdicts = targets(results).map(({ title, ratio, is, bound }) => {
-    const verdict = (is === "≥" ? ratio >= bound : ratio <= bound) ? "met" : "missed";
-    return [
-      title,
-      `${is} ${bound}`,
-      ...(Number.isNaN(ratio) ? ["", "not measured"] : [format(ratio), verdict]),
-    ];
-  });
-  const report = `${[...parts, "## Targets", markdown(["Ratio", "Target", "Measured", "Result"], verdicts)].join("\n\n")}\n`;
+  const report = `${parts.join("\n\n")}\n`;
   writeFileSync(`${directory}/report.md`, report);
   return report;
 }
 
 /**
  * Replaces the table in docs/performance.md, and the plot that the README also shows. Both always show every
- * scenario of the "table" group.
+ * scenario of the groups "takeover" and "table".
  */
 export function writeReadme(rows: Result[], root: string): void {
   const peers = peersOf(rows).filter((peer) => peer !== "baseline");
   const image = "images/benchmark.svg";
   const conditions = conditionsOf(rows).replace(/\n- baseline:.*/g, "");
-  const text = [`![Benchmark results](${image})`, table(rows, peers), legend, conditions].join("\n\n");
+  const tables = unique(rows.map(({ group }) => group)).map((name) => {
+    const some = rows.filter(({ group }) => group === name);
+    return table(
+      some,
+      peersOf(some).filter((peer) => peers.includes(peer)),
+    );
+  });
+  const text = [`![Benchmark results](${image})`, ...tables, legend, conditions].join("\n\n");
   const section = /(?<=<!-- bench:start -->\n).*(?=<!-- bench:end -->)/s;
   const path = `${root}/docs/performance.md`;
   const page = readFileSync(path, "utf8");

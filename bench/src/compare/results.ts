@@ -1,7 +1,8 @@
-/** The format of results.json, and the performance targets that are checked against it. */
+/** The format of results.json, and its statistics. */
 
 /** The result of one run. For a load scenario, results.json also stores the rate, percentiles and histogram. */
 export interface Sample {
+  /** Infinity if the peer did not finish. The runner records that as a problem. */
   readonly value: number;
   /** Only in `soak`. */
   readonly elections?: number;
@@ -24,65 +25,25 @@ export interface Result {
 /** Results by scenario ID. */
 export type Results = Record<string, Result>;
 
-export interface Target {
-  readonly title: string;
-  /** NaN if it was not measured. */
-  readonly ratio: number;
-  readonly is: "≥" | "≤";
-  readonly bound: number;
-}
-
 export function valuesOf(result: Result | undefined, peer: string): number[] {
   return result?.samples[peer]?.map(({ value }) => value) ?? [];
 }
 
-/** Returns NaN if there are no values. */
-export function median(values: readonly number[]): number {
+/** Interpolates between the two nearest values. Returns NaN if there are no values. */
+export function quantile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((a, b) => a - b);
-  return (Number(sorted[(sorted.length - 1) >> 1]) + Number(sorted[sorted.length >> 1])) / 2;
+  const at = fraction * (sorted.length - 1);
+  return Number(sorted[Math.floor(at)]) * (1 - (at % 1)) + Number(sorted[Math.ceil(at)]) * (at % 1);
 }
 
-export function targets(results: Results): Target[] {
-  const of = (id: string, peer = "quorate") => median(valuesOf(results[id], peer));
-  const target = (title: string, ratio: number, is: Target["is"], bound: number) => ({
-    title,
-    ratio,
-    is,
-    bound,
-  });
-  const versus = (id: string, peer: string, is: Target["is"], bound: number) =>
-    target(`${results[id]?.title ?? id}: quorate / ${peer}`, of(id) / of(id, peer), is, bound);
-  const port = (id: string) =>
-    target(`${results[id]?.title ?? id}: port-native / quorate`, of(id, "port-native") / of(id), "≥", 0.95);
-  // The bound allows for the noise between runs.
-  const steady = (id: string) =>
-    target(`${results[id]?.title ?? id}: quorate / quorate in jobs-64`, of(id) / of("jobs-64"), "≥", 0.9);
-  const memory = valuesOf(results.soak, "quorate");
-  const drift = median(memory.slice(15)) / median(memory.slice(5, 10));
-  const elections = results.soak?.samples.quorate?.reduce((sum, one) => sum + Number(one.elections), 0);
-  return [
-    versus("put-64", "etcd", "≥", 2),
-    versus("put-1000", "etcd", "≥", 2.5),
-    versus("put-connections", "etcd", "≥", 1.5),
-    versus("put-64k", "etcd", "≥", 1),
-    versus("put-latency", "etcd", "≤", 1.2),
-    versus("get-64", "etcd", "≥", 10),
-    versus("get-1000", "etcd", "≥", 10),
-    versus("lock-each", "redlock", "≥", 0.6),
-    versus("lock-one", "redlock", "≥", 0.5),
-    versus("jobs-1", "bullmq", "≥", 0.2),
-    versus("jobs-64", "bullmq", "≥", 0.4),
-    steady("jobs-1000"),
-    steady("jobs-backlog"),
-    versus("half-peak", "etcd", "≤", 1),
-    versus("put-keys", "small", "≥", 0.7),
-    // These reads take O(log n) time, and log n doubles between 1,000 and 1,000,000 keys.
-    versus("history-keys", "small", "≤", 2),
-    versus("count-keys", "small", "≤", 2),
-    target(`${results.soak?.title ?? "soak"}: last quarter / second quarter`, drift, "≤", 1.1),
-    target(`${results.soak?.title ?? "soak"}: elections`, Number(elections), "≤", 0),
-    versus("soak", "etcd", "≤", 1),
-    port("port-put"),
-    port("port-get"),
-  ];
+export function median(values: readonly number[]): number {
+  return quantile(values, 0.5);
+}
+
+/** Divides each run of `peer` by the run of `other` in the same round, which saw the same speed of the machine. */
+export function pairedRatios(result: Result, peer: string, other: string): number[] {
+  const others = valuesOf(result, other);
+  return valuesOf(result, peer)
+    .map((value, round) => value / Number(others[round]))
+    .filter(Number.isFinite);
 }

@@ -47,12 +47,14 @@ export class Runner {
         await settle(peer);
       });
     }
-    for (let run = 0; run < (scenario.series ? 1 : this.#runs); run += 1) {
+    const runs = scenario.series ? 1 : Math.min(this.#runs, scenario.maxRuns ?? Infinity);
+    for (let run = 0; run < runs; run += 1) {
       for (const name of run % 2 === 0 ? names : names.toReversed()) {
         await step(name, async (peer) => {
           for (let taken = 0; taken < (scenario.series ?? 1); taken += 1) {
             const sample = await scenario.measure(peer, this.#seconds, earlier);
-            result.samples[name] = [...(result.samples[name] ?? []), sample];
+            if (sample.value === Infinity) result.problems[name] = "never: it did not finish in time.";
+            else result.samples[name] = [...(result.samples[name] ?? []), sample];
             process.stderr.write(".");
           }
           await settle(peer);

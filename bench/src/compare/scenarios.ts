@@ -1,10 +1,11 @@
 /** The scenarios, in the order in which they run. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { shareOfOneCore } from "../cpuTime.ts";
-import type { Job } from "./clients.ts";
+import { holderTtlMs, type Job } from "./clients.ts";
 import type { Peer } from "./peers.ts";
 import { median, type Results, type Sample, valuesOf } from "./results.ts";
 import type { Setup } from "./servers.ts";
+import { takeoverMs } from "./takeover.ts";
 
 export interface Sizes {
   readonly keys: number;
@@ -21,6 +22,8 @@ export interface Scenario {
   readonly peers: readonly string[];
   /** If set, each peer takes this many samples in a row, instead of alternating with the other peers. */
   readonly series?: number;
+  /** Limits `--runs` for a slow scenario. */
+  readonly maxRuns?: number;
   /** If set, an unrecorded run of this duration comes first. */
   readonly warmUpSeconds?: number;
   /** Returns a reason if the scenario cannot run. */
@@ -46,7 +49,7 @@ function load(
   latency?: "p50Ms" | "p99Ms",
 ): Row {
   const measure: Row["measure"] = async (peer, seconds) => {
-    const measured = await peer.run({ ...job, seconds, count: job.callers ?? 1 });
+    const measured = await peer.run({ seconds, ...job, count: job.callers ?? 1 });
     return { value: measured[latency ?? "perSecond"], ...measured };
   };
   // V8 optimizes a function after thousands of calls. A single caller needs much longer to make that many commits.
@@ -144,6 +147,28 @@ function growth(keys: number): Scenario[] {
   );
 }
 
+function takeoverScenarios(): Scenario[] {
+  const row = (state: "killed" | "frozen", work: string, noun: string, others: string[]): Row => ({
+    ...gauge(
+      `${state}-${work}`,
+      `Takeover from a ${state} ${noun}, TTL ${holderTtlMs / 1_000} s`,
+      "ms",
+      (peer) => takeoverMs(peer, `hold-${work}`, state === "killed" ? "SIGKILL" : "SIGSTOP"),
+    ),
+    peers: ["quorate", "connection", ...others],
+  });
+  const [setup, others] = [{ name: "takeover", keys: 0 }, ["etcd", "redlock", "postgresql"]];
+  return group(
+    "takeover",
+    setup,
+    row("killed", "lock", "lock holder", ["no-witness", ...others]),
+    { ...row("frozen", "lock", "lock holder", others), maxRuns: 5 },
+    row("killed", "leader", "leader", []),
+    row("killed", "cron", "cron run", []),
+    row("killed", "message", "queue worker", []),
+  );
+}
+
 function queueScenarios(): Scenario[] {
   const row = (id: string, title: string, job: Partial<Job>): Row =>
     load(id, `Messages processed, ${title}`, [...own, "bullmq"], { op: "process", keys: 0, ...job });
@@ -175,6 +200,11 @@ function sharedScenarios(shared: Setup): Scenario[] {
       load("put-1000", "Puts, 1,000 callers", writers, { callers: 1_000 }),
       load("put-connections", "Puts, 256 connections", writers, { callers: 256, connections: 256 }),
       load("put-latency", "Put p50, one caller", writers, { callers: 1 }, "p50Ms"),
+      {
+        ...load("put-sustained", "Puts for 15 s, with snapshots, 64 callers", stores, { seconds: 15 }),
+        warmUpSeconds: 0,
+        maxRuns: 4,
+      },
       halfPeak,
       load("get-64", "Linearizable gets, 64 callers", [...stores, "etcd3"], { op: "get" }),
       load("get-1000", "Linearizable gets, 1,000 callers", stores, { op: "get", callers: 1_000 }),
@@ -197,6 +227,20 @@ function sharedScenarios(shared: Setup): Scenario[] {
       load("mix", "90% gets, 10% puts", stores, { op: "mix" }),
       load("txn", "Transactions of one comparison and two puts", stores, { op: "txn" }),
       load("watch", "One put to 1,000 watches, p50", stores, { op: "watch", callers: 1 }, "p50Ms"),
+      load(
+        "follower-get",
+        "A put and its get on a follower, p50",
+        own,
+        { op: "follower-get", callers: 1 },
+        "p50Ms",
+      ),
+      load(
+        "follower-watch",
+        "A put and its event on a follower, p50",
+        own,
+        { op: "follower-watch", callers: 1 },
+        "p50Ms",
+      ),
       load("queue", "Queue send, receive and ack", ["quorate"], { op: "queue" }),
       gauge("idle-cpu", "Idle CPU, all nodes", "% of a core", (peer, seconds) =>
         shareOfOneCore(peer.servers.pids, 2 * seconds),
@@ -219,6 +263,7 @@ export function scenarios({ keys, maxKeys, soakSeconds }: Sizes): Scenario[] {
   const etcdFlags = ["--election-timeout=150", "--heartbeat-interval=30"];
   const slow = "2 ms syncs, 1 ms links";
   return [
+    ...takeoverScenarios(),
     ...sharedScenarios({ name: "shared", keys }),
     ...queueScenarios(),
     ...group("recovery", { name: "recovery", keys, etcdFlags }, failover, restart),

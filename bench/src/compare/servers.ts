@@ -1,12 +1,12 @@
 /** Starts the server processes of each compared system. docs/performance.md explains their settings. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { connectTo } from "./clients.ts";
 import { Child, freePorts, isListening, scratch, script, until } from "./processes.ts";
 
 /** "gateway" is Quorate with its etcd port open. */
-export type ServerKind = "quorate" | "gateway" | "etcd" | "redis" | "bare";
+export type ServerKind = "quorate" | "gateway" | "etcd" | "redis" | "postgresql" | "bare";
 
 export interface Setup {
   /** Consecutive scenarios share their servers if this name is the same. */
@@ -32,6 +32,19 @@ function slowSync(kind: ServerKind): string[] {
 const flags = (values: Record<string, unknown>): string[] =>
   Object.entries(values).flatMap(([name, value]) => [`--${name}`, String(value)]);
 
+/** Debian keeps the programs of PostgreSQL outside the PATH. */
+export function postgresPath(program: string): string {
+  const home = "/usr/lib/postgresql";
+  return existsSync(home) ? `${home}/${readdirSync(home).at(-1)}/bin/${program}` : program;
+}
+
+function postgresCommand(dir: string, port: number): string[] {
+  const create = `${postgresPath("initdb")} -N -A trust -U postgres "$0"`;
+  const command = ["sh", "-c", `${create} && exec ${postgresPath("postgres")} -D "$0" -k "" -p ${port}`, dir];
+  // PostgreSQL refuses to run as root.
+  return process.getuid?.() === 0 ? ["unshare", "--map-user=nobody", ...command] : command;
+}
+
 export class Servers {
   readonly nodes: Child[] = [];
   readonly indexes: readonly number[];
@@ -51,7 +64,10 @@ export class Servers {
     this.#kind = kind;
     this.#checkout = checkout;
     this.#setup = setup;
-    this.indexes = Array.from({ length: setup.nodes ?? 3 }, (_, index) => index);
+    this.indexes = Array.from(
+      { length: kind === "postgresql" ? 1 : (setup.nodes ?? 3) },
+      (_, index) => index,
+    );
   }
 
   get pids(): number[] {
@@ -105,7 +121,7 @@ export class Servers {
   }
 
   async findLeader(raisesQuota = false): Promise<void> {
-    if (this.#kind === "redis" || this.#kind === "bare") return;
+    if (["redis", "postgresql", "bare"].includes(this.#kind)) return;
     const endpoints = this.indexes.map((index) => this.endpoint(index));
     await until("a leader", async () => {
       if (this.#kind === "etcd") {
@@ -157,6 +173,8 @@ export class Servers {
           "redis-server",
           ...flags({ bind: "127.0.0.1", port, dir, save: "", appendonly: "yes", appendfsync: "always" }),
         ];
+      case "postgresql":
+        return postgresCommand(dir, port);
       case "bare":
         return script(
           "barePipeline",
