@@ -53,7 +53,8 @@ const report = (message: Report): Promise<void> =>
 function open(count: number): Cluster[] {
   // This TTL differs from the lease TTL, so each lease gets its own session.
   const made = Array.from({ length: count }, () =>
-    connect({ endpoints, sessionTtlMs: 600_000, requestTimeoutMs: 60_000 }),
+    // The benchmark kills this process to measure a mass expiry.
+    connect({ endpoints, sessionTtlMs: 600_000, requestTimeoutMs: 60_000, failureDetector: "ttl" }),
   );
   clusters.push(...made);
   return made;

@@ -29,8 +29,8 @@ class Holder {
   readonly #lines: Line[] = [];
   #log = "";
 
-  constructor(cluster: RealCluster, name: string) {
-    const args = [program, cluster.endpoints.join(","), name, String(ttlMs)];
+  constructor(cluster: RealCluster, name: string, failureDetector: string) {
+    const args = [program, cluster.endpoints.join(","), name, String(ttlMs), failureDetector];
     this.process = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "pipe"] });
     const { stdout, stderr } = this.process;
     if (stdout !== null) {
@@ -76,16 +76,16 @@ afterAll(async () => {
 });
 
 /** Starts a holder and a waiter. */
-async function pair(name: string): Promise<readonly [Holder, Holder]> {
-  const first = start(name);
+async function pair(name: string, failureDetector?: string): Promise<readonly [Holder, Holder]> {
+  const first = start(name, failureDetector);
   await first.waitFor("held");
   const second = start(name);
   await until("the second process is queued", async () => (await client.lease.get(name)).waiting === 1);
   return [first, second];
 }
 
-function start(name: string): Holder {
-  const holder = new Holder(cluster, name);
+function start(name: string, failureDetector = "witness"): Holder {
+  const holder = new Holder(cluster, name, failureDetector);
   holders.push(holder);
   return holder;
 }
@@ -119,10 +119,10 @@ describe("a lease holder", () => {
     }
   }, 120_000);
 
-  it("loses its lease by expiry after it is killed", async () => {
+  it("loses its lease by expiry after it is killed without a witness", async () => {
     const tookMs: number[] = [];
     for (let round = 0; round < rounds; round += 1) {
-      const [first, second] = await pair(`killed/${round}`);
+      const [first, second] = await pair(`killed/${round}`, "ttl");
       const atMs = Number(process.hrtime.bigint()) / 1e6;
       first.end();
       tookMs.push((await second.waitFor("held")).atMs - atMs);

@@ -2,13 +2,13 @@
  * Acquires a lease and checks it continuously. Prints JSON lines with timestamps from the host's monotonic
  * clock.
  *
- *   node leaseHolder.js ENDPOINTS NAME TTL       commands on standard input: release | block MS
+ *   node leaseHolder.js ENDPOINTS NAME TTL DETECTOR       commands on standard input: release | block MS
  */
 import { createInterface } from "node:readline";
 import { connect } from "@quorate/client";
 
-const [endpoints = "", name = "", ttlMs = ""] = process.argv.slice(2);
-const cluster = connect({ endpoints: endpoints.split(","), sessionTtlMs: Number(ttlMs) });
+const [endpoints = "", name = "", ttlMs = "", failureDetector] = process.argv.slice(2);
+const cluster = connect({ endpoints: endpoints.split(","), sessionTtlMs: Number(ttlMs), failureDetector });
 
 function nowMs() {
   return Number(process.hrtime.bigint()) / 1e6;
