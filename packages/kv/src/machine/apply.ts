@@ -34,7 +34,7 @@ import { leaseHandlers } from "./leases.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
 import { queueHandlers } from "./queue/handlers.ts";
-import { deliveredTo } from "./queueState.ts";
+import { firstDeliveredTo } from "./queueState.ts";
 import { endDeadSessions, sessionHandlers, sessionsEndedBy } from "./sessions.ts";
 import {
   type AppliedEntry,
@@ -135,10 +135,7 @@ export function isSlow(state: StoreState, { kind, data }: AppliedEntry): boolean
   const decoded = mayBeSlow ? decodeProposal(data) : undefined;
   if (decoded === undefined || decoded.kind === "malformed") return false;
   const { command } = decoded.proposal;
-  if (
-    command.kind === "endDeadSessions" &&
-    command.sessions.some((id) => deliveredTo(state, id, 1).length > 0)
-  )
+  if (command.kind === "endDeadSessions" && command.sessions.some((id) => firstDeliveredTo(state, id)))
     return true;
   let keys = 0;
   for (const session of sessionsEndedBy(state, command)) keys += session.keys.size;

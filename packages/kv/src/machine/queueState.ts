@@ -109,12 +109,10 @@ export function queuesView({ byName, delayed, delivered, bytes }: Queues): Queue
   return { byName: byName.clone(), delayed: delayed.clone(), delivered: delivered.clone(), bytes };
 }
 
-/** Returns the oldest messages that a session has received and not answered. */
-export function deliveredTo({ queues }: Pick<Store, "queues">, session: number, limit: number): Message[] {
-  return queues.delivered
-    .getRange([session, 0], [session + 1, 0], false, limit)
-    .slice(0, limit)
-    .map(([, message]) => message);
+/** Returns the oldest message that a session has received and not answered. */
+export function firstDeliveredTo({ queues }: Pick<Store, "queues">, session: number): Message | undefined {
+  const message = queues.delivered.nextHigherPair([session, 0])?.[1];
+  return message?.delivery?.session === session ? message : undefined;
 }
 
 export function bytesOfMessage({ name, value, orderingKey = "", deduplication }: Message): number {

@@ -21,8 +21,8 @@ import type { MessageTimer } from "../mvcc/keyTimers.ts";
 import {
   bytesOfMessage,
   type Delivery,
-  deliveredTo,
   findMessage,
+  firstDeliveredTo,
   hashOfContent,
   type Message,
   queueOverheadBytes,
@@ -245,7 +245,7 @@ export function endMessageTimer(context: ApplyContext, { key, id }: MessageTimer
 /** Ends the deliveries of a session whose worker is gone. */
 export function* returnMessages(context: ApplyContext, session: number, reason: ByteString): Work<void> {
   for (;;) {
-    const [message] = deliveredTo(context.state, session, 1);
+    const message = firstDeliveredTo(context.state, session);
     if (message === undefined) return;
     yield countCrash(context, message, reason);
   }
