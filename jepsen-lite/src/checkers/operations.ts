@@ -5,6 +5,7 @@ import type { CheckResult, History, HistoryEvent, ObservationEvent, Step } from 
 /** An invocation paired with its completion. */
 export interface Operation<Value = unknown> {
   readonly workload: string;
+  readonly client: string;
   readonly actor: string;
   readonly f: string;
   readonly type: "ok" | "fail" | "info";
@@ -46,7 +47,7 @@ export function operationsOf<Value>(history: History, ...functions: string[]): O
     const invoked = inFlight.get(process);
     if (type === "invoke" && invoked === undefined) {
       const actor = `${client}, process ${process}`;
-      const operation: Operation = { workload, actor, f, type: "info", start: time, end, value };
+      const operation: Operation = { workload, client, actor, f, type: "info", start: time, end, value };
       inFlight.set(process, operation);
       if (functions.length === 0 || functions.includes(f)) operations.push(operation);
     } else if (type !== "invoke" && invoked !== undefined) {

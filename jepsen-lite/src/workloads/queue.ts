@@ -56,7 +56,7 @@ function deliveriesOf(history: History): Delivery[] {
   const handled = ["receive", "extend", ...endings].flatMap((f) =>
     observationsOf<Delivery["value"]>(history, f).map(({ workload, client, time, value }): Delivery => {
       const type = endings.includes(f) ? "info" : "ok";
-      return { workload, actor: `${client}, handler`, f, type, start: time, end: time, value };
+      return { workload, client, actor: `${client}, handler`, f, type, start: time, end: time, value };
     }),
   );
   return [...operationsOf<Delivery["value"]>(history, "send", "receive", ...endings), ...batches, ...handled]
@@ -79,7 +79,7 @@ function isEarly(next: Delivery, held: Delivery, operations: readonly Delivery[]
   const isExempt = faults.clocks.some(
     ({ time, endTime }) => time <= next.end && endTime >= next.end - options.visibilityTimeoutMs,
   );
-  return !isExempt && next.end < Math.min(untilMs, faults.killTimeOf(held.actor.replace(/,.*/, "")), ...ends);
+  return !isExempt && next.end < Math.min(untilMs, faults.killTimeOf(held.client), ...ends);
 }
 
 /** A message must wait for every delivery of the messages that were sent before it with the same key. */
