@@ -10,6 +10,7 @@ import {
   type Network,
   QuorateError,
   type Random,
+  randomHex,
   within,
 } from "@quorate/base";
 import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
@@ -205,7 +206,7 @@ async function closeClient(cluster: ClientCluster, given: StopOptions | undefine
 
 function clientIdFor({ session, failureDetector }: ClusterOptions, random: Random): string | undefined {
   if (!session || failureDetector !== "connection") return undefined;
-  return Array.from({ length: 4 }, () => random.uint32().toString(16)).join("-");
+  return randomHex(random, 32);
 }
 
 function createSessionWriter(
