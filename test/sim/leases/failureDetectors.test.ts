@@ -84,6 +84,24 @@ describe("a witness", () => {
     });
   });
 
+  it("warns at its limit, and watches the next process when another one ends", async () => {
+    await virtualCluster({ nodes: 1 }, async (world) => {
+      const warnings = async () => (await world.node("n1").health()).warnings.join();
+      const acquire = (name: string) => world.connect(name).lease.acquire(name);
+      await Promise.all(Array.from({ length: 256 }, (_, at) => acquire(`p${at}`)));
+      expect(await warnings()).not.toContain("watches its limit");
+      await acquire("job");
+      await world.sleep(100);
+      expect(await warnings()).toContain("watches its limit of 256 processes");
+      world.crash("p0");
+      await world.sleep(100);
+      expect(await warnings()).not.toContain("watches its limit");
+      world.crash("job");
+      await world.sleep(100);
+      expect(await ends(world.node("n1"))).toEqual(["crashed"]);
+    });
+  });
+
   it("returns only the messages of the dead worker, and counts a crash", async () => {
     await virtualCluster({}, async (world) => {
       const queue = world.connect("other").queue("jobs", { visibilityTimeoutMs: 3_600_000 });
