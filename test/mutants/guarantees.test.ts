@@ -13,6 +13,7 @@ const mutantByGuarantee = {
   "Ordered revisions": "revision-reused",
   "Complete watches": "watch-skips-revision",
   "Exclusive leases": "deadline-from-response",
+  "Takeover after a crash": "witness-never-reports",
   "No split brain": "half-is-quorum",
   "One cluster": "cluster-forgotten",
   "Corruption detection": "no-entry-checksum",

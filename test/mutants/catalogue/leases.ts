@@ -198,6 +198,16 @@ export const leases: readonly Mutant[] = [
     search,
   },
   {
+    id: "witness-never-reports",
+    name: "a witness does not report a dead process",
+    source: "takeover after a crash does not wait for the TTL",
+    file: "packages/kv/src/server/tasks/witness.ts",
+    find: "await this.#report(lifeline, signal);",
+    replace: "return;",
+    killedBy: "test/sim/leases/failureDetectors.test.ts",
+    search: costsTime,
+  },
+  {
     id: "closed-connection-is-proof",
     name: "a witness takes a closed connection for proof of death",
     source: "a live process without free descriptors closes its connections",
