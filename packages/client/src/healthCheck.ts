@@ -54,7 +54,9 @@ export class HealthMonitor {
   async passes(signal: AbortSignal): Promise<boolean> {
     const { check, timeoutMs } = this.#options;
     const over = new AbortController();
-    const checking = (async () => check(over.signal))().then(
+    // The call that starts a recipe must return first, because the check may refer to its result.
+    const started = Promise.resolve(over.signal).then(check);
+    const checking = started.then(
       (result) => (result === false ? { error: "The check returned false." } : "passed"),
       (error: unknown) => ({ error: errorText(error) }),
     );

@@ -469,3 +469,14 @@ describe("a process that closes its client after an uncaught exception", () => {
     })(),
   );
 });
+
+it("a health check can refer to the worker that it guards", async () => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const seen: unknown[] = [];
+    const healthCheck = { check: (): void => void seen.push(worker) };
+    const queue = world.connect("a").queue("jobs");
+    const worker = queue.process(() => {}, { healthCheck });
+    await world.sleep(1);
+    expect(seen[0]).toBe(worker);
+  });
+});
