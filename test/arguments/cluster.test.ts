@@ -81,6 +81,7 @@ const cluster: Calls<Q.Cluster> = {
   metrics: [],
   health: [o],
   transferLeadership: [o],
+  upgrade: [o],
   snapshot: [o],
   close: [{}],
 };

@@ -30,6 +30,7 @@ const maxDraws = 80;
 /** A source that invents its input from `tape`, a list of random numbers which it extends as needed. */
 class RandomSource implements Source {
   problem: string | undefined;
+  version = 1;
   draws = 0;
   readonly #tape: number[];
   readonly #random: () => number;

@@ -82,6 +82,7 @@ const status: ClusterStatus = {
   leader: "a",
   term: 4,
   revision: 12,
+  version: 1,
   nodes: [
     {
       id: "a",
@@ -91,6 +92,8 @@ const status: ClusterStatus = {
       term: 4,
       commitIndex: 15,
       appliedIndex: 15,
+      release: "1.2.3",
+      supportedVersion: 2,
       endpoint: "ws://127.0.0.1:7101",
       notReadyReason: null,
       warnings: [],
@@ -103,6 +106,8 @@ const status: ClusterStatus = {
       term: null,
       commitIndex: null,
       appliedIndex: null,
+      release: null,
+      supportedVersion: null,
       endpoint: "ws://127.0.0.1:7102",
       notReadyReason: "This node does not respond.",
       warnings: ["It does not answer."],
@@ -121,6 +126,7 @@ describe("status", () => {
       leader: "a",
       term: 4,
       revision: 12,
+      version: 1,
       nodes: [a, b],
     });
     const keys = [
@@ -134,6 +140,8 @@ describe("status", () => {
       "ready",
       "clusterId",
       "warnings",
+      "release",
+      "supportedVersion",
     ];
     expect(Object.keys((statusAsJson(status) as ClusterStatus).nodes[0] ?? {})).toEqual(keys);
   });

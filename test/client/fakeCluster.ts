@@ -303,6 +303,9 @@ export class FakeCluster {
         notReadyReason: "",
         members: this.members.map(({ id, endpoint }) => ({ id, endpoint })),
         warnings: [],
+        release: "1.2.3",
+        supportedVersion: 2,
+        version: 1,
       },
     };
   }

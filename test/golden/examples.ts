@@ -166,7 +166,7 @@ export const commandExamples = examples<Command>({
   machineImage: [{ leaderTerm: 3, name, position: 257, bytes: 2, offset: 1, data: Uint8Array.of(49) }],
   setLimits: [{ limits }, { limits: {} }],
   checkHash: [{ index, digest: [1, 0xffffffff], node: "a", machines: [{ name, results: 1, state: 2 }] }],
-  raiseVersion: [{ leaderTerm: 2, version: 3 }],
+  raiseVersion: [{ leaderTerm: 2, version: 3, release: "1.2.3" }],
   advanceKeyClock: [{ leaderTerm: 3, clockMs: 70_000, revision }],
   bumpRevision: [{ revision }],
   openAliasedSession: [{ alias, ttlMs: 9e12 }],
@@ -213,6 +213,7 @@ export const requestExamples = examples<RequestBody>({
   transfer: [{ target: "b" }],
   listAccess: [{}],
   listAlarms: [{}],
+  upgrade: [{}],
   listMembers: [{}],
   changeMembers: [
     {
@@ -375,7 +376,15 @@ export const responseExamples = examples<ResponseBody>({
       result: { kind: "machineResult", failed: false, data: Uint8Array.of(49), reservedBytes: 1 },
     },
   ],
-  access: [{ listing: value }],
+  access: [
+    {
+      listing: {
+        users: [{ name, id: 3, roles: ["r"], tokens: [{ id: 4, hash: "" }] }],
+        roles: [{ name: "r", permissions: [{ prefix: key, access: "read" }] }],
+      },
+    },
+  ],
+  upgraded: [{ version: 2 }],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
   status: [
@@ -396,6 +405,9 @@ export const responseExamples = examples<ResponseBody>({
         notReadyReason: "no leader",
         members: [{ id: "a", endpoint }],
         warnings: ["c"],
+        release: "1.2.3",
+        supportedVersion: 2,
+        version: 1,
       },
     },
   ],

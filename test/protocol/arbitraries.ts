@@ -146,7 +146,12 @@ function fenced<Write extends object>(
 }
 
 export const commands: fc.Arbitrary<Command> = fc.oneof(
-  fc.record({ kind: fc.constant("raiseVersion" as const), leaderTerm: counts, version: counts }),
+  fc.record({
+    kind: fc.constant("raiseVersion" as const),
+    leaderTerm: counts,
+    version: counts,
+    release: fc.constant("1.2.3"),
+  }),
   fenced(
     fc
       .record({
@@ -354,6 +359,9 @@ const failures: fc.Arbitrary<Failure> = fc.record({
 const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   id: fc.string(),
   pid: naturals,
+  release: fc.string(),
+  supportedVersion: counts,
+  version: counts,
   lifecycle: fc.constantFrom(
     "uninitialized" as const,
     "metadataLost" as const,

@@ -45,7 +45,7 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
   ],
   [{ kind: "renewSessions", sessions: [5, 6] }, [1, 9, 0, 0, 2, 5, 6]],
   [{ kind: "endGrace", leaderTerm: 2 }, [1, 21, 0, 0, 2]],
-  [{ kind: "raiseVersion", leaderTerm: 2, version: 3 }, [1, 22, 0, 0, 2, 3]],
+  [{ kind: "raiseVersion", leaderTerm: 2, version: 3, release: "1" }, [1, 22, 0, 0, 2, 3]],
   [{ kind: "skipGracePeriod" }, [1, 23, 0, 0]],
   [
     { kind: "leasesDue", leaderTerm: 2, due: [{ what: "finish", name: "x", term: 7 }] },

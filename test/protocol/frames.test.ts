@@ -6,12 +6,14 @@ import {
   type Response,
   requestsFromWire,
   requestsToWire,
+  responseField,
   responsesFromWire,
   responsesToWire,
 } from "@quorate/protocol";
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
+import { responseExamples } from "../golden/examples.ts";
 import { requests, responses } from "./arbitraries.ts";
 
 const packr = new Packr({ useRecords: false });
@@ -42,8 +44,10 @@ function withOneFieldReplaced(wire: unknown[], path: readonly number[], by: unkn
 
 const paths = fc.array(fc.nat(20), { minLength: 1, maxLength: 4 });
 
+const decodedRequests = (frame: unknown): Request[] =>
+  requestsFromWire(frame)?.filter((each) => "body" in each) ?? [];
 const requestToWire = (request: Request): unknown[] => requestsToWire([request])[0] ?? [];
-const requestFromWire = (wire: unknown): Request | undefined => requestsFromWire([wire])?.[0];
+const requestFromWire = (wire: unknown): Request | undefined => decodedRequests([wire])[0];
 const responseToWire = (response: Response): unknown[] => responsesToWire([response])[0] ?? [];
 const responseFromWire = (wire: unknown): Response | undefined => responsesFromWire([wire])?.[0];
 
@@ -74,45 +78,50 @@ describe("request frames", () => {
     );
   });
 
-  it("are rejected entirely if one request is invalid or has the wrong number of fields", () => {
+  it("keep the other requests if one is unknown or malformed, unless it has no id", () => {
     const good = requestToWire({ id: 1, timeoutMs: 100, body: { kind: "status" } });
-    expect(requestsFromWire([good, good])).toHaveLength(2);
-    expect(requestsFromWire([good, [...good, 0]])).toBeUndefined();
-    expect(requestsFromWire([good, good.slice(0, 2)])).toBeUndefined();
+    expect(requestsFromWire([[2, 1, 99], [3, 1, 4, 1], [4, 1, 4, 0, 0], [5, 1], good])).toMatchObject([
+      { id: 2, isUnknown: true },
+      { id: 3, isUnknown: true },
+      { id: 4, isUnknown: true },
+      { id: 5, isUnknown: false },
+      { id: 1, body: { kind: "status" } },
+    ]);
+    expect(requestsFromWire([good, []])).toBeUndefined();
     expect(requestsFromWire("frame")).toBeUndefined();
   });
 
   it.each<[string, unknown[]]>([
-    ["a negative id", [-1, 1, 4]],
-    ["a non-integer id", [1.5, 1, 4]],
-    ["an id above 2^53 - 1", [2 ** 53, 1, 4]],
-    ["a timeout of 0", [1, 0, 4]],
-    ["a timeout above the timer limit", [1, 2 ** 31, 4]],
+    ["a negative id", [-1, 1, 4, 0]],
+    ["a non-integer id", [1.5, 1, 4, 0]],
+    ["an id above 2^53 - 1", [2 ** 53, 1, 4, 0]],
+    ["a timeout of 0", [1, 0, 4, 0]],
+    ["a timeout above the timer limit", [1, 2 ** 31, 4, 0]],
     ["an unknown kind", [1, 1, 99]],
     ["a fractional kind", [1, 1, 0.5]],
-    ["a proposal that is text", [1, 1, 0, "bytes"]],
-    ["a proposal above the limit", [1, 1, 0, new Uint8Array(1_835_009)]],
+    ["a proposal that is text", [1, 1, 0, 0, "bytes"]],
+    ["a proposal above the limit", [1, 1, 0, 0, new Uint8Array(1_835_009)]],
     ["an empty key", [1, 1, 1, 0, "", 0]],
     ["a key of 4,097 bytes", [1, 1, 1, 0, "k".repeat(4_097), 0]],
     ["a key with a character above one byte", [1, 1, 1, 0, "\u0100", 0]],
     ["an unknown consistency", [1, 1, 1, 0, "k", 2]],
-    ["a limit of 0", [1, 1, 2, 0, "", "", 0, 0, 0, 0]],
-    ["a limit above 10,000", [1, 1, 2, 0, "", "", 10_001, 0, 0, 0]],
-    ["a boolean of 2", [1, 1, 2, 0, "", "", 1, 2, 0, 0]],
-    ["session 0", [1, 1, 3, 0]],
+    ["a limit of 0", [1, 1, 2, 0, 0, "", "", 0, 0, 0, 0]],
+    ["a limit above 10,000", [1, 1, 2, 0, 0, "", "", 10_001, 0, 0, 0]],
+    ["a boolean of 2", [1, 1, 2, 0, 0, "", "", 1, 2, 0, 0]],
+    ["session 0", [1, 1, 3, 0, 0]],
   ])("with %s are rejected", (_what, wire) => {
     expect(requestFromWire(wire)).toBeUndefined();
   });
 
   it("are accepted if the cases above are repaired", () => {
     const repaired = [
-      [1, 1, 4],
-      [1, 1, 0, new Uint8Array(1)],
+      [1, 1, 4, 0],
+      [1, 1, 0, 0, new Uint8Array(1)],
       [1, 1, 1, 0, "k", 0],
-      [1, 1, 2, 0, "", "", 1, 1, 0, 0],
-      [1, 1, 3, 1],
+      [1, 1, 2, 0, 0, "", "", 1, 1, 0, 0],
+      [1, 1, 3, 0, 1],
     ];
-    expect(requestsFromWire(repaired)).toHaveLength(repaired.length);
+    expect(decodedRequests(repaired)).toHaveLength(repaired.length);
   });
 
   it("are decoded without retaining the input buffer", () => {
@@ -135,7 +144,7 @@ describe("the proposals of a frame", () => {
       (proposal, id): Request => ({ id, timeoutMs: 1, body: { kind: "execute", proposal } }),
     );
     const frame = packr.pack(requestsToWire(batch));
-    const decoded = requestsFromWire(packr.unpack(frame)) ?? [];
+    const decoded = decodedRequests(packr.unpack(frame));
     const proposals = decoded.map(({ body }) =>
       body.kind === "execute" ? body.proposal : new Uint8Array(0),
     );
@@ -167,13 +176,45 @@ describe("the proposals of a frame", () => {
     const proposal = new Uint8Array(100);
     const batch = [...Array.from({ length: 99 }, (_, id) => read(id))];
     batch.splice(10, 0, { id: 99, timeoutMs: 1, body: { kind: "execute", proposal } });
-    const decoded = requestsFromWire(packr.unpack(packr.pack(requestsToWire(batch)))) ?? [];
+    const decoded = decodedRequests(overTheWire(requestsToWire(batch)));
     const kept = decoded.flatMap(({ body }) => (body.kind === "execute" ? [body.proposal] : []));
     expect(buffersOf(kept)).toEqual([100]);
   });
 });
 
 describe("response frames", () => {
+  const unreadable = {
+    id: 1,
+    body: { failure: { code: "PROTOCOL_MISMATCH", retryable: false, outcome: "unknown" } },
+  };
+
+  it("turn only the response of an unknown kind into a failure", () => {
+    const known: Response = { id: 2, body: { kind: "keptAlive", alive: true } };
+    expect(responsesFromWire([[1, 99, "new"], responseToWire(known)])).toMatchObject([unreadable, known]);
+  });
+
+  it("ignore additions to every structure of every response", () => {
+    for (const body of responseExamples) {
+      const values: unknown[] = [];
+      const push = (value: unknown): number => values.push(value);
+      const leave = (start: number): void => {
+        values.push("added", 7, [null, Uint8Array.of(1)]);
+        values.splice(start - 1, 2, values.length - start, Number(values[start]) + 2 ** 20);
+      };
+      const sink = {
+        byte: push,
+        varint: push,
+        byteString: push,
+        text: push,
+        run: push,
+        enter: () => push(0),
+        leave,
+      };
+      responseField.write(sink, { id: 1, body });
+      expect(responseFromWire([...values, "added"])).toEqual({ id: 1, body });
+    }
+  });
+
   it("round-trip through msgpack", () => {
     fc.assert(
       fc.property(fc.array(responses, { maxLength: 5 }), (batch) => {
@@ -215,7 +256,7 @@ describe("response frames", () => {
     };
     expect(responsesFromWire(overTheWire(responsesToWire([listed])))).toEqual([listed]);
     const longer = { ...listed.body, pairs: Array(maxListLimit + 1).fill(pair) } as Response["body"];
-    expect(responseFromWire(responseToWire({ id: 1, body: longer }))).toBeUndefined();
+    expect(responseFromWire(responseToWire({ id: 1, body: longer }))).toMatchObject(unreadable);
   });
 
   it("truncate long messages", () => {

@@ -193,6 +193,13 @@ export const commandTable: readonly CommandSpec[] = [
     notes: "NODE defaults to the most up-to-date voter.",
   },
   {
+    usage: "upgrade",
+    about: "Raise the cluster version",
+    options: connection,
+    example: "--endpoints localhost:7101",
+    notes: "Run this after every member has the new release. You cannot roll back afterwards.",
+  },
+  {
     usage: "member",
     about: "Manage cluster members",
     notes: "To add or replace a member, start it with quorate node --seeds.",

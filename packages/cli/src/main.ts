@@ -38,6 +38,11 @@ async function run(invocation: Invocation): Promise<number> {
   return runCommand(invocation);
 }
 
+async function printCompletion(shell: string | undefined): Promise<number> {
+  process.stdout.write((await import("./commands/completion.ts")).completionScript(shell));
+  return exitCodes.done;
+}
+
 async function runCommand(invocation: Extract<Invocation, { command: unknown }>): Promise<number> {
   const { command, options, positionals } = invocation;
   requireOptionalPackages(command, readVersion);
@@ -65,8 +70,9 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
     case "health":
       return (await import("./commands/admin.ts")).runHealth(options);
     case "completion":
-      process.stdout.write((await import("./commands/completion.ts")).completionScript(positionals[0]));
-      return exitCodes.done;
+      return printCompletion(positionals[0]);
+    case "upgrade":
+      return (await import("./commands/admin.ts")).runUpgrade(options);
     case "transfer":
       return (await import("./commands/admin.ts")).runTransfer(positionals, options);
     case "member":

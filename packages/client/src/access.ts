@@ -6,7 +6,6 @@ import {
   accessCommands,
   type ByteString,
   type CommandOf,
-  decodeListing,
   formatToken,
   type Permission,
   type Role,
@@ -112,9 +111,8 @@ async function list(ports: AccessPorts, options: RequestOptions): Promise<Access
   const { body } = await runCall(ports, options, (context) =>
     ports.retrier.call({ kind: "listAccess" }, reading, context),
   );
-  const listing = body.kind === "access" ? decodeListing(body.listing) : undefined;
-  if (listing === undefined) throw unexpectedResponse("a list of users and roles", body, "none");
-  return listing;
+  if (body.kind !== "access") throw unexpectedResponse("a list of users and roles", body, "none");
+  return body.listing;
 }
 
 /** Returns the id of the user or token that the command created. */

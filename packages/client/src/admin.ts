@@ -200,6 +200,15 @@ export function transferLeadership(ports: RequestPorts, options: TransferOptions
   });
 }
 
+export function upgrade(ports: RequestPorts, options: RequestOptions): Promise<number> {
+  return runCall(ports, options, async (context) => {
+    const policy = { target: "leader", resend: "always", hasEffect: true } as const;
+    const { body } = await ports.retrier.call({ kind: "upgrade" }, policy, context);
+    if (body.kind === "upgraded") return body.version;
+    throw unexpectedResponse("an upgrade", body, "unknown");
+  });
+}
+
 const snapshotPolicy: CallPolicy = {
   target: "home",
   resend: "always",

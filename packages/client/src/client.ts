@@ -22,6 +22,7 @@ import {
   requestJoin,
   takeSnapshot,
   transferLeadership,
+  upgrade,
 } from "./admin.ts";
 import type { Cluster, ClusterStatus, MemberList } from "./api/cluster.ts";
 import type { ClusterHealth } from "./api/metrics.ts";
@@ -186,6 +187,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
     health: (given = {}) => checkHealth(cluster, { losses, supervisor }, preferredEndpoint, given),
     snapshot: async (given = {}) => takeSnapshot(requestPorts, checkOptions("cluster.snapshot", given)),
+    upgrade: async (given = {}) => upgrade(requestPorts, checkOptions("cluster.upgrade", given)),
     transferLeadership: async (transferOptions = {}) =>
       transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
     stop: (reason, hasFailed = false) => (closing ??= end(reason, hasFailed)),

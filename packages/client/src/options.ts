@@ -427,6 +427,7 @@ export const clientOptions: OptionsByCall = {
   "cluster.status": request,
   "cluster.health": request,
   "cluster.snapshot": request,
+  "cluster.upgrade": request,
   "cluster.transferLeadership": optionSet<TransferOptions>({ ...timed, target: text }),
 };
 

@@ -217,6 +217,16 @@ interface Endpoints {
   readonly listeners: readonly Listener[];
 }
 
+function createHost({ machines, log, logger }: NodePorts, options: NodeOptions): MachineHost {
+  const host = createMachineHost(options.machineVersion, machines, options.thresholds);
+  // Without the record, an older release still stops, but only when it reaches the version in the log.
+  host.onVersionRaised = () =>
+    void log.requireVersion?.(host.store).catch((err: unknown) => {
+      logger.warn({ err }, "Could not record the cluster version in the data directory.");
+    });
+  return host;
+}
+
 function startReplica(
   ports: NodePorts,
   options: NodeOptions,
@@ -226,7 +236,7 @@ function startReplica(
   const { clock, random, logger, network, log, observer, wrap } = ports;
   const { id, raft: raftOptions, autopilot } = options;
   const peers = options.peers ?? { [id]: address };
-  const host = createMachineHost(options.machineVersion, ports.machines, options.thresholds);
+  const host = createHost(ports, options);
   const mayBootstrap = options.seeds === undefined && Object.hasOwn(peers, id);
   // A handshake takes up to five round trips, each of which can approach the election timeout.
   const linkSettings = { dialTimeoutMs: Math.max(2_000, 5 * raftOptions.electionTimeoutMaxMs) };

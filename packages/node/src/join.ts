@@ -10,6 +10,7 @@ import {
   systemRandom,
 } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
+import { machineVersion } from "@quorate/protocol";
 import { incarnationOf, type LogStore, type MemberId, type NodeId } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory } from "@quorate/storage";
@@ -236,7 +237,8 @@ function openStorage(
   random: Random,
   logger: Logger,
 ): Promise<LogStore> {
-  if (dataDir !== undefined) return openDirectory(dataDir, { nodeId, random, logger });
+  if (dataDir !== undefined)
+    return openDirectory(dataDir, { nodeId, random, logger, supportedVersion: machineVersion });
   return openLog({
     batches: new MemoryBatchStore(),
     slots: new MemorySlotFile(),

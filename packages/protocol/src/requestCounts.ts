@@ -105,6 +105,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
       return "renewal";
     case "status":
     case "transfer":
+    case "upgrade":
     case "listMembers":
     case "listAccess":
     case "listAlarms":

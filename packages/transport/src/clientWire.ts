@@ -4,7 +4,14 @@
  */
 
 import { createHash } from "node:crypto";
-import { type Caller, estimateBytes, type Hello, hasFullAccess, type Network } from "@quorate/base";
+import {
+  type Caller,
+  estimateBytes,
+  type Hello,
+  hasFullAccess,
+  type Network,
+  type Undecoded,
+} from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -47,7 +54,8 @@ export function responseFrames(responses: readonly Response[]): Uint8Array[] {
 
 /** Returns undefined if any part of the frame is malformed. */
 export function readRequests(frame: Uint8Array): readonly Request[] | undefined {
-  return requestsFromWire(unpack(frame));
+  const requests = requestsFromWire(unpack(frame));
+  return requests?.every((request) => "body" in request) ? requests : undefined;
 }
 
 /** A frame up to this size is decoded in one step. */
@@ -59,12 +67,12 @@ const maxRequest = { values: 4 * maxRenewalsPerRequest, bytes: maxRequestBytes +
  * Returns the requests of a frame, with undefined in place of a malformed part. A large frame is copied and then
  * decoded incrementally, so the caller may reuse `frame` and read the requests over several turns of the event loop.
  */
-export function requestsIn(frame: Uint8Array): Iterator<Request | undefined> {
-  if (frame.length <= smallFrameBytes) return (readRequests(frame) ?? [undefined]).values();
+export function requestsIn(frame: Uint8Array): Iterator<Request | Undecoded | undefined> {
+  if (frame.length <= smallFrameBytes) return (requestsFromWire(unpack(frame)) ?? [undefined]).values();
   return decodeIncrementally(Uint8Array.prototype.slice.call(frame));
 }
 
-function* decodeIncrementally(frame: Uint8Array): Generator<Request | undefined, void> {
+function* decodeIncrementally(frame: Uint8Array): Generator<Request | Undecoded | undefined, void> {
   for (const batch of unpackBatches(frame, maxRequest)) yield* requestsFromWire(batch) ?? [undefined];
 }
 
@@ -124,7 +132,7 @@ function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {
 export const clientRole = "client";
 
 /** The client protocol versions that this release supports. */
-export const clientVersions: VersionRange = { min: 2, max: 2 };
+export const clientVersions: VersionRange = { min: 3, max: 3 };
 
 export function clientHello(versions: VersionRange = clientVersions): Hello {
   return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };

@@ -79,6 +79,7 @@ const levels: Record<string, Level> = {
   sessionTime: "owner",
   listSessions: "monitor",
   transfer: "admin",
+  upgrade: "admin",
   changeMembers: "admin",
   takeSnapshot: "backup",
   snapshotPart: "backup",

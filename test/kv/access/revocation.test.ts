@@ -4,7 +4,6 @@ import type { Caller } from "@quorate/base";
 import {
   asPrincipal,
   type Command,
-  decodeListing,
   formatToken,
   maxPermissionsPerRole,
   maxRoles,
@@ -109,9 +108,7 @@ it("only a monitor sees status warnings, and no one sees token hashes", async ()
     { status: { warnings: [expect.any(String)] } },
   ]);
   const [body] = await fixture.send("admin", { kind: "listAccess" });
-  expect(body?.kind === "access" && decodeListing(body.listing)?.users[0]?.tokens).toEqual([
-    { id: 2, hash: "" },
-  ]);
+  expect(body?.kind === "access" && body.listing.users[0]?.tokens).toEqual([{ id: 2, hash: "" }]);
 });
 
 describe("a session", () => {

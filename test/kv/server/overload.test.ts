@@ -195,7 +195,12 @@ describe("expensive writes", () => {
     serve();
     const session = node.commit(encode({ kind: "openSession", ttlMs: 10_000 })).index;
     node.commit(
-      encode({ kind: "raiseVersion", leaderTerm: 1, version: createMachineHost().machine.versions.known }),
+      encode({
+        kind: "raiseVersion",
+        leaderTerm: 1,
+        version: createMachineHost().machine.versions.known,
+        release: "1.2.3",
+      }),
     );
     let sequence = 0;
     const run = (command: Command): string =>

@@ -49,13 +49,13 @@ describe("a rolling upgrade", () => {
           expect(fleet.versions).toEqual([1, 1, 1]);
           for (const each of fleet.world.nodes) expect(fleet.newKinds(each)).toEqual([]);
           await fleet.stop(name);
-          // A stopped member still counts with its last reported version.
           await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject({
             code: pending.code,
           });
           await fleet.start(name, newRelease);
         }
-        await fleet.until(() => fleet.versions.every((version) => version === nextVersion));
+        await fleet.world.sleep(10_000);
+        expect(fleet.versions, "nothing has needed the new version").toEqual([1, 1, 1]);
         expect(await fleet.client.lease.skipGracePeriod()).toBe(false);
         await fleet.settled();
         expect(new Set(fleet.running.map(({ host }) => hashState(host.store))).size).toBe(1);
@@ -71,14 +71,15 @@ describe("a rolling upgrade", () => {
       await fleet.lead("n1");
       await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject({
         ...pending,
-        message: expect.stringContaining("n3 supports version 1"),
+        message: expect.stringContaining("n3 supports only version 1"),
       });
-      const { nodes } = await fleet.client.status();
-      const reported = nodes.flatMap(({ warnings }) => warnings);
-      expect(reported.join(" ")).toContain(
-        "Some members support only an older state machine version: n3 (1)",
-      );
+      await expect(fleet.client.upgrade()).rejects.toMatchObject(pending);
+      expect(await fleet.client.status()).toMatchObject({
+        version: 1,
+        nodes: [2, 2, 1].map((supportedVersion) => ({ supportedVersion })),
+      });
       await fleet.client.members.remove("n3");
+      expect(await fleet.client.upgrade()).toBe(nextVersion);
       await fleet.until(() =>
         ["n1", "n2"].every((name) => fleet.node(name).host.store.version === nextVersion),
       );
@@ -88,7 +89,7 @@ describe("a rolling upgrade", () => {
 
       await fleet.start("n3", oldRelease);
       await fleet.until(() =>
-        /supports only version 1 of the state machine/.test(fleet.node("n3").raft.status().warnings.join()),
+        /supports only cluster version 1/.test(fleet.node("n3").raft.status().warnings.join()),
       );
       await fleet.stop("n3");
       fleet.wipe("n3");
@@ -100,19 +101,21 @@ describe("a rolling upgrade", () => {
       expect((await fleet.client.members.list()).members).toHaveLength(2);
     }));
 
-  it("waits for a member whose version is unknown", () =>
+  it("waits for a member that is down, because it may be rolled back", () =>
     upgrade(5, async (fleet) => {
-      await fleet.start("123", oldRelease);
+      await fleet.start("123", newRelease);
       await fleet.settled();
-      for (const name of fleet.world.nodes) await fleet.stop(name);
-      await fleet.start("12", newRelease);
+      await fleet.stop("n3");
+      await fleet.world.sleep(1_000);
       await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject({
         ...pending,
-        message: expect.stringContaining("n3 has not reported its version"),
+        message: expect.stringContaining("n3 is not connected"),
       });
       await fleet.world.sleep(5_000);
       expect(fleet.versions).toEqual([1, 1]);
       await fleet.start("n3", newRelease);
+      await fleet.settled();
+      expect(await fleet.client.upgrade()).toBe(nextVersion);
       await fleet.until(() => fleet.versions.every((version) => version === nextVersion));
     }));
 
@@ -124,10 +127,12 @@ describe("a rolling upgrade", () => {
       const leaderTerm = raft.status().term;
       const later = encodeProposal({
         origin: { kind: "anonymous" },
-        command: { kind: "raiseVersion", leaderTerm, version: nextVersion + 1 },
+        command: { kind: "raiseVersion", leaderTerm, version: nextVersion + 1, release: "3.0.0" },
       });
       raft.propose(later).catch(() => {});
-      const refusal = new RegExp(`^UNSUPPORTED_VERSION.*has state machine version ${nextVersion + 1}`);
+      const refusal = new RegExp(
+        `^UNSUPPORTED_VERSION.*has cluster version ${nextVersion + 1}.*Use Quorate 3.0.0`,
+      );
       // The last node may never learn that the entry is committed, because it has no quorum.
       const reasons = (): string[] => fleet.hosts("123").flatMap(({ stopReason }) => stopReason ?? []);
       await fleet.until(() => reasons().length >= 2);

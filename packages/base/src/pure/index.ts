@@ -8,3 +8,4 @@ export * from "./histogram.ts";
 export * from "./invariant.ts";
 export * from "./search.ts";
 export * from "./values.ts";
+export * from "./version.ts";

@@ -66,13 +66,26 @@ export async function runHealth(options: ParsedOptions): Promise<number> {
 
 /** Do not change these fields, because scripts and monitoring tools depend on them. */
 export function statusAsJson(status: ClusterStatus): object {
-  const { clusterId, leader, term, revision } = status;
+  const { clusterId, leader, term, revision, version } = status;
   const nodes = status.nodes.map((node) => {
     const { id, pid, role, term, commitIndex, appliedIndex, endpoint, clusterId, warnings } = node;
     const ready = node.notReadyReason === null;
-    return { id, pid, role, term, commitIndex, appliedIndex, endpoint, ready, clusterId, warnings };
+    const versions = { release: node.release, supportedVersion: node.supportedVersion };
+    return {
+      id,
+      pid,
+      role,
+      term,
+      commitIndex,
+      appliedIndex,
+      endpoint,
+      ready,
+      clusterId,
+      warnings,
+      ...versions,
+    };
   });
-  return { clusterId, leader, term, revision, nodes };
+  return { clusterId, leader, term, revision, version, nodes };
 }
 
 export function statusLines(status: ClusterStatus): readonly string[] {
@@ -84,6 +97,8 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     String(node.commitIndex ?? "-"),
     String(node.appliedIndex ?? "-"),
     String(node.pid ?? "-"),
+    escapeControls(node.release ?? "-"),
+    String(node.supportedVersion ?? "-"),
     node.endpoint,
   ]);
   const warnings = status.nodes.flatMap(({ id, role, warnings, notReadyReason }) => {
@@ -92,9 +107,12 @@ export function statusLines(status: ClusterStatus): readonly string[] {
   });
   return [
     `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
-      `revision ${status.revision}`,
+      `revision ${status.revision}, version ${status.version ?? "(unknown)"}`,
     "",
-    ...textTable(["NODE", "ROLE", "READY", "TERM", "COMMIT", "APPLIED", "PID", "ENDPOINT"], rows),
+    ...textTable(
+      ["NODE", "ROLE", "READY", "TERM", "COMMIT", "APPLIED", "PID", "RELEASE", "SUPPORTS", "ENDPOINT"],
+      rows,
+    ),
     ...(warnings.length === 0 ? [] : ["", ...warnings]),
   ];
 }
@@ -170,6 +188,14 @@ export async function runTransfer(positionals: readonly string[], options: Parse
   );
   const text = options.json ? JSON.stringify({ leader, term }) : `${leader} leads in term ${term}`;
   process.stdout.write(`${text}\n`);
+  return exitCodes.done;
+}
+
+export async function runUpgrade(options: ParsedOptions): Promise<number> {
+  const version = await withCluster(connectionOptions(options), (cluster) => cluster.upgrade());
+  process.stdout.write(
+    `${options.json ? JSON.stringify({ version }) : `The cluster is at version ${version}.`}\n`,
+  );
   return exitCodes.done;
 }
 

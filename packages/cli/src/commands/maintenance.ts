@@ -99,7 +99,7 @@ function summaryLines(summary: SnapshotSummary): readonly string[] {
     summary;
   return [
     `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
-    `  cluster ${clusterId}, members ${members.join(", ")}`,
+    `  cluster ${clusterId}, members ${members.join(", ")}, version ${summary.version}`,
     `  up to entry ${index} of term ${term}, revision ${revision}, digest ${summary.digest}`,
     `  ${pairs} keys, ${sessions} sessions, ${leases} leases, ${summary.messages} messages`,
   ];

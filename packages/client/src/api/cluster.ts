@@ -43,6 +43,10 @@ export interface NodeReport {
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
+  /** The release of Quorate that the node runs, such as `"1.2.3"`. Null if the node is unreachable. */
+  readonly release: string | null;
+  /** The newest cluster version that the node supports. Null if the node is unreachable. */
+  readonly supportedVersion: number | null;
   readonly endpoint: string;
   /** Why the node is not ready, or null if it is. Once a restarted node is ready, you may stop the next node. */
   readonly notReadyReason: string | null;
@@ -59,6 +63,8 @@ export interface ClusterStatus {
   readonly leader: string | null;
   readonly term: number;
   readonly revision: number;
+  /** The cluster version. Only a release that supports it can run a member. Null if no member has responded. */
+  readonly version: number | null;
   readonly nodes: readonly NodeReport[];
 }
 
@@ -305,6 +311,15 @@ export interface Cluster extends Namespace, AsyncDisposable {
    * timeout.
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
+  /**
+   * Raises the cluster version to the newest one that a member supports, and returns it. Releases that do not support
+   * that version can then no longer run a member. Without this call, the version rises when a client first uses
+   * something that needs it. Requires the `admin` role.
+   *
+   * Besides the usual request errors, rejects with `UPGRADE_PENDING` if the version must rise, and a member is not
+   * connected or does not support the version.
+   */
+  upgrade(options?: RequestOptions): Promise<number>;
   /**
    * Takes a backup that `quorate snapshot restore` can restore. The backup includes every write that was acknowledged
    * before the call. The node keeps serving requests during the backup. The options apply to each underlying request.

@@ -117,6 +117,7 @@ export function clusterStatus(
     leader: leaderOf(statuses.filter((status) => status.term === newestTerm)),
     term: newestTerm,
     revision: Math.max(0, ...statuses.map((status) => status.revision)),
+    version: main === undefined ? null : Math.max(...statuses.map((status) => status.version)),
     nodes: reports(replies, members).sort((a, b) => (a.id < b.id ? -1 : 1)),
   };
 }
@@ -161,6 +162,8 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     term: status.term,
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
+    release: status.release,
+    supportedVersion: status.supportedVersion,
     endpoint,
     notReadyReason: status.notReadyReason === "" ? null : status.notReadyReason,
     warnings: status.warnings,
@@ -183,6 +186,8 @@ function unreachableReport(id: string, endpoint: string, problem: string): NodeR
     term: null,
     commitIndex: null,
     appliedIndex: null,
+    release: null,
+    supportedVersion: null,
     endpoint,
     notReadyReason: "This node does not respond.",
     warnings: [problem],

@@ -3,10 +3,9 @@
  *
  *     entry ─► decode ─► authorize ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
  *
- * The result depends only on the entry and the state, so even a malformed command has the same result on
- * every node. Applying an entry throws only if the entry raises the state machine version to a version that this
- * release does not support, or if an invariant fails. A failed invariant stops every node, so neither a command nor a
- * snapshot that `sections` accepts may be able to cause one.
+ * The result depends only on the entry and the state. Applying an entry throws only if the entry needs a later release,
+ * or if an invariant fails. A failed invariant stops every node, so neither a command nor a snapshot that `sections`
+ * accepts may be able to cause one.
  */
 
 import {
@@ -48,7 +47,7 @@ import {
   type Work,
 } from "./state.ts";
 import { runTransaction } from "./transaction.ts";
-import { isTooNew, raiseVersion } from "./version.ts";
+import { raiseVersion, undecodable } from "./version.ts";
 
 /** The result of an entry, and the changes that the server needs in order to answer pending requests. */
 export interface Applied {
@@ -67,14 +66,6 @@ export interface Applied {
 }
 
 const nothing: CommandResult = { kind: "nothing" };
-/**
- * Older releases return this result for an unknown opcode. Do not change the result, because all nodes must return the
- * same result for an entry.
- */
-const unknownCommand: CommandResult = {
-  kind: "malformed",
-  reason: "The command is malformed: its opcode is unknown.",
-};
 const none: ReadonlySet<never> = new Set();
 const untouched: Omit<Applied, "result"> = { leases: none, sessions: none, ended: [], expired: 0 };
 
@@ -148,9 +139,8 @@ export function isSlow(state: StoreState, { kind, data }: AppliedEntry): boolean
 export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Applied> {
   if (entry.kind !== "command") return { result: nothing, ...untouched };
   const decoded = decodeProposal(entry.data);
-  if (decoded.kind === "malformed") return { result: decoded, ...untouched };
+  if (decoded.kind === "malformed") throw undecodable(entry.index, decoded);
   const { origin, command, timeMs } = decoded.proposal;
-  if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };
   const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin, timeMs);
   if (decoded.principal !== undefined) {
     // Authorize first. Otherwise deduplication could reveal or discard the responses of another user's session.

@@ -79,8 +79,10 @@ export interface StoreState {
   readonly supportedVersion: number;
   /** Not replicated. */
   readonly thresholds: StoreThresholds;
-  /** The state machine version. Commands of a later version are not run. */
+  /** The cluster version. Commands of a later version are not proposed. */
   version: number;
+  /** The release of the leader that raised the version to `version`. Empty at version 1. */
+  release: string;
   /**
    * How many times `viewOf` has been called. The count is local to this node, and no result or digest depends on it.
    */
@@ -178,6 +180,7 @@ export function createStore(
     machines: new Map(),
     machineCode: new Map(),
     version: 1,
+    release: "",
     generation: 0,
   };
 }
@@ -356,6 +359,7 @@ export function viewOf(state: StoreState): StoreState {
     machines: machinesView(state.machines),
     machineCode: state.machineCode,
     version,
+    release: state.release,
     supportedVersion: state.supportedVersion,
     thresholds: state.thresholds,
     generation,

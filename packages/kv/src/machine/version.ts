@@ -1,19 +1,11 @@
-/** The state machine's version number, which is replicated. See `machineVersion` in the command table. */
-import { type Command, type CommandOf, commandSpecs } from "@quorate/protocol";
+/** The cluster version, which is replicated. See `machineVersion` in the command table. */
+import { type RequiredVersion, unsupportedVersion } from "@quorate/base/pure";
+import type { CommandOf, Malformed } from "@quorate/protocol";
 import type { ApplyContext, StoreState } from "./state.ts";
 
-/** Thrown if a log or snapshot has a version that this release does not support and would misread. */
+/** Thrown at an entry or a snapshot that needs a later release. Skipping it would make this store differ. */
 export class UnsupportedVersionError extends Error {
-  readonly version: number;
-
-  constructor(version: number, supported: number) {
-    super(
-      `The data has state machine version ${version}, but this release supports only up to ${supported}. ` +
-        "The data is intact. Use a newer release",
-    );
-    this.name = "UnsupportedVersionError";
-    this.version = version;
-  }
+  override readonly name = "UnsupportedVersionError";
 }
 
 /**
@@ -22,21 +14,23 @@ export class UnsupportedVersionError extends Error {
  */
 export function raiseVersion(
   { state, term }: ApplyContext,
-  { leaderTerm, version }: CommandOf<"raiseVersion">,
+  { leaderTerm, ...required }: CommandOf<"raiseVersion">,
 ): void {
-  if (leaderTerm === term) setVersion(state, Math.max(version, state.version));
+  if (leaderTerm === term && required.version > state.version) setVersion(state, required);
 }
 
 /** Throws `UnsupportedVersionError` if this release does not support the version. */
-export function setVersion(state: StoreState, version: number): void {
-  if (version > state.supportedVersion) throw new UnsupportedVersionError(version, state.supportedVersion);
-  state.version = version;
+export function setVersion(state: StoreState, required: RequiredVersion): void {
+  if (required.version > state.supportedVersion)
+    throw new UnsupportedVersionError(unsupportedVersion(required, state.supportedVersion));
+  state.version = required.version;
+  state.release = required.release;
 }
 
-/**
- * Returns whether the command belongs to a later version than the store's. Members that run an older release treat such
- * a command as malformed. All other members must do the same, so that their states stay identical.
- */
-export function isTooNew({ version }: StoreState, { kind }: Command): boolean {
-  return commandSpecs[kind].since > version;
+/** Returns the error for an entry that a later release has written without raising the version first. */
+export function undecodable(index: number, { reason }: Malformed): UnsupportedVersionError {
+  return new UnsupportedVersionError(
+    `This release cannot decode the committed entry ${index}. ${reason} The data is intact. ` +
+      "Use the newest release that any member of this cluster has run.",
+  );
 }

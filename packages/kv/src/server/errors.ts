@@ -1,6 +1,6 @@
 /** The errors that the server sends to clients. */
 
-import { QuorateError } from "@quorate/base";
+import { QuorateError, release } from "@quorate/base";
 import { type Failure, failure } from "@quorate/protocol";
 
 /** Wraps an unexpected error. Such an error indicates a bug in this node, so the outcome of the request is unknown. */
@@ -34,4 +34,12 @@ export function notLeader(): QuorateError {
   return new QuorateError("NOT_LEADER", "This node is not the leader.", {
     retryable: true,
   });
+}
+
+/** Returns the error for a request or a command that a later release may understand. */
+export function unknownRequest(): QuorateError {
+  const message =
+    `This node runs Quorate ${release}, which does not know this request or one of its options. ` +
+    "Upgrade all nodes to the client's release, and try again.";
+  return new QuorateError("UPGRADE_PENDING", message, { retryable: true });
 }

@@ -153,7 +153,7 @@ class Server implements ClientServer {
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
     this.#lines = new QueueLines(clock, node.scheduler.queue("node"), host.store);
     this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
-    this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
+    this.#upgrade = new MachineUpgrade(ports);
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
     this.#sessionReleaser = new SessionReleaser({ ...ports, store: host.store });
     this.#leaseTimers = new LeaseTimers(
@@ -369,7 +369,7 @@ class Server implements ClientServer {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.sessionExpirer.stop();
-    this.#upgrade.stop();
+    this.#upgrade.leadershipLost();
     this.#ports.membership.autopilot.stop();
     this.#leaseTimers.end();
     this.#cancelDeadlines?.();

@@ -3,8 +3,14 @@
  * entry is applied or a snapshot is restored.
  */
 
-import { QuorateError } from "@quorate/base";
-import { type CommandResult, type EntryResult, machineVersion } from "@quorate/protocol";
+import { QuorateError, release } from "@quorate/base";
+import {
+  type CommandResult,
+  decodeBatch,
+  decodeProposal,
+  type EntryResult,
+  machineVersion,
+} from "@quorate/protocol";
 import {
   type Entry,
   type Features,
@@ -60,6 +66,8 @@ export interface MachineHost {
   onApplied: (entry: Entry) => void;
   /** Called when a snapshot has replaced the whole state. */
   onRestored: () => void;
+  /** Called when an entry or a snapshot has raised the cluster version. */
+  onVersionRaised: () => void;
 }
 
 export function createMachineHost(
@@ -76,12 +84,7 @@ export function createMachineHost(
     const { result } = applied;
     // An image has the result `nothing`.
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
-    if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
-    if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
-    host.queues.applied(applied);
-    if (applied.queues !== undefined) host.onQueuesChanged(applied);
-    if (applied.machine !== undefined) host.onMachineChanged(applied.machine);
-    host.onApplied(entry);
+    announce(host, applied, entry);
     return result;
   };
   const host: MachineHost = {
@@ -95,6 +98,7 @@ export function createMachineHost(
           return Math.max(store.version, requiredVersion);
         },
       },
+      validate: (data) => validateEntry(store, data),
       apply: (entry) => applyEach(entry, apply),
       prepare: (entry) => (isSlow(store, entry) ? drafts.prepare(entry) : undefined),
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
@@ -116,6 +120,7 @@ export function createMachineHost(
           finish() {
             Object.assign(store, attachMachines(finish(), machines));
             features.check();
+            if (store.version > 1) host.onVersionRaised();
             host.onRestored();
           },
         };
@@ -130,8 +135,34 @@ export function createMachineHost(
     onMachineChanged: () => {},
     onApplied: () => {},
     onRestored: () => {},
+    onVersionRaised: () => {},
   };
   return host;
+}
+
+function announce(host: MachineHost, applied: Applied, entry: Entry): void {
+  const { result, proposal } = applied;
+  if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
+  if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
+  host.queues.applied(applied);
+  if (applied.queues !== undefined) host.onQueuesChanged(applied);
+  if (applied.machine !== undefined) host.onMachineChanged(applied.machine);
+  if (proposal?.command.kind === "raiseVersion" && host.store.version > 1) host.onVersionRaised();
+  host.onApplied(entry);
+}
+
+/**
+ * An entry that cannot be decoded would stop every member for good. The leader therefore decodes the final bytes of
+ * each entry, even though it has checked the client's command, or has encoded the command itself.
+ */
+function validateEntry({ version }: StoreState, data: Uint8Array): string | undefined {
+  for (const proposal of decodeBatch(data) ?? [data]) {
+    const decoded = decodeProposal(proposal);
+    if (decoded.kind === "malformed") return decoded.reason;
+    if (decoded.version > version)
+      return `The command needs cluster version ${decoded.version}, not ${version}.`;
+  }
+  return undefined;
 }
 
 /** Applies a slow entry to a copy of the state, so that readers see none of its changes until they see all of them. */
@@ -199,6 +230,8 @@ export function withVersionCheck<T>(read: () => T): T {
     return read();
   } catch (error) {
     if (!(error instanceof UnsupportedVersionError)) throw error;
-    throw new QuorateError("UNSUPPORTED_VERSION", `${error.message}.`, { cause: error });
+    throw new QuorateError("UNSUPPORTED_VERSION", `${error.message} This is Quorate ${release}.`, {
+      cause: error,
+    });
   }
 }

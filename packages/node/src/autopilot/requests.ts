@@ -106,7 +106,7 @@ async function admitNode(
   await node.readIndex();
   if (supported < required()) {
     const message =
-      `${nodeIdOf(id)} supports state machine version ${supported}, but the cluster requires ` +
+      `${nodeIdOf(id)} supports cluster version ${supported}, but the cluster requires ` +
       `version ${required()}. Start it with a newer release.`;
     throw new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
   }

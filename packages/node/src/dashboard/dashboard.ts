@@ -228,12 +228,14 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
   const committed = Math.max(0, ...nodes.map(({ commitIndex }) => commitIndex ?? 0));
   const learners: string[] = own.configuration?.learners.map(({ id }) => nodeIdOf(id)) ?? [];
   const members = nodes.map(
-    ({ id, endpoint, role, term, appliedIndex }): Member => ({
+    ({ id, endpoint, role, term, appliedIndex, release, supportedVersion }): Member => ({
       id,
       endpoint,
       role: role === "follower" && learners.includes(id) ? "learner" : role,
       term,
       appliedIndex,
+      release,
+      supportedVersion,
       lag: appliedIndex === null || role === "client" ? null : Math.max(0, committed - appliedIndex),
       process: processSupervision()?.states()[id]?.phase,
       isIsolated: processSupervision()?.states()[id]?.isIsolated,
@@ -260,6 +262,7 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
     leader: cluster.leader,
     term,
     revision,
+    version: cluster.version,
     members,
     alarms,
     user,

@@ -1,37 +1,20 @@
 /** Saves, loads and protects the state of an application-defined machine. */
+
 import { isDeepStrictEqual, types } from "node:util";
-import { Deserializer, Serializer } from "node:v8";
 import { crc32 } from "node:zlib";
-
-/**
- * If the state has more levels of nesting than this, it is saved as a flat table. V8's serializer is recursive and
- * needs more stack to load a value than to save it, so a deep tree could be saved but then fail to load.
- */
-const maxNestedDepth = 128;
-
-/**
- * If the state is a tree (no object occurs twice) of at most `maxNestedDepth` levels, it is saved unchanged. Any other
- * state is saved as a table with one object per row. In the table, each reference to an object is replaced with
- * `[row]`, where `row` is the index of that object.
- */
-type Saved = { readonly tree: unknown } | { readonly table: readonly object[] };
+import { encodeObjects, typedArrays } from "./savedState.ts";
 
 /**
  * Serializes the state. Throws if the state contains a value that would be different after it is saved and loaded. With
  * such a value, a node that loads a snapshot would have a different state from the other nodes.
  */
 export function saveState(state: unknown): Uint8Array {
-  const { objects, isTree, depth } = survey(state, () => {});
-  const saved: Saved = isTree && depth <= maxNestedDepth ? { tree: state } : { table: tableOf(objects) };
-  const serializer = new Serializer();
-  serializer.writeHeader();
-  serializer.writeValue(saved);
-  return serializer.releaseBuffer();
+  return encodeObjects(survey(state, () => {}));
 }
 
 /**
  * Returns a hash of the state that is never 0, and the number of values hashed. Throws like `saveState`. The saved
- * bytes cannot be hashed instead, because V8 may serialize equal values differently.
+ * bytes cannot be hashed instead, because they include the parts of a buffer that no typed array shows.
  */
 export function hashMachineState(state: unknown): { readonly hash: number; readonly values: number } {
   let [hash, values, text] = [0, 0, ""];
@@ -45,23 +28,19 @@ export function hashMachineState(state: unknown): { readonly hash: number; reado
 }
 
 /** Checks and numbers the objects of the state, breadth first. Passes `emit` a sequence that identifies the state. */
-function survey(state: unknown, emit: (token: unknown) => void) {
+function survey(state: unknown, emit: (token: unknown) => void): Map<object, number> {
   const objects = new Map<object, number>();
-  let isTree = true;
   const visit = (value: unknown): void => {
     if (typeof value === "function" || typeof value === "symbol") refuse(`a ${typeof value}`);
     if (typeof value === "object" && value !== null) {
-      if (objects.has(value)) isTree = false;
-      else objects.set(value, objects.size);
+      if (!objects.has(value)) objects.set(value, objects.size);
       emit(`#${objects.get(value)}`);
     } else emit(value);
   };
   visit(state);
   if (objects.size === 0)
     throw new TypeError("The state must be an object, because apply() changes it in place.");
-  let [depth, nextLevelRow] = [0, 0];
-  for (const [object, row] of objects) {
-    if (row === nextLevelRow) [depth, nextLevelRow] = [depth + 1, objects.size];
+  for (const object of objects.keys()) {
     const name = classOf(object);
     emit(name);
     if (!Object.isExtensible(object)) refuse("a frozen, sealed or non-extensible object");
@@ -70,7 +49,7 @@ function survey(state: unknown, emit: (token: unknown) => void) {
     else if (isCollection(object)) for (const entry of object.entries()) entry.forEach(visit);
     else emit(types.isDate(object) ? object.getTime() : object);
   }
-  return { objects, isTree, depth };
+  return objects;
 }
 
 function refuse(what: string): never {
@@ -104,7 +83,12 @@ function loadedClassOf(object: object): string {
   if (types.isMap(object)) return "Map";
   if (types.isSet(object)) return "Set";
   if (types.isDate(object)) return "Date";
-  return types.isTypedArray(object) ? object[Symbol.toStringTag] : "Object";
+  if (!types.isTypedArray(object)) return "Object";
+  const { buffer, [Symbol.toStringTag]: name } = object;
+  if (!Object.hasOwn(typedArrays, name)) refuse(`a ${name}`);
+  if (types.isSharedArrayBuffer(buffer) || Reflect.get(buffer, "resizable"))
+    refuse("a shared or resizable buffer");
+  return name;
 }
 
 function visitProperties(object: object, visit: (value: unknown) => void): void {
@@ -123,49 +107,6 @@ function hasProperties(object: object): boolean {
   // Listing the keys of a typed array would create a string for each element.
   if (types.isTypedArray(object)) return !isDeepStrictEqual(object, object.subarray());
   return Reflect.ownKeys(object).length > 0;
-}
-
-export function loadState(pieces: readonly Uint8Array[]): unknown {
-  const deserializer = new Deserializer(Buffer.concat(pieces));
-  deserializer.readHeader();
-  const saved: Saved = deserializer.readValue();
-  if ("tree" in saved) return saved.tree;
-  const { table } = saved;
-  for (const object of table) replaceChildren(object, (reference) => table[(reference as [number])[0]]);
-  return table[0];
-}
-
-function tableOf(rows: ReadonlyMap<object, number>): object[] {
-  return [...rows.keys()].map((object) => replaceChildren(shallowCopy(object), (child) => [rows.get(child)]));
-}
-
-function isLeaf(object: object): boolean {
-  return ArrayBuffer.isView(object) || types.isDate(object);
-}
-
-function shallowCopy(object: object): object {
-  if (Array.isArray(object)) return Object.assign(Array(object.length), object);
-  if (types.isMap(object)) return new Map(object as Map<unknown, unknown>);
-  if (types.isSet(object)) return new Set(object as Set<unknown>);
-  return isLeaf(object) ? object : { ...object };
-}
-
-/** Replaces the objects that `parent` directly contains, and keeps their order. */
-function replaceChildren(parent: object, replace: (child: object) => unknown): object {
-  const map = (value: unknown): unknown =>
-    typeof value === "object" && value !== null ? replace(value) : value;
-  if (isCollection(parent)) {
-    const entries = [...parent.entries()];
-    parent.clear();
-    for (const [key, value] of entries) {
-      if ("add" in parent) parent.add(map(value));
-      else parent.set(map(key), map(value));
-    }
-  } else if (!isLeaf(parent)) {
-    const fields = parent as Record<string, unknown>;
-    for (const key of Object.keys(fields)) fields[key] = map(fields[key]);
-  }
-  return parent;
 }
 
 type Collection = Map<unknown, unknown> | Set<unknown>;

@@ -1,4 +1,5 @@
 /** Runs application-defined machines. Real nodes and `checkSafety` use the same runner. */
+
 import { types } from "node:util";
 import { crc32 } from "node:zlib";
 import { type Clock, invalidOptions, isUrl, type Logger, QuorateError } from "@quorate/base";
@@ -14,7 +15,8 @@ import { type MachineResult, maxValueBytes } from "@quorate/protocol";
 import { maxFeatures } from "@quorate/raft";
 import { isExhaustion, messageOf, runWithin } from "./limitedRun.ts";
 import { importDefault } from "./machineModule.ts";
-import { hashMachineState, loadState, readOnly, saveState } from "./plainState.ts";
+import { hashMachineState, readOnly, saveState } from "./plainState.ts";
+import { loadState } from "./savedState.ts";
 import { MachineSupervisor } from "./supervisor.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */

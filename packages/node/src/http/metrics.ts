@@ -1,6 +1,6 @@
 /** The node's Prometheus metrics. Counters are updated when events occur, and gauges are computed on each scrape. */
 
-import type { Clock } from "@quorate/base";
+import { type Clock, release } from "@quorate/base";
 import {
   type ClusterMetrics,
   histogramSamples,
@@ -196,6 +196,18 @@ export class NodeMetrics {
   #store(): readonly Metric[] {
     const { host, server } = this.#sources;
     return [
+      {
+        name: "build_info",
+        kind: "gauge",
+        help: "The release of this node",
+        samples: [{ labels: { release }, value: 1 }],
+      },
+      gauge("cluster_version", "Cluster version on this node", host.store.version),
+      gauge(
+        "supported_cluster_version",
+        "Newest cluster version of this release",
+        host.store.supportedVersion,
+      ),
       gauge("store_revision", "Store revision on this node", revision(host.store)),
       gauge("store_keys", "Keys in the store", host.store.pairs.size),
       gauge("store_sessions", "Sessions in the store", host.store.sessions.size),

@@ -36,6 +36,8 @@ export interface SnapshotSummary {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
+  /** The cluster version, which a release must support to restore the file. */
+  readonly version: number;
   readonly pairs: number;
   readonly sessions: number;
   readonly leases: number;
@@ -135,6 +137,7 @@ async function loadSnapshot(
     index: lastIncluded.index,
     term: lastIncluded.term,
     revision: store.revision,
+    version: store.version,
     pairs: store.pairs.size,
     sessions: sessions(store).size,
     leases: store.leases.size,

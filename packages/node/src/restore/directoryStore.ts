@@ -2,8 +2,10 @@
  * Rebuilds the store of a stopped node from its newest snapshot and all later entries. One directory alone
  * does not show which entries were committed, so all entries are applied.
  */
+
 import { QuorateError, systemRandom } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
+import { machineVersion } from "@quorate/protocol";
 import type { Configuration, Identity, LastIncluded, NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory, type Report } from "@quorate/storage";
 import {
@@ -37,7 +39,11 @@ export async function readDirectoryStore(directory: string): Promise<DirectorySt
   if (identity === undefined || !["voter", "recovering"].includes(startupOutcome)) {
     throw new QuorateError("DATA_LOST", `Cannot read a store from ${directory}. ${verdict}`);
   }
-  const log = await openDirectory(directory, { nodeId: identity.nodeId, random: systemRandom() });
+  const log = await openDirectory(directory, {
+    nodeId: identity.nodeId,
+    random: systemRandom(),
+    supportedVersion: machineVersion,
+  });
   try {
     const { lifecycle } = log;
     if (lifecycle.kind !== "initialized")

@@ -113,6 +113,7 @@ export async function bootstrapFromStore(
   }
   await receiver.finish();
   await log.install(header);
+  await log.requireVersion?.(store);
   return {
     clusterId,
     member,

@@ -1,16 +1,6 @@
 /** Users and roles: their records, and the commands that change them. */
 
-import {
-  byteString,
-  type Field,
-  fromBytes,
-  listOf,
-  oneOf,
-  positive,
-  struct,
-  toBytes,
-  where,
-} from "@quorate/base/pure";
+import { byteString, type Field, listOf, oneOf, positive, struct, where } from "@quorate/base/pure";
 import type { ByteString } from "../types.ts";
 import { command } from "./row.ts";
 
@@ -90,19 +80,10 @@ export const principalField = struct<Principal>({
   via: oneOf(["token", "certificate"]),
   id: positive,
 });
-const listing = struct<AccessListing>({
+export const listingField = struct<AccessListing>({
   users: listOf(userWith(byteString(0, 32)), maxUsers, 0),
   roles: listOf(roleField, maxRoles, 0),
 });
-
-export function encodeListing(value: AccessListing): Uint8Array {
-  return toBytes(listing, value);
-}
-
-/** Returns undefined if the bytes are malformed. */
-export function decodeListing(bytes: Uint8Array): AccessListing | undefined {
-  return fromBytes(listing, bytes);
-}
 
 /**
  * A token contains its id, which is the index of the log entry that created the token. If a node has not applied that

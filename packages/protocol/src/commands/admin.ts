@@ -21,6 +21,9 @@ const limitChanges = struct<Partial<StoreLimits>>({
 /** The digests of one application-defined machine. `state` is 0 if the node did not compute it. */
 const machineDigest = struct({ name: byteString(1, maxIdChars), results: uint32, state: uint32 });
 
+/** A cluster version, and a release that supports it. Every release must be able to read these fields. */
+export const versionFields = { version: positive, release: byteString(1, maxIdChars) };
+
 export const adminCommands = {
   /** Changes the given limits and returns the current values of all limits. */
   setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
@@ -40,14 +43,14 @@ export const adminCommands = {
     },
   }),
   /**
-   * Enables the commands of `version`. The leader proposes this once every member supports that version. If a node does
-   * not support the version, the node stops when it applies this command.
+   * Enables the commands of `version`. If a node does not support the version, the node stops when it applies this
+   * command.
    */
   raiseVersion: command({
     opcode: 22,
     since: 1,
     access: "internal",
-    fields: { leaderTerm: proposalTerm, version: positive },
+    fields: { leaderTerm: proposalTerm, ...versionFields },
   }),
   /** If the store revision is lower than `revision`, raises it to `revision` and discards the history. */
   bumpRevision: command({ opcode: 25, since: 1, access: "internal", fields: { revision: positive } }),

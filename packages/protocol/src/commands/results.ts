@@ -197,6 +197,9 @@ export type LeaseResult = UnionOf<typeof leaseResults>;
 export type MachineResult = Extract<CommandResult, { readonly kind: "machineResult" }>;
 export type Rejected = Extract<CommandResult, { readonly kind: "rejected" }>;
 
+/** Not the actual length, because the size is replicated, and two releases may word a reason differently. */
+const reasonBytes = 256;
+
 /** Estimates the size of a result from the key-value pairs and strings that it contains. */
 export function resultBytes(result: CommandResult): number {
   switch (result.kind) {
@@ -212,7 +215,7 @@ export function resultBytes(result: CommandResult): number {
     case "malformed":
     case "refused":
     case "tooLarge":
-      return pairOverheadBytes + result.reason.length;
+      return pairOverheadBytes + reasonBytes;
     case "leaseUnavailable":
       return pairOverheadBytes + result.holder.length;
     default:

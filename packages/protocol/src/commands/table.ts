@@ -11,6 +11,7 @@ import {
   ByteWriter,
   convert,
   type Field,
+  failAsUnknown,
   nonNegative,
   optional,
   positive,
@@ -46,12 +47,10 @@ export type CommandOf<Kind extends CommandKind> = {
 export type Command = CommandOf<CommandKind>;
 
 /**
- * The newest state machine version that this release supports.
+ * The newest cluster version that this release supports.
  *
- * An older node that does not know a command's opcode treats the command as malformed. If newer nodes ran that command,
- * their stores would diverge from the store of the older node. The replicated state therefore has a version, which the
- * leader raises once every member supports the new version. No node proposes or runs a command whose `since` is above
- * the version of the replicated state.
+ * A node stops at a command that it cannot decode. The replicated state therefore has a version, and no node proposes a
+ * command, or a field of a command, whose `since` is above that version. See `MachineUpgrade`.
  */
 export const machineVersion: number = 1;
 
@@ -96,6 +95,16 @@ export interface Proposal {
 export interface Malformed {
   readonly kind: "malformed";
   readonly reason: string;
+  /** `Infinity` if a later release may understand the command. */
+  readonly version: number;
+}
+
+interface Decoded {
+  readonly kind: "proposal";
+  readonly proposal: Proposal;
+  readonly principal: Principal | undefined;
+  /** The lowest cluster version that can run the command with these fields. */
+  readonly version: number;
 }
 
 const encodingVersion = 1;
@@ -159,26 +168,26 @@ function readPrincipal(reader: ByteReader): Principal {
 }
 
 /** Decodes a proposal and never throws. The values of puts are views of `bytes`. Everything else is copied. */
-export function decodeProposal(
-  bytes: Uint8Array,
-):
-  | { readonly kind: "proposal"; readonly proposal: Proposal; readonly principal?: Principal | undefined }
-  | Malformed {
+export function decodeProposal(bytes: Uint8Array): Decoded | Malformed {
   const reader = new ByteReader(bytes);
   const principal = bytes[0] === principalMarker ? readPrincipal(reader) : undefined;
   const version = reader.byte("version");
   if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
   const kind = byOpcode.get(reader.byte("command"));
   const { origin, timeMs } = header.read(reader, "header");
-  if (kind === undefined) return malformed(reader.problem ?? "its opcode is unknown");
+  if (kind === undefined) {
+    failAsUnknown(reader, "its opcode is unknown");
+    return malformed(reader);
+  }
+  reader.version = Math.max(reader.version, commandSpecs[kind].since);
   const fields: { kind?: CommandKind } = codecOf(kind).read(reader, kind);
   reader.end();
-  if (reader.problem !== undefined) return malformed(reader.problem);
+  if (reader.problem !== undefined) return malformed(reader);
   fields.kind = kind;
   const command = fields as Command;
   // Avoid object spread. In Node.js 20, adding a property after a spread takes longer than decoding the command.
   const proposal = timeMs === undefined ? { origin, command } : { origin, command, timeMs };
-  return { kind: "proposal", proposal, principal };
+  return { kind: "proposal", proposal, principal, version: reader.version };
 }
 
 /** Returns whether the leader sets `timeMs` for a command, because it can start or end a grant, or change a queue. */
@@ -186,8 +195,8 @@ export function needsTime({ kind }: Command): boolean {
   return kind in queueCommands || kind in leaseCommands || kind in sessionCommands;
 }
 
-function malformed(problem: string): Malformed {
-  return { kind: "malformed", reason: `The command is malformed: ${problem}.` };
+function malformed({ problem, version }: ByteReader): Malformed {
+  return { kind: "malformed", reason: `The command is malformed: ${problem}.`, version };
 }
 
 /** Returns the kind of an encoded proposal from its header. The rest may still be malformed. */
@@ -197,11 +206,4 @@ export function peekCommandKind(bytes: Uint8Array): CommandKind | undefined {
   return reader.byte("version") === encodingVersion && !reader.isAtEnd
     ? byOpcode.get(reader.byte("command"))
     : undefined;
-}
-
-/** Returns the lowest state machine version that can run a proposal, or Infinity if the opcode is unknown. */
-export function versionOfProposal(bytes: Uint8Array): number {
-  const kind = peekCommandKind(bytes);
-  if (kind !== undefined) return commandSpecs[kind].since;
-  return bytes[0] === encodingVersion && bytes.length >= 2 ? Number.POSITIVE_INFINITY : 1;
 }

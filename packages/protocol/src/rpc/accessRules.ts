@@ -47,6 +47,7 @@ export const requestRules: RequestRules = {
   listAlarms: "user",
   listAccess: "admin",
   transfer: "admin",
+  upgrade: "admin",
   changeMembers: "admin",
   joinCluster: "peer",
   takeSnapshot: "backup",

@@ -6,6 +6,7 @@ import {
   listOf,
   nonNegative,
   oneOf,
+  positive,
   struct,
   text,
   union,
@@ -19,7 +20,7 @@ export const endpointField = text(maxEndpointChars);
 /** The handle of a snapshot that is being downloaded. */
 export const snapshotHandle = text(2 * maxIdChars);
 
-/** A list that the encoder truncates, because a decoder rejects the whole frame if one field is too long. */
+/** A list that the encoder truncates, because a decoder rejects the whole response if one field is too long. */
 function truncatedList<Item>(item: Field<Item>, max: number): Field<readonly Item[]> {
   return convert(
     listOf(item, max, 0),
@@ -97,6 +98,11 @@ export const reportedStatus = struct({
   notReadyReason: truncatedText(maxMessageChars),
   members: truncatedList(reportedMember, maxReportedMembers),
   warnings: truncatedList(truncatedText(maxMessageChars), maxWarnings),
+  release: idField,
+  /** The newest cluster version that `release` supports. */
+  supportedVersion: positive,
+  /** The cluster version, as far as the node has applied the log. */
+  version: positive,
 });
 
 /** A node's local view of itself and the cluster. */

@@ -2,8 +2,8 @@
  * The requests of the client protocol. A frame is an array of requests, and a request is one flat array:
  * `[id, timeoutMs, kind, ...fields]`.
  *
- * Input is untrusted. The decoder checks the type and range of every field, and rejects the whole frame if any field is
- * invalid.
+ * Input is untrusted. The decoder checks the type and range of every field. A request with an unknown field is rejected,
+ * because ignoring the field could change what the request means.
  */
 
 import {
@@ -11,6 +11,7 @@ import {
   byteArray,
   byteString,
   byteView,
+  type Field,
   fromFrame,
   integer,
   listOf,
@@ -20,6 +21,7 @@ import {
   positive,
   struct,
   toValues,
+  type Undecoded,
   type UnionOf,
   union,
   type ValueOf,
@@ -92,7 +94,6 @@ const machineQuery = {
 
 /** Each kind is sent as its position in this table, so add new kinds only at the end. */
 export const requestBody = union({
-  /** Leader only. `proposal` is an encoded `Proposal`. */
   /** Leader only. `proposal` is one encoded proposal, or a batch of them (see `encodeBatch`). */
   execute: { proposal: byteView(maxRequestBytes) },
   get: struct(
@@ -155,6 +156,8 @@ export const requestBody = union({
   awaitMachine: { ...machineQuery, position: integer(-1) },
   /** A local read of the alarms of the jobs that the caller may see. */
   listAlarms: {},
+  /** Leader only. Raises the cluster version to the newest one that a member supports. */
+  upgrade: {},
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;
@@ -178,21 +181,23 @@ export interface Request {
   readonly body: RequestBody;
 }
 
-const request = { id: nonNegative, timeoutMs: integer(1, maxRequestTimeoutMs), body: requestBody };
+const timeout = integer(1, maxRequestTimeoutMs);
 
-export const requestField = struct<Request>(
-  request,
-  (source) => ({
-    id: request.id.read(source, "id"),
-    timeoutMs: request.timeoutMs.read(source, "timeoutMs"),
-    body: request.body.read(source, "body"),
+/** Not a `struct`, because the id must come first. */
+export const requestField: Field<Request> = {
+  read: (source) => ({
+    id: source.varint("id"),
+    timeoutMs: timeout.read(source, "timeoutMs"),
+    body: requestBody.read(source, "kind"),
   }),
-  (sink, { id, timeoutMs, body }) => {
+  write(sink, { id, timeoutMs, body }) {
     sink.varint(id);
     sink.varint(timeoutMs);
     requestBody.write(sink, body);
   },
-);
+  validate: ({ timeoutMs, body }) =>
+    timeout.validate(timeoutMs, "timeoutMs") ?? requestBody.validate(body, "body"),
+};
 
 /** Encodes one frame. */
 export function requestsToWire(requests: readonly Request[]): unknown[][] {
@@ -200,15 +205,16 @@ export function requestsToWire(requests: readonly Request[]): unknown[][] {
 }
 
 /**
- * Returns undefined if any request is malformed. Copies the proposals, so that the log does not keep the frame's buffer
+ * Returns undefined if the frame is malformed. Copies the proposals, so that the log does not keep the frame's buffer
  * alive.
  */
-export function requestsFromWire(frame: unknown): Request[] | undefined {
-  const requests = fromFrame(requestField, frame);
+export function requestsFromWire(frame: unknown): (Request | Undecoded)[] | undefined {
+  const requests = fromFrame(requestField, frame, "strict");
   const writes: { proposal: Uint8Array }[] = [];
   let smallBytes = 0;
-  for (const { body } of requests ?? []) {
-    if (body.kind !== "execute") continue;
+  for (const request of requests ?? []) {
+    const body = "body" in request ? request.body : undefined;
+    if (body?.kind !== "execute") continue;
     writes.push(body);
     if (body.proposal.length <= maxSharedBytes) smallBytes += body.proposal.length;
   }

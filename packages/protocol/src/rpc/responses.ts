@@ -3,11 +3,13 @@
  * `[id, kind, ...fields]`.
  *
  * The decoder validates every field, and copies values, so that a retained value does not keep the frame's buffer
- * alive.
+ * alive. It skips the fields that a later release has added.
  */
+
 import {
   boolean,
   byteArray,
+  type Field,
   fromFrame,
   integer,
   listOf,
@@ -22,6 +24,7 @@ import {
   union,
   type ValueOf,
 } from "@quorate/base/pure";
+import { listingField } from "../commands/access.ts";
 import { maxBatchCommands } from "../commands/batch.ts";
 import { pairsField, resultField } from "../commands/results.ts";
 import {
@@ -122,8 +125,7 @@ export const responseBody = union({
   sessions: { sessions: listOf(sessionReport, maxListLimit, 0), ...page },
   ...watchResponses,
   ...snapshotResponses,
-  /** `listing` is an encoded `AccessListing`. Only the size of a frame limits it. */
-  access: { listing: byteArray(Number.MAX_SAFE_INTEGER) },
+  access: { listing: listingField },
   /** `remainingMs` is -1 if the session has ended, and 2^53 - 1 if it does not expire. */
   sessionTime: { remainingMs: integer(-1) },
   /**
@@ -136,6 +138,8 @@ export const responseBody = union({
   machineState: { position: nonNegative, result: orUndefined(resultField) },
   /** If `isComplete` is false, another request checks more jobs. */
   alarms: { alarms: listOf(truncatedText(maxMessageChars), maxListLimit, 0), isComplete: boolean },
+  /** `version` is the cluster version afterwards. */
+  upgraded: { version: positive },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;
@@ -147,26 +151,29 @@ export interface Response {
   readonly body: ResponseBody;
 }
 
-export const responseField = struct<Response>(
-  { id: nonNegative, body: responseBody },
-  (source) => ({
-    id: nonNegative.read(source, "id"),
-    body: responseBody.read(source, "body"),
-  }),
-  (sink, { id, body }) => {
+/** Not a `struct`, because the id must come first. */
+export const responseField: Field<Response> = {
+  read: (source) => ({ id: source.varint("id"), body: responseBody.read(source, "kind") }),
+  write(sink, { id, body }) {
     sink.varint(id);
     responseBody.write(sink, body);
   },
-);
+  validate: ({ body }) => responseBody.validate(body, "body"),
+};
 
 /** Encodes one frame. */
 export function responsesToWire(responses: readonly Response[]): unknown[][] {
-  return responses.map((response) => toValues(responseField, response));
+  return responses.map((response) => toValues(responseField, response, "tolerant"));
 }
 
-/** Returns undefined if any response is malformed. */
+/** Returns undefined if the frame is malformed. A response that cannot be decoded becomes a failure of its request. */
 export function responsesFromWire(frame: unknown): Response[] | undefined {
-  return fromFrame(responseField, frame);
+  return fromFrame(responseField, frame, "tolerant")?.map((response) => {
+    if ("body" in response) return response;
+    const message = `This client cannot read the node's response: ${response.problem}. Upgrade the client.`;
+    const info = { code: "PROTOCOL_MISMATCH", message, retryable: false, outcome: "unknown" } as const;
+    return { id: response.id, body: { kind: "failed", failure: failure(info) } };
+  });
 }
 
 /** Converts an error to its wire form. `leaderEndpoint` is the redirect target, or "" if unknown. */

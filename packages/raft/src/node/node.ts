@@ -53,7 +53,13 @@ import { type Features, formatFeatures } from "./features.ts";
 import { Greeter, unreached } from "./greeter.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
-import { coreOptions, type RaftOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
+import {
+  commandRefusal,
+  coreOptions,
+  type RaftOptions,
+  type ResolvedRaftOptions,
+  resolveRaftOptions,
+} from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
 import type {
   Applied,
@@ -330,12 +336,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   propose(data: Uint8Array, { signal }: WaitOptions = {}): Promise<Applied<Result>> {
-    const { maxCommandBytes } = this.#options.resolved;
-    if (data.byteLength > maxCommandBytes) {
-      const message = `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`;
-      return Promise.reject(new QuorateError("TOO_LARGE", message));
-    }
-    const driver = this.#readyDriver();
+    const driver = commandRefusal(data, this.#options.resolved, this.#options.machine) ?? this.#readyDriver();
     if (driver instanceof QuorateError) return Promise.reject(driver);
     return this.#waiters.proposal(signal, (id) =>
       driver.push({ kind: "proposed", id, entry: "command", data }),

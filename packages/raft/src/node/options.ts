@@ -1,6 +1,7 @@
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument, invalidOptions, QuorateError } from "@quorate/base";
 import { integer, type OptionSet, optionSet, parseOptions, withDefault } from "@quorate/base/options";
 import type { CoreOptions } from "../core/contract.ts";
+import type { StateMachine } from "../ports/index.ts";
 
 /** Tuning options of a node. Durations are in milliseconds and sizes in bytes. */
 export interface RaftOptions {
@@ -141,4 +142,19 @@ export function coreOptions(
   const { maxCommandBytes, snapshotEntries, snapshotBytes, snapshotGrowthPercent, priority, ...rest } =
     options;
   return Object.freeze({ ...rest, self, seed });
+}
+
+/** Returns the error for a command that is too large, or that the state machine refuses. */
+export function commandRefusal(
+  data: Uint8Array,
+  { maxCommandBytes }: ResolvedRaftOptions,
+  machine: StateMachine<unknown>,
+): QuorateError | undefined {
+  if (data.byteLength > maxCommandBytes)
+    return new QuorateError(
+      "TOO_LARGE",
+      `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`,
+    );
+  const problem = machine.validate?.(data);
+  return problem === undefined ? undefined : invalidArgument(problem);
 }

@@ -355,7 +355,7 @@ export class PeerRegistry {
 
 function outdatedMessage(name: NodeId, known: number, required: number): string {
   return (
-    `${name} supports only version ${known} of the state machine, but this cluster requires ` +
+    `${name} supports only cluster version ${known}, but this cluster requires ` +
     `version ${required}. Upgrade the node and keep its data directory`
   );
 }

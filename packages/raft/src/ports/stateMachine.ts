@@ -65,6 +65,8 @@ export interface StateMachine<Result> extends Partial<Snapshotting> {
    * exception stops the node.
    */
   apply(entry: Entry): Result;
+  /** If this returns a reason, the command does not enter the log, and `propose` rejects with `INVALID_ARGUMENT`. */
+  validate?(data: Uint8Array): string | undefined;
   /**
    * Lets the state machine do the work of a slow entry in steps, between which the node sends heartbeats. The steps run
    * before `apply`, and must have no visible effect. They are abandoned if a snapshot is installed.

@@ -4,6 +4,7 @@
  * A `LogStore` write resolves only when its batch and its slot are both durable. If a write rejects, its outcome
  * is unknown. Every later call then rejects, and the node must stop.
  */
+import type { RequiredVersion } from "@quorate/base";
 import type { Persist, RestoredState } from "../core/contract.ts";
 import type {
   Configuration,
@@ -98,6 +99,8 @@ export interface LogStore {
   recordPeer(peer: MemberId, watermark: PeerWatermark, mustPersist?: boolean): Promise<void>;
   /** Durably replaces or removes `rollbackReport`. */
   setRollbackReport(report: RollbackReport | undefined): Promise<void>;
+  /** Records that the data needs a version, so that a release without it refuses the store before changing anything. */
+  requireVersion?(required: RequiredVersion): Promise<void>;
   /** Waits for the write in flight and closes the store. Idempotent. */
   close(): Promise<void>;
 }

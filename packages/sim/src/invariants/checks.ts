@@ -198,6 +198,7 @@ export class Checks {
       prepare: (entry: Entry) => inner.prepare?.(entry),
       commandCount,
       versions: inner.versions,
+      validate: (data: Uint8Array) => inner.validate?.(data),
     };
     return isSnapshotting(inner) ? { ...wrapper, ...this.snapshots.machine(inner, member, digest) } : wrapper;
   }

@@ -1,15 +1,17 @@
 /**
  * The contents of a data directory:
  *
- *   identity.json   the node id and incarnation in readable form
+ *   identity.json   the node id and incarnation in readable form, and the cluster version if it is above 1
  *   superblock      two slots with copies of the latest state records, and two for the journal
  *   log/            LevelDB
  *   snapshots/      the last two snapshots; created with the first snapshot
  *   lock            the id of the owning process, used only in messages
  */
-import { join } from "node:path";
+
+import { dirname, join } from "node:path";
+import { QuorateError, type RequiredVersion, unsupportedVersion } from "@quorate/base";
 import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
-import { newerFormat, preReleaseFormat } from "../stateRecord.ts";
+import { newerFormat, parseJson, preReleaseFormat } from "../stateRecord.ts";
 import { filesIn, readIfPresent, writeDurably } from "./files.ts";
 
 export interface Layout {
@@ -44,30 +46,47 @@ export async function assertCurrentLayout({ directory }: Layout): Promise<void> 
 const identityFormat = 1;
 
 /**
- * Reads the identity file. Returns undefined if the file is missing or malformed. Throws if its format is unsupported.
+ * Reads the identity file. Returns undefined if the file is missing or malformed. Throws if its format is unsupported,
+ * or if the data needs a cluster version above `supported`.
  *
  * A node reads this file before the superblock and the database, so that it can reject another node's directory before
  * changing anything. The superblock holds the authoritative identity, and is used to rewrite a corrupt or missing
  * identity file.
  */
-export async function readIdentity(path: string): Promise<Identity | undefined> {
+export async function readIdentity(
+  path: string,
+  supported: number = Infinity,
+): Promise<Identity | undefined> {
   const content = await readIfPresent(path);
   if (content === undefined) return undefined;
-  let value: unknown;
-  try {
-    value = JSON.parse(content.toString("utf8"));
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(content.toString("utf8"));
   if (typeof value !== "object" || value === null) return undefined;
-  const { format, nodeId, incarnation } = value as Readonly<Record<string, unknown>>;
+  const { format, nodeId, incarnation, version, release } = value as Readonly<Record<string, unknown>>;
+  if (typeof version === "number" && version > supported) {
+    const reason = unsupportedVersion({ version, release: String(release) }, supported);
+    throw new QuorateError("UNSUPPORTED_VERSION", `${dirname(path)}: ${reason} Nothing was changed.`);
+  }
   if (typeof format === "number" && format > identityFormat) throw newerFormat(format, identityFormat);
   if (typeof nodeId !== "string" || !isNodeId(nodeId)) return undefined;
   if (typeof incarnation !== "string" || !isIncarnation(incarnation)) return undefined;
   return { nodeId, incarnation };
 }
 
-export async function writeIdentity(path: string, { nodeId, incarnation }: Identity): Promise<void> {
-  const text = JSON.stringify({ format: identityFormat, nodeId, incarnation }, undefined, 2);
+export async function writeIdentity(
+  path: string,
+  { nodeId, incarnation }: Identity,
+  required?: RequiredVersion,
+): Promise<void> {
+  const text = JSON.stringify({ format: identityFormat, nodeId, incarnation, ...required }, undefined, 2);
   await writeDurably(path, Buffer.from(`${text}\n`));
+}
+
+/** Adds `required` to the identity file. Never lowers the version, although a replayed log repeats earlier versions. */
+export async function recordVersion(
+  path: string,
+  identity: Identity,
+  required: RequiredVersion,
+): Promise<void> {
+  const recorded = Object(parseJson(String(await readIfPresent(path)))).version ?? 1;
+  if (required.version > recorded) await writeIdentity(path, identity, required);
 }

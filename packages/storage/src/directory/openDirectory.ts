@@ -14,6 +14,7 @@ import {
   type Logger,
   QuorateError,
   type Random,
+  type RequiredVersion,
   randomHex,
 } from "@quorate/base";
 import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
@@ -29,7 +30,14 @@ import {
   slotFileContent,
   slotsOf,
 } from "./files.ts";
-import { assertCurrentLayout, type Layout, layoutOf, readIdentity, writeIdentity } from "./layout.ts";
+import {
+  assertCurrentLayout,
+  type Layout,
+  layoutOf,
+  readIdentity,
+  recordVersion,
+  writeIdentity,
+} from "./layout.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { corruptionMessage, isCorruption, LevelOpenError, openLevelBatchStore } from "./levelBatchStore.ts";
 import { inUse, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./lock.ts";
@@ -52,6 +60,8 @@ export interface DirectoryOptions {
   readonly random: Random;
   /** Receives the findings of crash recovery. Default: no logging. */
   readonly logger?: Logger;
+  /** The newest version that the caller can read. See `LogStore.requireVersion`. Default: any. */
+  readonly supportedVersion?: number;
 }
 
 /**
@@ -59,6 +69,7 @@ export interface DirectoryOptions {
  *
  * - `DIRECTORY_IN_USE` if the directory is already open.
  * - `WRONG_DIRECTORY` if the directory belongs to another node or has an unsupported format.
+ * - `UNSUPPORTED_VERSION` if the data needs a version above `supportedVersion`.
  * - `DATA_LOST` if the term or vote may have been lost.
  * - `STORAGE_FAILED` if the disk fails.
  */
@@ -149,7 +160,7 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   const { nodeId, random, logger } = options;
   await assertNoPartialRestore(layout);
   await assertCurrentLayout(layout);
-  const identity = await readIdentity(layout.identity);
+  const identity = await readIdentity(layout.identity, options.supportedVersion);
   if (identity !== undefined && identity.nodeId !== nodeId) throw wrongNodeError(layout, identity, nodeId);
   const exists = await isCreated(layout);
   await removeLeftovers(layout, guardLogger(logger));
@@ -171,7 +182,18 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   });
   await closeOnError(store, repairIdentity(layout, store.identity));
   const close = store.close.bind(store);
-  return Object.assign(store, { close: () => withCloseTimeout(layout, close()) });
+  // The directory must stay locked until the identity file is written.
+  let recording: Promise<unknown> | undefined;
+  return Object.assign(store, {
+    requireVersion({ version, release }: RequiredVersion) {
+      const recorded = Promise.resolve(recording).then(() =>
+        recordVersion(layout.identity, store.identity, { version, release }),
+      );
+      recording = Promise.allSettled([recorded]);
+      return recorded;
+    },
+    close: () => withCloseTimeout(layout, recording?.then(close) ?? close()),
+  });
 }
 
 async function closeOnError(store: BatchStore | LogStore, step: Promise<void>): Promise<void> {

@@ -29,7 +29,7 @@ export function fullStore(): Log {
   for (const _ of [1, 2]) log.run({ kind: "machineCommand", name: "m", version: 1, maxResultBytes: 9, data });
   log.run({ kind: "machineImage", leaderTerm: 1, name: "m", position: 257, bytes: 1, offset: 0, data });
   beginGrace(log.state, 20_000);
-  log.state.version = nextVersion;
+  log.run({ kind: "raiseVersion", leaderTerm: 1, version: nextVersion, release: "1.2.3" });
   return log;
 }
 

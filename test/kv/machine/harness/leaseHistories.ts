@@ -160,7 +160,7 @@ function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory>
     };
     const raise: Proposal = {
       ...open,
-      command: { kind: "raiseVersion", leaderTerm: 1, version: machineVersion },
+      command: { kind: "raiseVersion", leaderTerm: 1, version: machineVersion, release: "1.2.3" },
     };
     const first = [open, open, open, endless, raise];
     const proposals = [...first, ...steps.map(([proposal]) => proposal)];

@@ -117,6 +117,7 @@ function writeCodeUnits(sink: Sink, text: string): void {
 
 export class ByteReader implements Source {
   problem: string | undefined;
+  version = 1;
   private readonly bytes: Uint8Array;
   private at: number;
 

@@ -14,6 +14,9 @@ export interface Sink {
   byteString(value: string): void;
   text(value: string): void;
   run(value: Uint8Array): void;
+  /** Starts a struct, if the sink records the lengths of structs. `leave` receives the result. */
+  enter?(): number;
+  leave?(start: number): void;
 }
 
 /**
@@ -22,6 +25,8 @@ export interface Sink {
  */
 export interface Source {
   readonly problem: string | undefined;
+  /** The cluster version that the input needs (see `since`), or `Infinity` if it has an unknown kind or property. */
+  version: number;
   fail(problem: string): void;
   byte(name: string): number;
   varint(name: string): number;
@@ -29,6 +34,15 @@ export interface Source {
   text(name: string, maxLength: number): string;
   /** Returns a view of the input, not a copy. */
   view(name: string, maxLength: number): Uint8Array;
+  /** Starts a struct, if the source skips unknown properties. `leave` receives the result. */
+  enter?(): number;
+  leave?(end: number): void;
+}
+
+/** Rejects input that a later release may understand. */
+export function failAsUnknown(source: Source, problem: string): void {
+  if (source.problem === undefined) source.version = Number.POSITIVE_INFINITY;
+  source.fail(problem);
 }
 
 /** The members are not methods, so that the compiler rejects a field whose type is narrower than its property. */
@@ -83,14 +97,14 @@ export const int64: Field<bigint> = {
   validate: (value, name) => (BigInt.asIntN(64, value) === value ? undefined : `${name} must fit in 64 bits`),
 };
 
-/** One byte that holds a position in `choices`. Add new choices at the end. */
+/** One byte that holds a position in `choices`. The choices of a released field never change. */
 export function oneOf<const Choice>(choices: readonly Choice[]): Field<Choice> {
   const problem = (name: string): string => `its "${name}" field has an unknown value`;
   return {
     write: (sink, value) => sink.byte(choices.indexOf(value)),
     read(source, name) {
       const at = source.byte(name);
-      if (at >= choices.length) source.fail(problem(name));
+      if (at >= choices.length) failAsUnknown(source, problem(name));
       return choices[at] as Choice;
     },
     validate: (value, name) => (choices.includes(value) ? undefined : problem(name)),

@@ -2,7 +2,7 @@
  * Fields that are made of other fields. `struct` and `union` either infer their type from their table, or take the type
  * as an argument. In the second form, a table that lacks a property or a kind does not compile.
  */
-import { boolean, type Field, oneOf, type Sink, type Source, type ValueOf } from "./field.ts";
+import { boolean, type Field, failAsUnknown, oneOf, type Sink, type Source, type ValueOf } from "./field.ts";
 
 /** One field per property, including the optional ones. The fields are encoded in the order of their declaration. */
 export type Fields<Value> = { readonly [Name in keyof Required<Value>]: Field<Value[Name]> };
@@ -42,9 +42,27 @@ export const flag: Field<true | undefined> = optional<true>({
   validate: (value, name) => (value === true ? undefined : `${name} must be true or omitted`),
 });
 
+type Property<Value> = Field<Value> & { readonly ifPresent?: Field<Value>; readonly version?: number };
+
 /**
- * An object. If it has optional properties, it starts with one integer that has a bit for each of them, so that rarely
- * used properties keep the usual encoding short.
+ * Marks an optional property of a struct, or a kind of a union, as an addition of the cluster version `version`. A
+ * value without it is encoded exactly as before. A value with it raises `Source.version` when it is read.
+ */
+export function since<Value>(version: number, field: Property<Value>): Property<Value> {
+  return {
+    ...field,
+    ...(field.ifPresent && { ifPresent: since(version, field.ifPresent) }),
+    version,
+    read(source, name) {
+      source.version = Math.max(source.version, version);
+      return field.read(source, name);
+    },
+  };
+}
+
+/**
+ * An object. It starts with one integer that has a bit for each optional property, so that an omitted property takes no
+ * space. The integer is present even without such properties, so that a later version can add some (see `since`).
  *
  * On a hot path, `readPlain` reads a value that has no optional property. It must read the other fields in order, into
  * an object literal. `writePlain` is its counterpart. V8 optimizes both, but not the loops that all structs share.
@@ -65,30 +83,35 @@ export function struct(
   writePlain?: Field<never>["write"],
 ): unknown {
   let allBits = 0;
-  const rows = Object.entries(fields as Record<string, Field<unknown> & { ifPresent?: Field<unknown> }>).map(
-    ([name, field]) => {
+  const rows = Object.entries(fields as Record<string, Property<unknown>>)
+    .sort(([, a], [, b]) => (a.version ?? 1) - (b.version ?? 1))
+    .map(([name, field]) => {
       const bit = field.ifPresent === undefined ? 0 : allBits + 1;
       allBits += bit;
       const { write, read, validate } = field.ifPresent ?? field;
       return { name, bit, write, read, validate };
-    },
-  );
+    });
   if (allBits >= 2 ** 31) throw new RangeError("A struct can have at most 31 optional properties.");
   const optionalRows = rows.filter(({ bit }) => bit !== 0);
   return {
     write(sink, value) {
       let bits = 0;
       for (const { name, bit } of optionalRows) if (value[name] !== undefined) bits |= bit;
-      if (allBits !== 0) sink.varint(bits);
-      if (bits === 0 && writePlain !== undefined) return writePlain(sink, value as never);
-      for (const { name, bit, write } of rows) if ((bits & bit) === bit) write(sink, value[name]);
+      const start = sink.enter?.() ?? 0;
+      sink.varint(bits);
+      if (bits === 0 && writePlain !== undefined) writePlain(sink, value as never);
+      else for (const { name, bit, write } of rows) if ((bits & bit) === bit) write(sink, value[name]);
+      sink.leave?.(start);
     },
     read(source) {
-      const bits = allBits === 0 ? 0 : source.varint("flags");
-      if (bits === 0 && readPlain !== undefined) return readPlain(source) as Record<string, unknown>;
-      if (bits > allBits) source.fail("its flags are unknown");
-      const value: Record<string, unknown> = {};
-      for (const { name, bit, read } of rows) if ((bits & bit) === bit) value[name] = read(source, name);
+      const end = source.enter?.();
+      const bits = source.varint("flags");
+      if (bits > allBits && end === undefined) failAsUnknown(source, "it has an unknown field");
+      const isPlain = bits === 0 && readPlain !== undefined;
+      const value = (isPlain ? readPlain(source) : {}) as Record<string, unknown>;
+      if (!isPlain)
+        for (const { name, bit, read } of rows) if ((bits & bit) === bit) value[name] = read(source, name);
+      if (end !== undefined) source.leave?.(end);
       return value;
     },
     validate(value) {

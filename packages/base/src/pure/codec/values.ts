@@ -7,11 +7,21 @@
  * two bytes on the wire. Sending keys as byte arrays instead would cost an allocation and a conversion for every key.
  */
 import { isBytes, localBytes } from "../values.ts";
-import { type Field, isByteString, type Sink, type Source } from "./field.ts";
+import { type Field, failAsUnknown, isByteString, type Sink, type Source } from "./field.ts";
+
+/**
+ * A `tolerant` message also holds the length of each struct, so that its reader can skip the properties that it does not
+ * know. The reader of a `strict` message rejects them.
+ */
+type Strictness = "strict" | "tolerant";
 
 /** Does not validate `value`. The result refers to the byte arrays of `value`. */
-export function toValues<Value>(field: Field<Value>, value: Value): unknown[] {
-  const writer = new ValueWriter();
+export function toValues<Value>(
+  field: Field<Value>,
+  value: Value,
+  strictness: Strictness = "strict",
+): unknown[] {
+  const writer = strictness === "strict" ? new ValueWriter() : new TolerantWriter();
   field.write(writer, value);
   return writer.values;
 }
@@ -24,14 +34,32 @@ export function fromValues<Value>(field: Field<Value>, values: unknown): Value |
   return reader.problem === undefined && reader.at === values.length ? value : undefined;
 }
 
-/** Decodes an array of messages. Returns undefined if any of them is malformed. */
-export function fromFrame<Value>(field: Field<Value>, frame: unknown): Value[] | undefined {
+/** A message of which only the id could be read. */
+export interface Undecoded {
+  readonly id: number;
+  readonly problem: string;
+  /** True if a later release may understand the message. */
+  readonly isUnknown: boolean;
+}
+
+/** Decodes an array of messages that each start with an id. Returns undefined if the frame has another shape. */
+export function fromFrame<Value>(
+  field: Field<Value>,
+  frame: unknown,
+  strictness: Strictness,
+): (Value | Undecoded)[] | undefined {
   if (!Array.isArray(frame)) return undefined;
-  const messages: Value[] = [];
+  const messages: (Value | Undecoded)[] = [];
   for (const values of frame as readonly unknown[]) {
-    const message = fromValues(field, values);
-    if (message === undefined) return undefined;
-    messages.push(message);
+    if (!Array.isArray(values) || !Number.isSafeInteger(values[0]) || values[0] < 0) return undefined;
+    const reader = strictness === "strict" ? new ValueReader(values) : new TolerantReader(values);
+    const message = field.read(reader, "value");
+    if (strictness === "strict" && reader.at !== values.length)
+      failAsUnknown(reader, "it has an unknown field");
+    const { problem, version } = reader;
+    messages.push(
+      problem === undefined ? message : { id: values[0], problem, isUnknown: version === Infinity },
+    );
   }
   return messages;
 }
@@ -77,10 +105,21 @@ class ValueWriter implements Sink {
   }
 }
 
+class TolerantWriter extends ValueWriter {
+  enter(): number {
+    return this.values.push(0);
+  }
+
+  leave(start: number): void {
+    this.values[start - 1] = this.values.length - start;
+  }
+}
+
 class ValueReader implements Source {
   problem: string | undefined;
+  version = 1;
   at = 0;
-  private readonly values: readonly unknown[];
+  protected readonly values: readonly unknown[];
 
   constructor(values: readonly unknown[]) {
     this.values = values;
@@ -121,5 +160,16 @@ class ValueReader implements Source {
   private reject<Value>(name: string, placeholder: Value): Value {
     this.fail(`its ${name} is missing, too large or of the wrong type`);
     return placeholder;
+  }
+}
+
+class TolerantReader extends ValueReader {
+  enter(): number {
+    return this.varint("length") + this.at;
+  }
+
+  leave(end: number): void {
+    if (end < this.at || end > this.values.length) this.fail("the length of a structure is wrong");
+    else this.at = end;
   }
 }

@@ -23,6 +23,7 @@ import {
   aliasField,
   type ByteString,
   bodyFields,
+  type CommandResult,
   candidacyFields,
   deduplicationField,
   detectorFields,
@@ -53,6 +54,7 @@ import {
   storeLimitBounds,
   ttlField,
   userField,
+  versionFields,
 } from "@quorate/protocol";
 import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
@@ -84,10 +86,7 @@ import { setVersion } from "../version.ts";
 
 /** One kind of record. A section without records is omitted, and that part of the state is restored as empty. */
 export interface Section<Item> {
-  /**
-   * A unique number from 1 to 255, which never changes its meaning. If a released record changes, use a new tag and
-   * keep the code that reads the old tag.
-   */
+  /** A unique number from 1 to 255, which never changes its meaning. */
   readonly tag: number;
   /** A record must not exceed a few megabytes, so give the items of an unbounded list their own section. */
   readonly record: Field<Item>;
@@ -129,15 +128,22 @@ const id = byteString(1, maxIdChars);
 
 // The store
 
-/** The state machine version. It is the first section, so that a release reads nothing that it might misread. */
+/** The cluster version. It is the first section, so that a release reads nothing that it might misread. */
 const version = section({
   tag: 14,
-  record: integer(2),
-  list: (view) => (view.version === 1 ? [] : [view.version]),
+  record: struct(versionFields),
+  list: ({ version, release }) => (version === 1 ? [] : [{ version, release }]),
   restore: each(setVersion),
 });
 
-type InOtherSections = "version" | "access" | "etcdUrls" | "sessions" | "pairs" | "leases" | "machines";
+type InOtherSections =
+  | keyof typeof versionFields
+  | "access"
+  | "etcdUrls"
+  | "sessions"
+  | "pairs"
+  | "leases"
+  | "machines";
 type PartlyHere = "keyTimers" | "history" | "queues";
 type Counts = "bytes" | "digest" | "leaseBytes" | "responseBytes" | "accounts" | "pastGrants";
 type Indexes = "aliases" | "idleLeases";
@@ -263,21 +269,24 @@ function* storedResponses({ sessions }: StoreState) {
     for (const [sequence, response] of byNumber(responses)) yield { session, sequence, response };
 }
 
+/**
+ * Clears the parts of a result in which healthy nodes may differ. A node that lacks the code of a machine stores other
+ * results for the machine's commands, and another release may word a reason differently.
+ */
+export function comparableResult(result: CommandResult): CommandResult {
+  if (result.kind === "machineResult") return { ...result, failed: false, data: new Uint8Array(0) };
+  const isWorded = result.kind === "malformed" || result.kind === "refused" || result.kind === "tooLarge";
+  return isWorded ? { ...result, reason: "" } : result;
+}
+
 /** The stored responses have their own section, which keeps the records of sessions small. */
 const responses = section({
   tag: 7,
   record: struct({ session: positive, sequence: sequenceField, response: resultField }),
   list: storedResponses,
-  // A node that lacks the code of a machine stores other results for the machine's commands.
   *hashed(state) {
-    for (const { response, ...id } of storedResponses(state)) {
-      const blank = response.kind === "machineResult" && {
-        ...response,
-        failed: false,
-        data: new Uint8Array(0),
-      };
-      yield { ...id, response: blank || response };
-    }
+    for (const { response, ...id } of storedResponses(state))
+      yield { ...id, response: comparableResult(response) };
   },
   restore: each((state, { session, sequence, response }) =>
     storeResponse(state, restoredSession(state, session), sequence, response),

@@ -6,7 +6,16 @@
  * disconnected, and no other client is affected.
  */
 
-import { type Cancel, type Channel, type Clock, InFlightMap, type Logger, QuorateError } from "@quorate/base";
+import {
+  type Cancel,
+  type Channel,
+  type Clock,
+  InFlightMap,
+  invalidArgument,
+  type Logger,
+  QuorateError,
+  type Undecoded,
+} from "@quorate/base";
 import {
   idKey,
   longPollKinds,
@@ -20,6 +29,7 @@ import type { Scheduler, Steps, WorkClass, WorkQueue } from "@quorate/raft";
 import { requestBytes, responseBytes } from "@quorate/transport/links";
 import { type Resource, unitsOf } from "../access/accounts.ts";
 import { type Guard, permissionsChanged } from "../access/guard.ts";
+import { unknownRequest } from "../errors.ts";
 import type { RequestContext, Respond, UnaryRequest } from "../handlers/context.ts";
 import type { RequestHandler } from "../handlers/dispatch.ts";
 import type { WriteCost } from "../handlers/writeCost.ts";
@@ -193,14 +203,22 @@ export class ClientConnection {
     return scheduler.queue(workClass, failed, () => guard.principal && guard.account);
   }
 
-  #take(request: Request): void {
-    const { id, body } = request;
+  #take(request: Request | Undecoded): void {
+    const { id } = request;
     const key = idKey(id);
     if (this.#requests.has(key) || this.#waits.has(key) || this.#watches.has(id)) {
       this.close(`request id ${id} is already in use`);
       return;
     }
+    if (!("body" in request)) {
+      const error = request.isUnknown
+        ? unknownRequest()
+        : invalidArgument(`The request is malformed: ${request.problem}`);
+      this.#writer.send(id, this.#ports.handler.failed(error));
+      return;
+    }
     if (!this.#authorize(request)) return;
+    const { body } = request;
     switch (body.kind) {
       case "watch":
         this.#watches.begin(id, body);

@@ -5,7 +5,7 @@
  * client sends faster than the node decodes, TCP flow control slows the client down.
  */
 
-import type { Cancel, Clock } from "@quorate/base";
+import type { Cancel, Clock, Undecoded } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
 import type { WorkQueue } from "@quorate/raft";
 import { requestsIn } from "@quorate/transport/links";
@@ -16,7 +16,7 @@ export interface ReaderPorts {
   readonly queue: WorkQueue;
   readonly account: Account;
   readonly sendReceipt: () => void;
-  readonly take: (request: Request) => void;
+  readonly take: (request: Request | Undecoded) => void;
   readonly close: (reason: string) => void;
 }
 

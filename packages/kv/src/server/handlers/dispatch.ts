@@ -1,19 +1,18 @@
 /** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
 
-import { type Cancel, type Clock, type Logger, type QuorateError, unreachable } from "@quorate/base";
-import {
-  type CommandResult,
-  encodeListing,
-  type LeaseRequest,
-  type MachineQuery,
-  type QueueRequest,
-  type ReportedMember,
-  type ReportedStatus,
-  type ResponseBody,
-  type WriteResponse,
+import { type Cancel, type Clock, type Logger, type QuorateError, release, unreachable } from "@quorate/base";
+import type {
+  CommandResult,
+  LeaseRequest,
+  MachineQuery,
+  QueueRequest,
+  ReportedMember,
+  ReportedStatus,
+  ResponseBody,
+  WriteResponse,
 } from "@quorate/protocol";
 import { membersOf, type NodeStatus, nodeIdOf, type RaftNode, type Steps } from "@quorate/raft";
-import { graceWarning, machineProblem, quotaAlarm, revision } from "../../machine/index.ts";
+import { graceWarning, machineProblem, quotaAlarm, type StoreState } from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
 import { leaderlessError } from "../leaderMonitor.ts";
@@ -122,6 +121,11 @@ export class RequestHandler {
         return this.#awaitMachine(body, context);
       case "listAlarms":
         return void context.read(() => this.#options.listAlarms(context.guard));
+      case "upgrade": {
+        const refusal = this.#ports.upgrade.enableNewest();
+        const { version } = this.#ports.host.store;
+        return void context.respond(refusal ? this.failed(refusal) : { kind: "upgraded", version });
+      }
       default:
         this.#respond(body, context);
         return undefined;
@@ -152,7 +156,10 @@ export class RequestHandler {
   }
 
   #respond(
-    body: Exclude<UnaryRequest, LeaseRequest | QueueRequest | AwaitMachine | { kind: "listAlarms" }>,
+    body: Exclude<
+      UnaryRequest,
+      LeaseRequest | QueueRequest | AwaitMachine | { kind: "listAlarms" | "upgrade" }
+    >,
     context: RequestContext,
   ): void {
     const { respond } = context;
@@ -233,7 +240,7 @@ export class RequestHandler {
       ...user,
       tokens: user.tokens.map(({ id }) => ({ id, hash: "" })),
     }));
-    return { kind: "access", listing: encodeListing({ users, roles: [...access.roles.values()] }) };
+    return { kind: "access", listing: { users, roles: [...access.roles.values()] } };
   }
 
   #orFailure(response: () => ResponseBody): ResponseBody {
@@ -284,14 +291,13 @@ export class RequestHandler {
   }
 
   #status(isMonitor: boolean): Extract<ResponseBody, { kind: "status" }>["status"] {
-    const { node, host, checker, leaseStats, upgrade } = this.#ports;
+    const { node, host, checker, leaseStats } = this.#ports;
     const notices = [
       quotaAlarm(host.store),
       ...(isMonitor ? this.#ports.accounts.report().map(({ warning }) => warning) : []),
       diskWarning(node.status()),
       graceWarning(host.store),
       ...machineWarnings(host.store),
-      upgrade.warning,
       this.#ports.membership.autopilot.warning,
       checker.warning,
       this.#minRevisionWarning(),
@@ -300,7 +306,7 @@ export class RequestHandler {
     const warnings = [...notices, ...leaseStats.warnings].filter((each) => each !== undefined);
     return statusReport({
       status: node.status(),
-      revision: revision(host.store),
+      store: host.store,
       ...this.#options,
       warnings,
     });
@@ -314,7 +320,7 @@ function isLocalRead(body: UnaryRequest): boolean {
 
 export interface ReportSources {
   readonly status: NodeStatus;
-  readonly revision: number;
+  readonly store: Pick<StoreState, "revision" | "version" | "supportedVersion">;
   /** Warnings from the store, in addition to those from Raft. */
   readonly warnings: readonly string[];
   readonly pid: number;
@@ -325,7 +331,7 @@ export interface ReportSources {
 }
 
 export function statusReport(sources: ReportSources): ReportedStatus {
-  const { status, revision, pid } = sources;
+  const { status, store, pid } = sources;
   return {
     id: nodeIdOf(status.member),
     pid,
@@ -337,11 +343,14 @@ export function statusReport(sources: ReportSources): ReportedStatus {
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
     lastIndex: status.lastIndex,
-    revision,
+    revision: store.revision,
     recovering: status.recoveryTarget !== undefined,
     notReadyReason: status.notReadyReason ?? "",
     members: reportedMembers(sources),
     warnings: [...status.warnings, ...sources.warnings],
+    release,
+    supportedVersion: store.supportedVersion,
+    version: store.version,
   };
 }
 

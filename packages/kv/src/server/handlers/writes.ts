@@ -20,12 +20,11 @@ import {
   needsTime,
   type Proposal,
   type ResponseBody,
-  versionOfProposal,
   type WriteResponse,
 } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import { type Guard, permissionsChanged } from "../access/guard.ts";
-import { notLeader } from "../errors.ts";
+import { notLeader, unknownRequest } from "../errors.ts";
 import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { MachineUpgrade } from "../tasks/upgrade.ts";
@@ -110,16 +109,15 @@ export class WriteRequests {
 
   #check(given: Uint8Array, isInBatch: boolean, guard: Guard): Write | QuorateError {
     const { host, upgrade } = this.#ports;
-    const version = versionOfProposal(given);
-    if (version > host.store.version) return this.#ifLeader(upgrade.pending(version));
     const decoded = decodeProposal(given);
+    if (decoded.version === Infinity) return this.#ifLeader(unknownRequest());
     if (decoded.kind === "malformed") return new QuorateError("INVALID_ARGUMENT", decoded.reason);
     const { proposal, principal } = decoded;
     if (principal !== undefined) return new QuorateError("INVALID_ARGUMENT", "A client cannot name a user.");
     if (guard.lacksToPropose(proposal) !== undefined) return { proposal, bytes: given, cost: undefined };
     const problem = this.#validate(proposal.command, isInBatch);
     if (problem !== undefined) return new QuorateError("INVALID_ARGUMENT", problem);
-    const bytes = this.#machines.admit(proposal, given);
+    const bytes = upgrade.enable(decoded.version) ?? this.#machines.admit(proposal, given);
     if (bytes instanceof QuorateError) return bytes;
     return { proposal, bytes, cost: writeCost(host.store, proposal.command, bytes.length) };
   }

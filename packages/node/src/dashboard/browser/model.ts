@@ -9,6 +9,8 @@ export interface Member {
   readonly role: string;
   readonly term: number | null;
   readonly appliedIndex: number | null;
+  readonly release: string | null;
+  readonly supportedVersion: number | null;
   /** The number of committed entries that the member has not applied. */
   readonly lag: number | null;
   /** The state of the member's process. Undefined unless the `quorate cluster` command started the nodes. */
@@ -25,6 +27,7 @@ export interface Status {
   readonly leader: string | null;
   readonly term: number;
   readonly revision: number;
+  readonly version: number | null;
   readonly members: readonly Member[];
   readonly alarms: readonly string[];
   readonly user: string | undefined;

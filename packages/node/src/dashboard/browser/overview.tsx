@@ -26,6 +26,7 @@ export function Overview({
   const load = traffic.loads.find(({ node }) => node === status.node);
   const totals = {
     Leader: status.leader ?? "none",
+    "Cluster version": number(status.version),
     "Raft term": number(status.term),
     Revision: <span class="revision">{status.revision}</span>,
     Keys: number(load?.keys),
@@ -66,6 +67,8 @@ export function Overview({
             Term: ({ term }) => number(term),
             "Applied index": ({ appliedIndex }) => number(appliedIndex),
             Lag: ({ lag }) => number(lag),
+            Release: ({ release, supportedVersion }) =>
+              release === null ? "–" : `${release} (supports ${supportedVersion})`,
             Address: ({ endpoint }) => <code>{endpoint}</code>,
             ...(perform && { Actions: (member: Member) => <Actions member={member} perform={perform} /> }),
           }}
