@@ -11,6 +11,7 @@ export * from "./optionNames.ts";
 export * from "./ports.ts";
 export * from "./pure/index.ts";
 export * from "./realTime.ts";
+export * from "./release.ts";
 export * from "./retry.ts";
 export * from "./system.ts";
 export * from "./taskSet.ts";

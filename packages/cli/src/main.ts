@@ -3,9 +3,9 @@
  * becomes a message on standard error and an exit code.
  */
 
-import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
+import { closeSync, fstatSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
-import { isError } from "@quorate/base";
+import { isError, release } from "@quorate/base";
 import {
   CommandFailure,
   errorCodeOf,
@@ -32,7 +32,7 @@ async function run(invocation: Invocation): Promise<number> {
     return exitCodes.done;
   }
   if (invocation.kind === "version") {
-    process.stdout.write(`${readVersion()}\n`);
+    process.stdout.write(`${release}\n`);
     return exitCodes.done;
   }
   return runCommand(invocation);
@@ -40,7 +40,7 @@ async function run(invocation: Invocation): Promise<number> {
 
 async function runCommand(invocation: Extract<Invocation, { command: unknown }>): Promise<number> {
   const { command, options, positionals } = invocation;
-  requireOptionalPackages(command, readVersion);
+  requireOptionalPackages(command);
   switch (command) {
     case "node":
       return (await import("./node/command.ts")).runNode(options);
@@ -107,11 +107,6 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
     default:
       throw new Error(`The command ${command} has no implementation.`);
   }
-}
-
-function readVersion(): string {
-  const text = readFileSync(new URL("../package.json", import.meta.url), "utf8");
-  return (JSON.parse(text) as { version: string }).version;
 }
 
 function report(error: unknown, { command, json }: ErrorContext): void {

@@ -1,6 +1,6 @@
 /** The packages that only one command needs. They are optional peer dependencies of `quorate`. */
 import { createRequire } from "node:module";
-import { errorCode } from "@quorate/base";
+import { errorCode, release } from "@quorate/base";
 import { CommandFailure, exitCodes } from "./errors.ts";
 
 const packagesOf: Readonly<Record<string, readonly string[]>> = {
@@ -11,10 +11,10 @@ const packagesOf: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Throws a `CommandFailure` with the install command if `command` needs a package that is not installed. */
-export function requireOptionalPackages(command: string, version: () => string): void {
+export function requireOptionalPackages(command: string): void {
   const missing = packagesOf[command]?.filter((name) => !isInstalled(name)) ?? [];
   if (missing.length === 0) return;
-  const sources = missing.map((name) => (name === "@quorate/sim" ? `./quorate-sim-${version()}.tgz` : name));
+  const sources = missing.map((name) => (name === "@quorate/sim" ? `./quorate-sim-${release}.tgz` : name));
   throw new CommandFailure(
     exitCodes.failed,
     `The ${command} command requires ${missing.join(" and ")}. ` +
