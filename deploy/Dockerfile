@@ -1,13 +1,9 @@
-# Build from the root of the repository: docker build --file deploy/Dockerfile --tag quorate:0.1.0 .
-FROM node:22-bookworm-slim AS build
-WORKDIR /source
-COPY . .
-RUN npx --yes pnpm@12 install --frozen-lockfile \
-  && npx --yes pnpm@12 --filter quorate deploy --prod --ignore-scripts /opt/quorate
-
+# Build from the root of the repository:
+#   npx --yes pnpm@12 tarballs && docker build --file deploy/Dockerfile --tag quorate:0.1.0 .
 FROM node:22-bookworm-slim
-COPY --from=build /opt/quorate /opt/quorate
-RUN ln -s /opt/quorate/bin/quorate.js /usr/local/bin/quorate \
+COPY tarballs/quorate-0.1.0.tgz tarballs/
+RUN npm install --global --prefix /usr/local --ignore-scripts ./tarballs/quorate-0.1.0.tgz \
+  && npm cache clean --force \
   && install --directory --owner 1000 --group 1000 --mode 700 /var/lib/quorate
 # The operations guide explains the garbage collector and allocator settings.
 ENV QUORATE_DATA_DIR=/var/lib/quorate \

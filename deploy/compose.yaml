@@ -1,4 +1,5 @@
-# Three nodes on one host. Set QUORATE_SECRET, and then run: docker compose --file deploy/compose.yaml up
+# Three nodes on one host. Set QUORATE_SECRET, and then run:
+#   npx --yes pnpm@12 tarballs && docker compose --file deploy/compose.yaml up
 name: quorate
 
 x-environment: &environment
