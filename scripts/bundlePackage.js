@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 
 export const root = fileURLToPath(new URL("..", import.meta.url)).replaceAll("\\", "/");
 const readJson = (path) => JSON.parse(readFileSync(path, "utf8"));
-const manifestOf = (folder) => readJson(`${root}packages/${folder}/package.json`);
+export const manifestOf = (folder) => readJson(`${root}packages/${folder}/package.json`);
 
 /** The dependencies of `quorate`. Its other libraries are small, and are bundled. */
 const dependencies = ["level", "msgpackr", "pino", "ws"];

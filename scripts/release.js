@@ -11,6 +11,22 @@ const packages = readdirSync("packages").map((name) => {
   return { directory, manifest: JSON.parse(read(`${directory}/package.json`)) };
 });
 
+/** Updates the version outside the manifests. Each pattern has context, because a library may have the same version. */
+function replaceVersion(version) {
+  const replace = (paths, pattern, text) => {
+    const files = execFileSync("git", ["ls-files", "-z", "--", ...paths], { encoding: "utf8" });
+    for (const file of files.split("\0").filter(Boolean))
+      writeFileSync(file, read(file).replace(pattern, text));
+  };
+  const pastReleases = ["CHANGELOG.md", "docs/reference/compatibility.md", "test/golden"];
+  const pages = ["*.md", "deploy", ...pastReleases.map((path) => `:!${path}`)];
+  const old = packages[0].manifest.version.replaceAll(".", "\\.");
+  replace(pages, new RegExp(`(?<=\\bquorate(-\\w+)?[-:])${old}\\b`, "g"), version);
+  replace(pages, /(?<=\b(It|Quorate) is at version )\d+\.\d+/g, version.split(".", 2).join("."));
+  replace(["deploy/helm/quorate/Chart.yaml"], /(?<=^(version|appVersion): ).*/gm, version);
+  replace(["packages/base/src/release.ts"], /(?<=release: string = ")[^"]*/, version);
+}
+
 function prepare(version, url) {
   if (!/^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$/.test(version)) throw new Error(`Invalid version "${version}".`);
   if (url !== undefined && !url.startsWith("https://"))
@@ -20,6 +36,7 @@ function prepare(version, url) {
   if (!unreleased.test(changelog)) throw new Error("CHANGELOG.md has no unreleased section.");
   const date = new Date().toISOString().slice(0, 10);
   writeFileSync("CHANGELOG.md", changelog.replace(unreleased, `## ${version}, ${date}`));
+  replaceVersion(version);
   for (const { directory, manifest } of packages) {
     manifest.version = version;
     if (url !== undefined) {
@@ -39,7 +56,7 @@ function blockers(version) {
     execFileSync("git", ["status", "--porcelain"]).length > 0 && "There are uncommitted changes.",
     !read("CHANGELOG.md").includes(`\n## ${version}, 2`) && `CHANGELOG.md has no date for ${version}.`,
     named(`The version is not ${version}`, ({ manifest }) => manifest.version !== version),
-    // The registry needs it to resolve the links in a README.
+    // The registry does not serve the pages in a tarball, so a README must link to the repository.
     named("The repository is not set", ({ manifest }) => manifest.repository === undefined),
     named('The README says "not published yet"', ({ directory }) =>
       /not published yet/.test(read(`${directory}/README.md`)),

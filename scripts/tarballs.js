@@ -8,6 +8,7 @@ import {
   distributed,
   entryPoints,
   internalSpecifier,
+  manifestOf,
   root,
   typesPath,
   workspaceFile,
@@ -58,6 +59,37 @@ function copyDeclarations(folder, target) {
   }
 }
 
+/**
+ * Returns a Markdown file of the repository with other targets for its relative links and images. If
+ * `targetOf(path, isImage)` returns undefined, only the text of the link remains.
+ */
+function withLinks(page, targetOf) {
+  const codeOrLink = /^ *```[\s\S]*?^ *```|`[^`]*`|(!?)\[([^\]]*)\]\((?!\w+:)([^)#\s]+)(#[^)\s]*)?\)/gm;
+  return readFileSync(root + page, "utf8").replace(codeOrLink, (code, mark, text, link, anchor = "") => {
+    if (link === undefined) return code;
+    const target = targetOf(posix.join(posix.dirname(page), link), mark === "!");
+    return target === undefined ? text : `${mark}[${text}](${target}${anchor})`;
+  });
+}
+
+/** Links the README to the tag of the release. If there is no repository, packs the files that it links to. */
+function copyReadme(folder, target) {
+  const { repository, version } = manifestOf(folder);
+  const url = repository?.url.replace(/^git\+|\.git$/g, "");
+  const packed = new Set();
+  const readme = withLinks(`packages/${folder}/README.md`, (path, isImage) => {
+    if (url !== undefined) return `${url}/${isImage ? "raw" : "blob"}/v${version}/${path}`;
+    packed.add(path);
+    return `pages/${path}`;
+  });
+  writeFileSync(`${target}/README.md`, readme);
+  for (const file of packed) {
+    const ifPacked = (path) => (packed.has(path) ? posix.relative(posix.dirname(file), path) : undefined);
+    cpSync(root + file, `${target}/pages/${file}`);
+    if (file.endsWith(".md")) writeFileSync(`${target}/pages/${file}`, withLinks(file, ifPacked));
+  }
+}
+
 const destination = resolve(process.argv[2] ?? `${root}tarballs`);
 const staging = mkdtempSync(`${tmpdir()}/quorate-tarballs-`);
 mkdirSync(destination, { recursive: true });
@@ -66,8 +98,8 @@ try {
     const target = `${staging}/${folder}`;
     await bundlePackage(folder, target);
     copyDeclarations(folder, target);
-    for (const file of ["README.md", "LICENSE"])
-      cpSync(`${root}packages/${folder}/${file}`, `${target}/${file}`);
+    copyReadme(folder, target);
+    cpSync(`${root}packages/${folder}/LICENSE`, `${target}/LICENSE`);
     if (folder in assets) {
       const [from, to] = assets[folder];
       const filter = (path) => !/\.(ts|map|tsbuildinfo)$/.test(path);
