@@ -18,7 +18,7 @@ const parts = {
   // Includes every file in test/nightly that the next two parts do not.
   soak: `.ci/install ps && ${long} --exclude '**/{integrations,packaged}/**'`,
   integrations: `.ci/install curl etcd ip kubernetes patroni postgresql python3-etcd && ${long} /integrations/`,
-  packaged: `.ci/install bun chromium deno node20 node22 node24 && ${long} /packaged/`,
+  packaged: `.ci/install bun chromium deno node20 node22 node24 node26 && ${long} /packaged/`,
   jepsen: `.ci/install cc etcd libfaketime && ${vitest} --config vitest.system.config.ts jepsen.test`,
   repetitions: `QUORATE_TEST_LEASE_TRIALS=100 QUORATE_TEST_LEASE_ROUNDS=5 ${vitest} \
     leases/mutualExclusion process/leases process/failover mutants/fewSeeds mutants/shrink`,

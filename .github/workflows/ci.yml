@@ -30,6 +30,26 @@ jobs:
       # The system tests need root to mount file systems and create network namespaces.
       - run: sudo env "PATH=$PATH" .ci/run
 
+  # The job above runs everything on Node.js 20, and the tarballs on these versions too.
+  lts:
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [22, 24, 26]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+          package-manager-cache: false
+      - run: npx --yes pnpm@12 install --frozen-lockfile
+      - run: npx --yes pnpm@12 test
+      - run: node scripts/smoke.js
+
   smoke:
     strategy:
       fail-fast: false

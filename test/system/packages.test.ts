@@ -26,7 +26,7 @@ function entryPoints(): string[] {
   });
 }
 
-describe.each(["node20", "node22", "node24"])("on %s", (name) => {
+describe.each(["node20", "node22", "node24", "node26"])("on %s", (name) => {
   it.for(["mjs", "cjs"])("a .%s program runs a node in each isolation mode", async (extension, { skip }) => {
     expect(await run(runtime(name, skip), [program(project, extension, "node", allIsolations)])).toBe("ok\n");
   });

@@ -85,7 +85,7 @@ describe.for(runners)("$name with $extension files", ({ name, extension, command
     expect(output).not.toMatch(/did not exit|failed to exit|prevents .* from exiting|JEST-01/);
   }
 
-  describe.for(["node20", "node24"])("on %s", (version) => {
+  describe.for(["node20", "node24", "node26"])("on %s", (version) => {
     it("passes two test files in one worker", async ({ skip }) => {
       const files = [testFile("sim", "quorate", "app"), testFile("quorate", "sim", "app")];
       // `node --test` starts a process for each file.

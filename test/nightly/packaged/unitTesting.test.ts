@@ -48,7 +48,7 @@ beforeAll(async () => {
   }
 }, 600_000);
 
-describe.for(["node20", "node24"])("on %s", { timeout: 120_000 }, (name) => {
+describe.for(["node20", "node24", "node26"])("on %s", { timeout: 120_000 }, (name) => {
   // `run` rejects unless the runner exits by itself with code 0.
   it.for(runners)("$file passes, and its runner exits", async ({ file, command }, { skip }) => {
     const output = await run(runtime(name, skip), [...command, file], project);

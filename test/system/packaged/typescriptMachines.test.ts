@@ -34,8 +34,8 @@ beforeAll(async () => {
 }, 300_000);
 
 describe("without tsx", () => {
-  it("Node.js 24 strips the types", async ({ skip }) => {
-    expect(await run(runtime("node24", skip), ["main.mjs", "erasable.mts"], project)).toBe("4\n4\n4\n");
+  it.for(["node24", "node26"])("%s strips the types", async (name, { skip }) => {
+    expect(await run(runtime(name, skip), ["main.mjs", "erasable.mts"], project)).toBe("4\n4\n4\n");
   });
 
   it("the error on Node.js 20 names tsx", async ({ skip }) => {
@@ -53,6 +53,8 @@ describe("under tsx", () => {
     ["node20", "commonjs"],
     ["node24", "module"],
     ["node24", "commonjs"],
+    ["node26", "module"],
+    ["node26", "commonjs"],
   ] as const)("%s loads a file of type %s, and a node runs no preload", async ([name, type], { skip }) => {
     setType(type);
     const args = ["node_modules/tsx/dist/cli.mjs", "--require", "./preload.cjs", "main.mjs", "full.ts"];
