@@ -84,6 +84,15 @@ describe("minimize", () => {
     expect(found?.schedule.nodes).toBe(2);
   });
 
+  it("shrinks a violation that any removal hides, unless the timing changes too", async () => {
+    const operation = { kind: "read", node: "n1", timeoutMs: 100 } as const;
+    const many = Array.from({ length: 50 }, (_, atMs) => ({ atMs, operation }));
+    const found = await minimize({ ...schedule, operations: many }, async ({ operations = [] }) =>
+      operations.length === many.length || operations.some(({ atMs }) => atMs > 200) ? violation : undefined,
+    );
+    expect(found?.schedule.operations).toHaveLength(1);
+  });
+
   it("returns undefined if the schedule has no violation", async () => {
     expect(await minimize(schedule, async () => undefined)).toBeUndefined();
   });

@@ -18,6 +18,7 @@ import {
   cutAfter,
   simplerProfiles,
   withFewerNodes,
+  withLastOperations,
   withoutKind,
   withPlainCrash,
   withShorterFaults,
@@ -94,6 +95,10 @@ const rounds = 4;
 const seedsForLargeStep = 16;
 /** The maximum number of seeds with which a small reduction is tried. */
 const seedsForSmallStep = 6;
+/** A schedule with at most this many operations is cheap to shrink one operation at a time. */
+const fewOperations = 12;
+/** The runs that `manyOperations` may use, for each seed that a large reduction may use. */
+const runsPerSeed = 12;
 
 class Search {
   private best: Schedule;
@@ -132,6 +137,7 @@ class Search {
       await this.classes();
       await this.list("faults");
       await this.list("randomFaults");
+      await this.manyOperations();
       await this.list("operations");
       await this.nodes();
       await this.times();
@@ -186,10 +192,23 @@ class Search {
     }
   }
 
+  /**
+   * If a violation needs a rare order of messages, removing one operation hides it as often as removing most of them.
+   * So if no large chunk can be removed, this tries only the last operations, at many different times.
+   */
+  private async manyOperations(): Promise<void> {
+    await this.list("operations", fewOperations);
+    const seeds = Math.min(seedsForLargeStep, this.options.maxSeeds ?? seedsForLargeStep);
+    for (let at = 0; at < seeds * runsPerSeed && !this.isExhausted(); at += 1) {
+      if ((this.best.operations?.length ?? 0) <= fewOperations) return;
+      await this.attempt(withLastOperations(this.best, fewOperations - (at % 5), at * 2));
+    }
+  }
+
   /** Delta debugging: removes chunks of decreasing size. */
-  private async list(name: "faults" | "randomFaults" | "operations"): Promise<void> {
+  private async list(name: "faults" | "randomFaults" | "operations", minSize: number = 1): Promise<void> {
     let size = Math.ceil((this.best[name]?.length ?? 0) / 2);
-    while (size >= 1 && !this.isExhausted()) {
+    while (size >= minSize && !this.isExhausted()) {
       let from = 0;
       while (from < (this.best[name]?.length ?? 0) && !this.isExhausted()) {
         const rest = this.best[name]?.toSpliced(from, size);

@@ -41,6 +41,19 @@ export function withoutKind(schedule: Schedule, kind: FaultKind): Schedule {
   return { ...schedule, faults: schedule.faults.filter(({ fault }) => fault.kind !== kind) };
 }
 
+/**
+ * Keeps the last `count` operations, and starts them `delayMs` later. The run is the same up to the first operation, so
+ * it usually elects the same leader, but the operations meet other random choices.
+ */
+export function withLastOperations(schedule: Schedule, count: number, delayMs: number): Schedule {
+  const operations = (schedule.operations ?? [])
+    .slice(-count)
+    .map(({ atMs, operation }) => ({ atMs: atMs + delayMs, operation }));
+  // The violation may take longer to appear than it did before.
+  const marginMs = 100;
+  return { ...schedule, operations, durationMs: schedule.durationMs + delayMs + marginMs };
+}
+
 type Simpler = (profile: Partial<Profile>) => Partial<Profile>;
 
 function resetField(name: keyof Profile): Simpler {
