@@ -10,6 +10,7 @@ catalog:
   "@biomejs/biome": 2.6.8
   "@electric-sql/pglite": 0.5.16
   "@grpc/grpc-js": 1.14.7
+  "@microsoft/api-extractor": 7.61.0
   "@nestjs/common": 11.2.14
   "@nestjs/core": 11.2.14
   "@observablehq/plot": 0.6.17

@@ -45,7 +45,7 @@ const client = connect({ endpoints, requestTimeoutMs });
 const nodes = async () => (await client.status()).nodes.filter(({ role }) => role !== "unreachable");
 await client.kv.put("key", 1);
 await assert.rejects(join({ id: "a", dataDir: resolve(root, "cluster/a"), directoryWaitMs: 0 }), {
-  code: "DIRECTORY_IN_USE",
+  code: "IN_USE",
 });
 await until(async () =>
   (await nodes()).some(({ role, pid }) => role === "leader" && process.kill(pid, "SIGKILL")),

@@ -65,7 +65,7 @@ it("stores the values of both realms on disk, and serves them over a socket", as
     for (const [at, value] of values.entries()) await client.kv.put(Buffer.from([at + 1]), value);
     await expect(client.kv.put("\x01", 1, { ifAbsent: true })).rejects.toBeInstanceOf(outer.ConflictError);
     await expect(inner.join({ ...options, directoryWaitMs: 0 })).rejects.toMatchObject({
-      code: "DIRECTORY_IN_USE",
+      code: "IN_USE",
     });
   }
   await using restarted = await inner.join(options);

@@ -35,7 +35,7 @@ describe("a write whose response is lost", () => {
       return "hang up";
     };
     const error = await errorFrom(advance(nodes.clock, 1_000, cluster.kv.put("n", 1)));
-    expect(error).toMatchObject({ code: "CONNECTION_FAILED", outcome: "unknown" });
+    expect(error).toMatchObject({ code: "UNAVAILABLE", outcome: "unknown" });
     expect(nodes.node("b").commands()).toBe(0);
   });
 

@@ -74,7 +74,7 @@ describe("a single node", () => {
     const second = kept(await join({ id: "a", dataDir }));
     expect(await second.kv.get("key")).toMatchObject({ value: "value", modRevision: revision });
     expect(await errorFrom(join({ id: "a", dataDir, directoryWaitMs: 0 }))).toMatchObject({
-      code: "DIRECTORY_IN_USE",
+      code: "IN_USE",
     });
   });
 });

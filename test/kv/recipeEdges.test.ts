@@ -46,7 +46,7 @@ it("refuses a nested run after a downgrade, until the shared lease is released",
   const { write } = cluster.readWriteLock("rw");
   await write.run(async (lease) => {
     const shared = await lease.downgrade();
-    await expect(write.run(work, { timeoutMs: 5_000 })).rejects.toMatchObject({ code: "DEADLOCK" });
+    await expect(write.run(work, { timeoutMs: 5_000 })).rejects.toMatchObject({ code: "INVALID_STATE" });
     await shared.release();
     expect(await write.run(work)).toBe(1);
   });
@@ -84,7 +84,7 @@ it("keeps the process alive between the attempts of a recipe", async () => {
       });
     };
   };
-  const refused = new QuorateError("CONNECTION_FAILED", "Refused.", { retryable: true });
+  const refused = new QuorateError("UNAVAILABLE", "Refused.", { retryable: true });
   const network: Network = { dial: () => Promise.reject(refused), listen: () => Promise.reject(refused) };
   const cluster: Cluster = createCluster(
     { network, clock: systemClock(), random: systemRandom(), logger: silentLogger, hold },

@@ -179,10 +179,10 @@ describe("a second join() in one process", () => {
     const options: JoinOptions = { id: "a", dataDir, listen, directoryWaitMs: 3_600_000 };
     const starting = join(options);
     const refused = (code: string) => ({ code, message: expect.stringContaining('shared("main", join') });
-    await expect(join(options)).rejects.toMatchObject(refused("DIRECTORY_IN_USE"));
+    await expect(join(options)).rejects.toMatchObject(refused("IN_USE"));
     const first = await starting;
-    await expect(join({ ...options, dataDir: link })).rejects.toMatchObject(refused("DIRECTORY_IN_USE"));
-    await expect(join({ id: "b", listen })).rejects.toMatchObject(refused("ADDRESS_IN_USE"));
+    await expect(join({ ...options, dataDir: link })).rejects.toMatchObject(refused("IN_USE"));
+    await expect(join({ id: "b", listen })).rejects.toMatchObject(refused("IN_USE"));
     void first.close();
     await (await join(options)).close();
   });

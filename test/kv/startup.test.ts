@@ -111,7 +111,7 @@ describe("a starting node", () => {
     await using first = await runNode(checkNodeOptions("join", options) as JoinSettings);
     await first.kv.put("k", 1);
     await expect(join({ ...options, directoryWaitMs: 50 })).rejects.toMatchObject({
-      code: "DIRECTORY_IN_USE",
+      code: "IN_USE",
     });
     await expect(join({ ...options, signal: AbortSignal.timeout(20) })).rejects.toMatchObject({
       code: "ABORTED",

@@ -88,7 +88,7 @@ describe("the cluster is unaffected by", () => {
     second.start({ environment: { QUORATE_DIRECTORY_WAIT_MS: "100" } });
     const { code } = await second.ended();
     expect(code).not.toBe(0);
-    expect(second.log).toMatch(/DIRECTORY_IN_USE/);
+    expect(second.log).toMatch(/IN_USE/);
     expect(second.log).toContain(spec.dataDir);
     await expectUndisturbed();
   });

@@ -105,7 +105,7 @@ describe("A directory that another process has open", () => {
     await lines.until(3);
     const second = openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     await expect(second).rejects.toMatchObject({
-      code: "DIRECTORY_IN_USE",
+      code: "IN_USE",
       message: `Another process (pid ${child.pid}) has ${directory} open. Stop it, or choose another data directory.`,
     });
     const seen = lines.all.length;

@@ -49,7 +49,7 @@ describe("Leftover files", () => {
     const { directory, left } = await littered();
     await expect(open(directory, nodeB)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
     const database = await openLevelBatchStore(join(directory, "log"));
-    await expect(open(directory)).rejects.toMatchObject({ code: "DIRECTORY_IN_USE" });
+    await expect(open(directory)).rejects.toMatchObject({ code: "IN_USE" });
     await database.close();
     expect(left()).toEqual([...leftovers, ...others]);
     await (await open(directory)).close();

@@ -111,9 +111,9 @@ describe("the directory lock", () => {
     symlinkSync(directory, alias);
     await create(directory);
     await expect(open(alias)).rejects.toThrow(/This process already has/);
-    expect((await openInWorker(directory)).result).toBe("DIRECTORY_IN_USE");
+    expect((await openInWorker(directory)).result).toBe("IN_USE");
     readFileSync(join(directory, "log", "LOCK"));
-    expect(await runScript(`${openingScript(directory)}.then(console.log)`)).toBe("DIRECTORY_IN_USE");
+    expect(await runScript(`${openingScript(directory)}.then(console.log)`)).toBe("IN_USE");
     expect((await inspectDirectory(alias)).pid).toBe(process.pid);
   });
 
@@ -121,7 +121,7 @@ describe("the directory lock", () => {
     const directory = temporaryDirectory();
     const { worker, result } = await openInWorker(directory);
     expect(result).toBe("opened");
-    await expect(open(directory)).rejects.toMatchObject({ code: "DIRECTORY_IN_USE" });
+    await expect(open(directory)).rejects.toMatchObject({ code: "IN_USE" });
     await worker.terminate();
     await create(directory);
   });
@@ -145,7 +145,7 @@ describe("the directory lock", () => {
     const closing = store.close();
     vi.runAllTimers().useRealTimers();
     await expect(closing).rejects.toThrow(/Timed out after 10000 ms closing/);
-    await expect(open(directory)).rejects.toMatchObject({ code: "DIRECTORY_IN_USE" });
+    await expect(open(directory)).rejects.toMatchObject({ code: "IN_USE" });
     disk.dispatchEvent(new Event("responds"));
     await writing;
   });

@@ -176,11 +176,11 @@ const handshakeCases: readonly NetworkCase[] = [
     },
   },
   {
-    name: "rejects a dial with CONNECTION_FAILED if there is no listener",
+    name: "rejects a dial with UNAVAILABLE if there is no listener",
     async run(subject) {
       const error = await subject.until(failure(subject.network.dial(subject.deadAddress, {}, dialOptions)));
       invariant(error instanceof QuorateError, "it rejects with a QuorateError", { error: String(error) });
-      invariant(error.code === "CONNECTION_FAILED", "the code is CONNECTION_FAILED", { code: error.code });
+      invariant(error.code === "UNAVAILABLE", "the code is UNAVAILABLE", { code: error.code });
     },
   },
   {
@@ -205,7 +205,7 @@ const handshakeCases: readonly NetworkCase[] = [
       const error = await subject.until(failure(subject.network.listen(listener.address, accept)));
       await subject.until(listener.close());
       invariant(error instanceof QuorateError, "it rejects with a QuorateError", { error: String(error) });
-      invariant(error.code === "ADDRESS_IN_USE", "the code is ADDRESS_IN_USE", { code: error.code });
+      invariant(error.code === "IN_USE", "the code is IN_USE", { code: error.code });
     },
   },
   {

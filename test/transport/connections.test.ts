@@ -83,7 +83,7 @@ describe("dialling", () => {
     const error = await failure(
       websocketNetwork().dial(`ws://127.0.0.1:${silentPort}`, {}, { ...dialOptions, timeoutMs: 50 }),
     );
-    expect(error.code).toBe("CONNECTION_FAILED");
+    expect(error.code).toBe("UNAVAILABLE");
     expect(error.message).toContain("no response within 50 ms");
   });
 
@@ -112,11 +112,11 @@ describe("dialling", () => {
   it("distinguishes another kind of server from a node that refuses", async () => {
     const web = await server((socket) => socket.end(`HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi`));
     const error = await failure(websocketNetwork().dial(`ws://127.0.0.1:${web}`, {}, dialOptions));
-    expect(error.code).toBe("CONNECTION_FAILED");
+    expect(error.code).toBe("UNAVAILABLE");
     expect(error.message).toContain("HTTP 200");
     const smtpPort = await server((socket) => socket.end("220 mail.example ESMTP\r\n"));
     expect((await failure(websocketNetwork().dial(`ws://127.0.0.1:${smtpPort}`, {}, dialOptions))).code).toBe(
-      "CONNECTION_FAILED",
+      "UNAVAILABLE",
     );
   });
 
@@ -153,7 +153,7 @@ describe("listening", () => {
   it("on a port in use fails with an error that names the address", async () => {
     const port = await server(() => {});
     const error = await failure(websocketNetwork().listen(`ws://127.0.0.1:${port}`, () => never));
-    expect(error.code).toBe("ADDRESS_IN_USE");
+    expect(error.code).toBe("IN_USE");
     expect(error.message).toContain(`ws://127.0.0.1:${port}`);
   });
 

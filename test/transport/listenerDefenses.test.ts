@@ -235,6 +235,6 @@ describe("the challenge exchange", () => {
       socket.on("data", () => socket.write(`HTTP/1.1 ${head}\r\ncontent-length: 0\r\n\r\n`)),
     );
     const error = await failure(websocketNetwork({ secret }).dial(`ws://127.0.0.1:${port}`, {}, dialOptions));
-    expect(error).toMatchObject({ code: "CONNECTION_FAILED", retryable: true });
+    expect(error).toMatchObject({ code: "UNAVAILABLE", retryable: true });
   });
 });

@@ -111,11 +111,11 @@ describe("TLS", () => {
     const { listener, helloCount } = await listen({ tls }, "wss://127.0.0.1:0");
     for (const options of [{}, { tls: { ca: otherAuthority } }]) {
       const error = await failure(websocketNetwork(options).dial(listener.address, {}, dialOptions));
-      expect(error.code).toBe("CONNECTION_FAILED");
+      expect(error.code).toBe("UNAVAILABLE");
       expect(error.message).toContain("configure the cluster's CA certificate");
     }
     const plain = listener.address.replace("wss:", "ws:");
-    expect((await failure(websocketNetwork().dial(plain, {}, dialOptions))).code).toBe("CONNECTION_FAILED");
+    expect((await failure(websocketNetwork().dial(plain, {}, dialOptions))).code).toBe("UNAVAILABLE");
     expect(helloCount()).toBe(0);
   });
 

@@ -106,7 +106,7 @@ export interface DialOptions {
 export interface Network {
   /**
    * Rejects with `ConnectionRefusedError` if the other side refuses the handshake, or with
-   * `CONNECTION_FAILED` if the other side is unreachable.
+   * `UNAVAILABLE` if the other side is unreachable.
    */
   dial(
     address: string,
@@ -114,7 +114,7 @@ export interface Network {
     options: DialOptions,
   ): Promise<{ readonly channel: Channel; readonly hello: Hello }>;
   /**
-   * Rejects with `ADDRESS_IN_USE` if the port is taken. Rejects with `UNAVAILABLE` if the failure may be temporary, for
+   * Rejects with `IN_USE` if the port is taken. Rejects with `UNAVAILABLE` if the failure may be temporary, for
    * example if the network interface does not exist yet.
    */
   listen(address: string, accept: Accept): Promise<Listener>;
@@ -143,7 +143,7 @@ export class ConnectionRefusedError extends QuorateError {
   readonly refusal: Refusal;
 
   constructor(address: string, refusal: Refusal) {
-    const code = refusalErrorCodes.get(refusal.code) ?? "CONNECTION_FAILED";
+    const code = refusalErrorCodes.get(refusal.code) ?? "UNAVAILABLE";
     const retryable = transientRefusals.has(refusal.code);
     super(code, `${address} refused the connection: ${refusal.reason}`, { retryable });
     this.name = "ConnectionRefusedError";

@@ -106,7 +106,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
     { clock, logger, hold: holdProcess },
     {
       goal: `open ${dataDir ?? "the log"}`,
-      transient: "DIRECTORY_IN_USE",
+      transient: "IN_USE",
       timeoutMs: options.directoryWaitMs,
       signal: options.signal,
       attempt: () => openStorage(dataDir, nodeId, random, logger),

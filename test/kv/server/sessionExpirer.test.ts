@@ -205,7 +205,7 @@ describe("a leader change", () => {
     node.startTerm(2, true);
     node.commit(node.proposed.at(-1) as Uint8Array);
     expect(isAlive(host.store, session)).toBe(true);
-    gate.fail(new QuorateError("PROPOSAL_DROPPED", "Lost.", { outcome: "unknown" }));
+    gate.fail(new QuorateError("UNAVAILABLE", "Lost.", { outcome: "unknown" }));
     await settle();
     expect(await keepAlive(session)).toBe("alive");
   });

@@ -129,7 +129,7 @@ export const keyValueStore: readonly Mutant[] = [
     find: "      if (index <= commitIndex) continue;\n",
     replace:
       "      if (index <= commitIndex) continue;\n" +
-      '      if (index > 0) waiter.reject(new QuorateError("PROPOSAL_DROPPED", "", { retryable: true, outcome: "none" }));\n',
+      '      if (index > 0) waiter.reject(new QuorateError("UNAVAILABLE", "", { retryable: true, outcome: "none" }));\n',
     killedBy: "test/raft/node/waiters.test.ts",
     search: { kind: "seeds", layer: "raft", nodes: 3, durationMs: 8_000, profile: "transfers", as: once },
   },

@@ -50,6 +50,6 @@ describe("an appended membership change", () => {
     const promise = begun(waiters);
     waiters.progressed(logWith(4), asIndex(2));
     waiters.leadershipLost();
-    await expect(promise).rejects.toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
+    await expect(promise).rejects.toMatchObject({ code: "UNAVAILABLE", outcome: "unknown" });
   });
 });

@@ -36,7 +36,7 @@ describe("a waiter", () => {
     waiters.onProposalOutcome({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
     waiters.entryApplied(asIndex(3), asTerm(4), "someone else's");
     const error = await failureOf(promise);
-    expect(error).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "none", retryable: true });
+    expect(error).toMatchObject({ code: "UNAVAILABLE", outcome: "none", retryable: true });
   });
 
   it("rejects with outcome unknown if leadership is lost after the append", async () => {
@@ -44,7 +44,7 @@ describe("a waiter", () => {
     const { id, promise } = proposed(waiters);
     waiters.onProposalOutcome({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
     waiters.leadershipLost(asIndex(2));
-    expect(await failureOf(promise)).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
+    expect(await failureOf(promise)).toMatchObject({ code: "UNAVAILABLE", outcome: "unknown" });
   });
 
   it.each([
@@ -74,7 +74,7 @@ describe("a waiter", () => {
     waiters.onProposalOutcome({ kind: "appended", id: early.id, index: asIndex(3), term: asTerm(2) });
     waiters.onProposalOutcome({ kind: "appended", id: late.id, index: asIndex(4), term: asTerm(2) });
     waiters.rejectCoveredBySnapshot(asIndex(3));
-    expect(await failureOf(early.promise)).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
+    expect(await failureOf(early.promise)).toMatchObject({ code: "UNAVAILABLE", outcome: "unknown" });
     waiters.entryApplied(asIndex(4), asTerm(2), "done");
     expect(await late.promise).toMatchObject({ index: 4, result: "done" });
   });

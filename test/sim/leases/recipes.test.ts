@@ -154,7 +154,7 @@ describe("an election", () => {
   it("lets its leader proclaim, and resign", () =>
     withLeases({ seed: 26 }, async ({ a }) => {
       const election = a.election("x", { ...fast, holder: "a" });
-      await expect(election.proclaim("early")).rejects.toMatchObject({ code: "NOT_ELECTED" });
+      await expect(election.proclaim("early")).rejects.toMatchObject({ code: "INVALID_STATE" });
       await election.campaign();
       await election.proclaim({ port: 7 });
       expect(await election.leader()).toMatchObject({ holder: "a", data: { port: 7 } });

@@ -140,7 +140,7 @@ describe("a nested run", () => {
         lockOf(cluster, "y").run(async () => {
           await world.sleep(500);
           await expect(lockOf(cluster, "x").run(() => {})).rejects.toThrow(/already holds \w+ "x"/);
-          await expect(cluster.lock("x").acquire()).rejects.toMatchObject({ code: "DEADLOCK" });
+          await expect(cluster.lock("x").acquire()).rejects.toMatchObject({ code: "INVALID_STATE" });
           await expect(cluster.using(["z", "y"], 2_000, () => {})).rejects.toThrow(/not reentrant/);
           later = world.sleep(500).then(() => lockOf(cluster, "x").run(() => 2));
         }),
@@ -157,7 +157,7 @@ describe("a nested run", () => {
       const outer = cluster.once("x", async () => {
         await world.sleep(500);
         const nested = cluster.once("x", () => 0, { timeoutMs: 1_000 });
-        await expect(nested).rejects.toMatchObject({ code: "DEADLOCK", outcome: "none" });
+        await expect(nested).rejects.toMatchObject({ code: "INVALID_STATE", outcome: "none" });
         return (await cluster.once("y", () => 1)).result;
       });
       await world.sleep(300);

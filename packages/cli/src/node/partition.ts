@@ -27,7 +27,7 @@ export class Partition {
         const ends: Ends = [id, Object.keys(peers).find((peer) => peers[peer] === address)];
         if (this.#separates(ends)) {
           const message = `Cannot connect to ${address}: ${reason}`;
-          throw new QuorateError("CONNECTION_FAILED", message, { retryable: true });
+          throw new QuorateError("UNAVAILABLE", message, { retryable: true });
         }
         const dialed = await network.dial(address, { ...hello, [dialerField]: id }, options);
         return { ...dialed, channel: this.#track(dialed.channel, ends) };

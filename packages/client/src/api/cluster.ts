@@ -254,7 +254,7 @@ export interface Namespace {
    * oversized result or an exceeded quota, the work is still recorded as done. Later calls with the same key then
    * reject with `RESULT_LOST` and do not run the work again.
    *
-   * If `work` calls `once` on the same client with the same key, the inner call rejects with `DEADLOCK`.
+   * If `work` calls `once` on the same client with the same key, the inner call rejects with `INVALID_STATE`.
    */
   once<Result extends Json>(
     key: string,

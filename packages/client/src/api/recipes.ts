@@ -141,7 +141,7 @@ export interface Election {
   leader(options?: RequestOptions): Promise<Leader | undefined>;
   /** Yields the current leader, then each observed change until `signal` aborts. */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
-  /** Replaces the leader's `data`. Rejects with `NOT_ELECTED` if this candidate is not the leader. */
+  /** Replaces the leader's `data`. Rejects with `INVALID_STATE` if this candidate is not the leader. */
   proclaim(data: Value, options?: RequestOptions): Promise<void>;
   /** Gives up leadership. Does nothing if this candidate is not the leader. */
   resign(options?: RequestOptions): Promise<void>;
@@ -162,7 +162,7 @@ export interface Lock {
    * `cause`.
    *
    * Locks are not reentrant. If `work` calls `run` or `acquire` for the lock that it holds, directly or indirectly,
-   * that call rejects with `DEADLOCK`.
+   * that call rejects with `INVALID_STATE`.
    */
   run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
 }

@@ -172,7 +172,7 @@ function leaderIn({ state, term, holder, data }: LeaseInfo): Leader | undefined 
 }
 
 function notLeading(name: string): QuorateError {
-  return new QuorateError("NOT_ELECTED", `This candidate is not the leader of ${JSON.stringify(name)}.`);
+  return new QuorateError("INVALID_STATE", `This candidate is not the leader of ${JSON.stringify(name)}.`);
 }
 
 function aggregateMessage(name: string, errors: readonly unknown[]): string {

@@ -111,7 +111,7 @@ function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
   const name = heldByEnclosingRun(ports.lease, names);
   if (name !== undefined) {
     throw new QuorateError(
-      "DEADLOCK",
+      "INVALID_STATE",
       `The caller already holds ${kind} ${JSON.stringify(name)} in an enclosing run(), so waiting for it could deadlock. ` +
         `A ${kind} is not reentrant. Pass the lease to the inner code instead.`,
     );

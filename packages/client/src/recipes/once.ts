@@ -87,7 +87,7 @@ export async function runOnce<Result extends Json>(
 function rejectNested(store: LeaseStore, key: string): void {
   if (heldByEnclosingRun(store, prefix + key) === undefined) return;
   throw new QuorateError(
-    "DEADLOCK",
+    "INVALID_STATE",
     `once(${JSON.stringify(key)}) was called from its own work, so it would wait for itself. ` +
       "Use a different key for the inner call.",
   );

@@ -137,7 +137,7 @@ export class Dialer {
       return connection;
     }
     connection.close("the member did not respond");
-    throw new QuorateError("CONNECTION_FAILED", `Cannot reach ${endpoint} through ${relay}.`, {
+    throw new QuorateError("UNAVAILABLE", `Cannot reach ${endpoint} through ${relay}.`, {
       retryable: true,
     });
   }

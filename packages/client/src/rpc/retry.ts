@@ -168,7 +168,7 @@ export class Retrier {
       return failure;
     }
     return {
-      code: attempt.kind === "unsent" ? "UNAVAILABLE" : "CONNECTION_FAILED",
+      code: "UNAVAILABLE",
       message: `${attempt.reason}.`,
       retryable: true,
       outcome: attempt.kind === "unsent" ? "none" : "unknown",

@@ -602,7 +602,7 @@ export class Router {
     if (connection !== undefined) return connection;
     const reason = `no response within ${dialTimeoutMs} ms`;
     this.endpointSet.record(endpoint, reason);
-    throw new QuorateError("CONNECTION_FAILED", `${endpoint}: ${reason}`, { retryable: true });
+    throw new QuorateError("UNAVAILABLE", `${endpoint}: ${reason}`, { retryable: true });
   }
 
   async #dial(endpoint: string, timeoutMs: number): Promise<Connection> {

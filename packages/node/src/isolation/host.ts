@@ -136,7 +136,7 @@ class IsolatedNode {
     void accepted.then(() => channel.close("the connection attempt ended"));
     if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
     if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");
-    throw new QuorateError("CONNECTION_FAILED", "The embedded node did not respond.", { retryable: true });
+    throw new QuorateError("UNAVAILABLE", "The embedded node did not respond.", { retryable: true });
   };
 
   async #close(leave: boolean): Promise<void> {

@@ -28,7 +28,7 @@ export interface DirectoryStore {
 
 /**
  * Opens the directory as a starting node would, reads the store, and closes the directory. Rejects with
- * `DIRECTORY_IN_USE` if the node is running, and with `DATA_LOST` or `WRONG_DIRECTORY` if the node would be
+ * `IN_USE` if the node is running, and with `DATA_LOST` or `WRONG_DIRECTORY` if the node would be
  * unable to start as a cluster member.
  */
 export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {

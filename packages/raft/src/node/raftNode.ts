@@ -214,9 +214,9 @@ export interface RaftNode<Result> {
    * afterwards.
    *
    * If the command was not accepted, rejects with `NOT_LEADER`, `OVERLOADED`, `TOO_LARGE` or `UNAVAILABLE`.
-   * If its entry was overwritten, rejects with `PROPOSAL_DROPPED`. These errors have outcome `none`.
+   * If its entry was overwritten, rejects with `UNAVAILABLE`. These errors have outcome `none`.
    *
-   * While the command is in flight, the call can also reject with `PROPOSAL_DROPPED` (leadership lost),
+   * While the command is in flight, the call can also reject with `UNAVAILABLE` (leadership lost),
    * `CLOSED` or `ABORTED`. These errors have outcome `unknown`.
    */
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
@@ -233,9 +233,8 @@ export interface RaftNode<Result> {
    * Applies all `changes` atomically and resolves with the committed configuration. A new voter starts as a
    * learner and is promoted later, once it has caught up.
    *
-   * If the call rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED`, the changes
-   * were not applied. If it rejects with `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED`, the outcome is unknown. With
-   * `ifIndex`, the call is safe to repeat.
+   * Rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or `ABORTED`. The
+   * last three can have the outcome `unknown`. With `ifIndex`, the call is safe to repeat.
    */
   changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
   /**

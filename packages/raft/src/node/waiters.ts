@@ -168,7 +168,7 @@ export class Waiters<Result> {
       this.#appended.delete(index);
       waiter.reject(
         new QuorateError(
-          "PROPOSAL_DROPPED",
+          "UNAVAILABLE",
           "This node installed a snapshot before it applied the write, so the outcome is unknown. " +
             "Use a session, which retries safely.",
           { retryable: true, outcome: "unknown" },
@@ -188,7 +188,7 @@ export class Waiters<Result> {
       if (index <= commitIndex) continue;
       this.#appended.delete(index);
       error ??= new QuorateError(
-        "PROPOSAL_DROPPED",
+        "UNAVAILABLE",
         "This node lost leadership while the write was in flight, so the outcome is unknown. " +
           "Use a session, which retries safely.",
         { retryable: true, outcome: "unknown" },
@@ -252,7 +252,7 @@ function aborted(outcome: "none" | "unknown", signal: AbortSignal | undefined): 
 
 function lost(): QuorateError {
   return new QuorateError(
-    "PROPOSAL_DROPPED",
+    "UNAVAILABLE",
     "The write had no effect, because a new leader overwrote its log entry.",
     {
       retryable: true,
@@ -365,7 +365,7 @@ export class MembershipWaiters {
     for (const { waiter } of begun) {
       waiter.reject(
         new QuorateError(
-          "PROPOSAL_DROPPED",
+          "UNAVAILABLE",
           "This node lost leadership during the membership change. " +
             "With ifIndex, the change is safe to repeat.",
           { retryable: true, outcome: "unknown" },

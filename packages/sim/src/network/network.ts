@@ -133,7 +133,7 @@ export class SimulatedNetwork {
         const bound = address.endsWith(":0") ? address.replace(/:0$/, `:${this.nextPort++}`) : address;
         const actual = bound.replace(anyHost, host);
         if (this.listeners.has(actual)) {
-          reject(new QuorateError("ADDRESS_IN_USE", `${actual} is in use: another process listens there`));
+          reject(new QuorateError("IN_USE", `${actual} is in use: another process listens there`));
           return;
         }
         const listening: Listening = { host, process, accept };
@@ -168,9 +168,7 @@ export class SimulatedNetwork {
         run();
       };
       const fail = (why: string): void =>
-        settle(() =>
-          reject(new QuorateError("CONNECTION_FAILED", `${address}: ${why}`, { retryable: true })),
-        );
+        settle(() => reject(new QuorateError("UNAVAILABLE", `${address}: ${why}`, { retryable: true })));
       const aborted = (): void =>
         settle(() => reject(new QuorateError("ABORTED", `dialling ${address} was aborted`)));
       const cancelTimer = process.clock.after(options.timeoutMs, () =>

@@ -36,7 +36,7 @@ const exclusiveLockFlag = 0x20;
  */
 const socketNameLength = 108;
 
-/** Locks an existing directory without changing it. Rejects with `DIRECTORY_IN_USE` if it is locked already. */
+/** Locks an existing directory without changing it. Rejects with `IN_USE` if it is locked already. */
 export async function lockDirectory(layout: Layout): Promise<Unlock> {
   let handle: FileHandle | undefined;
   try {
@@ -71,12 +71,12 @@ async function bindSocket(directory: FileHandle): Promise<Unlock> {
   };
 }
 
-/** Returns the `DIRECTORY_IN_USE` error, which includes the owner's process id if that id is known. */
+/** Returns the `IN_USE` error, which includes the owner's process id if that id is known. */
 export async function inUse(layout: Layout): Promise<QuorateError> {
   const holder = await holderOf(layout);
   const pid = holder === undefined ? "" : ` (pid ${holder})`;
   return new QuorateError(
-    "DIRECTORY_IN_USE",
+    "IN_USE",
     holder === process.pid
       ? `This process already has ${layout.directory} open. Close the node that uses it, or choose another data directory.`
       : `Another process${pid} has ${layout.directory} open. Stop it, or choose another data directory.`,

@@ -57,7 +57,7 @@ export interface DirectoryOptions {
 /**
  * Opens the data directory of node `nodeId`, and creates it if necessary. Rejects with:
  *
- * - `DIRECTORY_IN_USE` if the directory is already open.
+ * - `IN_USE` if the directory is already open.
  * - `WRONG_DIRECTORY` if the directory belongs to another node or has an unsupported format.
  * - `DATA_LOST` if the term or vote may have been lost.
  * - `STORAGE_FAILED` if the disk fails.
@@ -72,7 +72,7 @@ export async function openDirectory(directory: string, options: DirectoryOptions
  * `build` writes a complete data directory at `staging`. If `archiveId` is set, the old data moves to the subdirectory
  * `before-<archiveId>` (see `archivePath`). If `archiveId` is not set, `directory` must be empty.
  *
- * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `DIRECTORY_IN_USE` or
+ * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `IN_USE` or
  * `STORAGE_FAILED`.
  */
 export async function replaceDirectory<Result>(

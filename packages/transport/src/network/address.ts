@@ -58,7 +58,7 @@ const transientListenErrors: ReadonlySet<string | undefined> = new Set([
 export function listenError(address: string, error: NodeJS.ErrnoException): QuorateError {
   if (error.code === "EADDRINUSE") {
     const advice = "Stop the process that listens there, or choose another port.";
-    return new QuorateError("ADDRESS_IN_USE", `Cannot listen at ${address}: it is in use. ${advice}`, {
+    return new QuorateError("IN_USE", `Cannot listen at ${address}: it is in use. ${advice}`, {
       cause: error,
     });
   }

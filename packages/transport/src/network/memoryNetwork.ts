@@ -44,7 +44,7 @@ export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
       await turn(defer, dialOptions);
       const listener = listening.get(formatAddress(parseAddress(address)));
       if (listener === undefined) {
-        throw new QuorateError("CONNECTION_FAILED", `No listener at ${address}.`, { retryable: true });
+        throw new QuorateError("UNAVAILABLE", `No listener at ${address}.`, { retryable: true });
       }
       const answer = listener.accept(hello, { kind: "peer" });
       if (answer.kind === "refuse") throw new ConnectionRefusedError(address, answer);
@@ -61,7 +61,7 @@ export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
       const port = parsed.port === 0 ? nextPort++ : parsed.port;
       const real = formatAddress({ ...parsed, port });
       if (listening.has(real)) {
-        throw new QuorateError("ADDRESS_IN_USE", `Cannot listen at ${real}: it is in use on this network.`);
+        throw new QuorateError("IN_USE", `Cannot listen at ${real}: it is in use on this network.`);
       }
       const channels = new Set<MemoryChannel>();
       listening.set(real, { accept, channels });

@@ -313,7 +313,7 @@ function notUpgraded(
 
 function failed(address: string, reason: string, cause?: unknown): QuorateError {
   const message = `${address} could not be reached: ${reason}${tlsHint(address, cause)}.`;
-  return new QuorateError("CONNECTION_FAILED", message, { retryable: true, cause });
+  return new QuorateError("UNAVAILABLE", message, { retryable: true, cause });
 }
 
 /** Explains the errors that Node.js reports if only one side is configured for TLS. */
