@@ -22,7 +22,7 @@ let supervisor: SupervisorProcess;
 
 /** Replaces the default ports with this test's ports. */
 function onOwnPorts(text: string): string {
-  return text.replace(/127\.0\.0\.1:710([1-5])/g, (_, last) => `127.0.0.1:${basePort + Number(last) - 1}`);
+  return text.replace(/127\.0\.0\.1:710([1-8])/g, (_, last) => `127.0.0.1:${basePort + Number(last) - 1}`);
 }
 
 function fileOf(block: CodeBlock): string {
@@ -30,7 +30,7 @@ function fileOf(block: CodeBlock): string {
 }
 
 beforeAll(async () => {
-  basePort = await freePortBlock(5);
+  basePort = await freePortBlock(8);
   supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
   // Inside test/, so that the packages resolve as ordinary dependencies.
   folder = await mkdtemp(join(root, "test", "dist", "documentation-"));

@@ -1,12 +1,18 @@
-/** The Raft layer without the key-value store: the pure core, its runtime, the LevelDB log and the transport. */
-export { systemClock, systemRandom } from "@quorate/base";
-export * from "@quorate/raft";
-export { type DirectoryOptions, inspectDirectory, openDirectory } from "@quorate/storage";
+/** Raft without the key-value store. See docs/guide/raft.md. */
 export {
-  createTransport,
-  type MemoryNetworkOptions,
-  memoryNetwork,
-  type TransportOptions,
-  type WebSocketNetworkOptions,
-  websocketNetwork,
-} from "@quorate/transport";
+  decodeConfiguration,
+  type Effects,
+  type Entry,
+  type Event,
+  type Index,
+  type MemberChange,
+  type MemberId,
+  type NodeEvent,
+  type RaftOptions,
+  type RaftStatus,
+  type RestoredState,
+  type StateMachine,
+  type Term,
+} from "@quorate/raft";
+export { createCore, type RaftCore, type RaftCoreOptions } from "./raft/core.ts";
+export { type RaftNode, type RaftNodeOptions, startNode } from "./raft/node.ts";

@@ -10,17 +10,10 @@ import {
   systemRandom,
 } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
-import { incarnationOf, type LogStore, type MemberId, type NodeId } from "@quorate/raft";
+import { incarnationOf, type LogStore, type MemberId } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
-import { openDirectory } from "@quorate/storage";
-import {
-  archivePath,
-  MemoryBatchStore,
-  MemorySlotFile,
-  MemorySnapshotFiles,
-  openLog,
-  replaceDirectory,
-} from "@quorate/storage/internal";
+import { openDirectory, openStorage } from "@quorate/storage";
+import { archivePath, replaceDirectory } from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster, type NodePorts } from "./assembleNode.ts";
 import { RejoinArchives } from "./autopilot/archives.ts";
@@ -109,7 +102,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       transient: "IN_USE",
       timeoutMs: options.directoryWaitMs,
       signal: options.signal,
-      attempt: () => openStorage(dataDir, nodeId, random, logger),
+      attempt: () => openStorage(dataDir, { nodeId, random, logger }),
     },
   );
   const lifelines = new HostLifelines(logger);
@@ -225,26 +218,7 @@ async function renewStorage(
     });
     logger.warn({}, `Moved the old data to ${archivePath(dataDir, archiveId)}. You can delete it.`);
   }
-  const log = await openStorage(dataDir, nodeId, random, logger);
+  const log = await openStorage(dataDir, { nodeId, random, logger });
   if (dataDir === undefined) await log.promise(joinOnly);
   return log;
-}
-
-function openStorage(
-  dataDir: string | undefined,
-  nodeId: NodeId,
-  random: Random,
-  logger: Logger,
-): Promise<LogStore> {
-  if (dataDir !== undefined) return openDirectory(dataDir, { nodeId, random, logger });
-  return openLog({
-    batches: new MemoryBatchStore(),
-    slots: new MemorySlotFile(),
-    snapshots: new MemorySnapshotFiles(),
-    nodeId,
-    random,
-    logger,
-    location: "memory",
-    mayCreate: true,
-  });
 }

@@ -13,6 +13,8 @@ export type {
   NodeStatus,
   PeerStatus,
   RaftNode,
+  RaftRequests,
+  RaftStatus,
   ReadPoint,
   TransferOptions,
   TransferResult,

@@ -4,5 +4,5 @@ export { joinOnly } from "./node/bootstrap.ts";
 export type { CoreObserver } from "./node/coreDriver.ts";
 export { isLow } from "./node/diskSpace.ts";
 export { removalMessage } from "./node/localMembership.ts";
-export { raftOptions } from "./node/options.ts";
+export { coreOptions, raftOptions, resolveRaftOptions } from "./node/options.ts";
 export { otherClusterAlarm, quorumLostWarning } from "./node/status.ts";

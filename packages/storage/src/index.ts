@@ -8,5 +8,5 @@ export {
 } from "./directory/backup.ts";
 export type { LogReport, Report, SnapshotReport, StartupOutcome } from "./directory/inspect.ts";
 export { inspectDirectory } from "./directory/inspect.ts";
-export { type DirectoryOptions, openDirectory } from "./directory/openDirectory.ts";
+export { type DirectoryOptions, openDirectory, openStorage } from "./directory/openDirectory.ts";
 export type { DescribedSnapshot } from "./snapshots/format.ts";

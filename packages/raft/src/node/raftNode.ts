@@ -1,4 +1,4 @@
-/** The public interface of a node, as returned by `startNode`. */
+/** The interface of a node, as returned by `startNode`. */
 
 import type { Latencies } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
@@ -117,16 +117,35 @@ export interface JoinProgress {
 }
 
 /** A node's local status, as plain data. */
-export interface NodeStatus {
+export interface RaftStatus {
   readonly member: MemberId;
-  /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
-  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
   /**
    * Why the node is not ready, or undefined if it is. Once a restarted node is ready, an operator may stop the next
    * node. All readiness checks report this value.
    */
   readonly notReadyReason: string | undefined;
   readonly clusterId: string | undefined;
+  readonly role: Role;
+  readonly term: Term;
+  readonly leader: MemberId | undefined;
+  /** The leader's advertised address. */
+  readonly leaderAddress: string | undefined;
+  readonly commitIndex: Index;
+  readonly appliedIndex: Index;
+  readonly lastIndex: Index;
+  /** The newest snapshot, if any. */
+  readonly snapshot: SnapshotStatus | undefined;
+  readonly configuration: Configuration | undefined;
+  /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
+  readonly configurationIndex: Index;
+  /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
+  readonly warnings: readonly string[];
+}
+
+/** A node's local status, with its peers and its disk. */
+export interface NodeStatus extends RaftStatus {
+  /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
+  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
   /**
    * `client`: the cluster has enough members, so this node holds no data. `none`: the node is waiting to
    * bootstrap or join, or it was removed.
@@ -136,24 +155,11 @@ export interface NodeStatus {
   readonly discovered: readonly PeerAddress[];
   /** The number of voters that bootstrapped the cluster, or 0 if that number is unknown. */
   readonly initialVoters: number;
-  readonly role: Role;
-  readonly term: Term;
-  readonly leader: MemberId | undefined;
-  /** The leader's advertised address. */
-  readonly leaderAddress: string | undefined;
   /** Address of the candidate that this node voted for in this term. Set only while no leader is known. */
   readonly candidateAddress: string | undefined;
-  readonly commitIndex: Index;
-  readonly appliedIndex: Index;
-  readonly lastIndex: Index;
   readonly durableIndex: Index;
   /** The log begins after this entry. */
   readonly compactedIndex: Index;
-  /** The newest snapshot, if any. */
-  readonly snapshot: SnapshotStatus | undefined;
-  readonly configuration: Configuration | undefined;
-  /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
-  readonly configurationIndex: Index;
   /**
    * Index of the committed entry that removed this node. A later entry, not yet received, may add the node
    * again.
@@ -165,8 +171,6 @@ export interface NodeStatus {
   /** Undefined if the node has no disk, or has not measured it. */
   readonly disk: DiskStatus | undefined;
   readonly peers: readonly PeerStatus[];
-  /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
-  readonly warnings: readonly string[];
 }
 
 /** The events that `RaftNode.observe` reports. */
@@ -190,25 +194,9 @@ export type NodeEvent =
   | { readonly kind: "peerConnected"; readonly peer: NodeId }
   | { readonly kind: "peerLost"; readonly peer: NodeId; readonly reason: string };
 
-export interface RaftNode<Result> {
+/** The part of a node that `quorate/raft` makes public. */
+export interface RaftRequests<Result> {
   readonly member: MemberId;
-  /**
-   * A scheduler that limits how long work runs in each turn of the event loop. The limit prevents the work from
-   * delaying heartbeats long enough to cause an election.
-   */
-  readonly scheduler: Scheduler;
-  /**
-   * True once this node has applied all entries that were committed before it started. Until then, the state machine
-   * may be older than it was before the restart, so do not serve reads from it. The value never returns to false.
-   */
-  readonly hasCaughtUp: boolean;
-  /** Returns the durations of completed log writes, including their syncs. */
-  logWrites(): Latencies;
-  /**
-   * Returns the voters that are running out of disk space, which may include this node. The node still accepts every
-   * proposal, because only the caller knows which commands make the state grow.
-   */
-  lowDisks(): readonly LowDisk[];
   /**
    * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
    * afterwards.
@@ -246,6 +234,35 @@ export interface RaftNode<Result> {
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
+   * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the
+   * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
+   */
+  observe(listener: (event: NodeEvent) => void): () => void;
+  /** Resolves after `close`. Rejects with the cause if the node stops because of a failure. */
+  readonly closed: Promise<void>;
+  /** Transfers leadership, rejects pending requests, and closes the transport and the log. Idempotent. */
+  close(): Promise<void>;
+}
+
+export interface RaftNode<Result> extends RaftRequests<Result> {
+  /**
+   * A scheduler that limits how long work runs in each turn of the event loop. The limit prevents the work from
+   * delaying heartbeats long enough to cause an election.
+   */
+  readonly scheduler: Scheduler;
+  /**
+   * True once this node has applied all entries that were committed before it started. Until then, the state machine
+   * may be older than it was before the restart, so do not serve reads from it. The value never returns to false.
+   */
+  readonly hasCaughtUp: boolean;
+  /** Returns the durations of completed log writes, including their syncs. */
+  logWrites(): Latencies;
+  /**
+   * Returns the voters that are running out of disk space, which may include this node. The node still accepts every
+   * proposal, because only the caller knows which commands make the state grow.
+   */
+  lowDisks(): readonly LowDisk[];
+  /**
    * If this node is the leader, transfers leadership and waits until the new leader serves requests. Takes at
    * most one election timeout and never rejects.
    *
@@ -259,15 +276,6 @@ export interface RaftNode<Result> {
    */
   joining(progress: JoinProgress): void;
   status(): NodeStatus;
-  /**
-   * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the
-   * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
-   */
-  observe(listener: (event: NodeEvent) => void): () => void;
-  /** Resolves after `close`. Rejects with the cause if the node stops because of a failure. */
-  readonly closed: Promise<void>;
-  /** Transfers leadership, rejects pending requests, and closes the transport and the log. Idempotent. */
-  close(): Promise<void>;
 }
 
 export type SnapshotEvent =

@@ -5,6 +5,7 @@
  * To create a new directory, the node writes the identity file, writes the superblock, syncs the directory, and then
  * creates the LevelDB database. With this order, the node can recover from a crash at any point.
  */
+
 import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import {
@@ -18,6 +19,7 @@ import {
 } from "@quorate/base";
 import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
 import { decodeSlots } from "../log/superblock.ts";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory.ts";
 import { initialSlots, openLog } from "../recovery/open.ts";
 import {
   createDirectory,
@@ -64,6 +66,19 @@ export interface DirectoryOptions {
  */
 export async function openDirectory(directory: string, options: DirectoryOptions): Promise<LogStore> {
   return lockAndRun(directory, (layout, unlock) => openLocked(layout, unlock, options));
+}
+
+/** Opens `directory`, or a new log in memory if it is undefined. */
+export function openStorage(directory: string | undefined, options: DirectoryOptions): Promise<LogStore> {
+  if (directory !== undefined) return openDirectory(directory, options);
+  return openLog({
+    ...options,
+    batches: new MemoryBatchStore(),
+    slots: new MemorySlotFile(),
+    snapshots: new MemorySnapshotFiles(),
+    location: "memory",
+    mayCreate: true,
+  });
 }
 
 /**

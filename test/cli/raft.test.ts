@@ -1,0 +1,57 @@
+/** The examples in docs/guide/raft.md cover snapshots, restarts and the core. */
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { websocketNetwork } from "@quorate/transport";
+import { type Entry, startNode } from "quorate/raft";
+import { describe, expect, it } from "vitest";
+import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+
+const patiently = { timeout: 30_000 };
+const machine = {
+  apply({ kind }: Entry): void {
+    if (kind === "command") throw new Error("A bug.");
+  },
+};
+const freeAddress = async (): Promise<string> => `ws://127.0.0.1:${await freePortBlock(1)}`;
+
+describe("startNode of quorate/raft", () => {
+  it.each([
+    [{ memory: false }, "either dataDir or memory"],
+    [{ dataDir: "data" }, "either dataDir or memory"],
+    [{ id: "b" }, "must include this node"],
+    [{ listen: "ws://192.0.2.1:1" }, "can be reached from other machines"],
+    [{ secrets: "" }, "Unknown option secrets for startNode():"],
+  ])("rejects the options %j", async (given, message) => {
+    const options = { id: "a", peers: { a: "ws://127.0.0.1:1" }, machine, memory: true };
+    await expect(startNode({ ...options, ...given })).rejects.toThrow(message);
+  });
+
+  it("frees its port and directory if it fails to start, or fails later", async () => {
+    const a = await freeAddress();
+    const options = { id: "a", peers: { a }, machine, dataDir: temporaryDirectory() };
+    await expect(startNode({ ...options, peers: { a, "?": a } })).rejects.toThrow("not a valid node id");
+    await using node = await startNode(options);
+    await expect.poll(() => node.status().role, patiently).toBe("leader");
+    await expect(node.propose(Uint8Array.of(1))).rejects.toMatchObject({ outcome: "unknown" });
+    await expect(node.closed).rejects.toMatchObject({ code: "STATE_MACHINE_FAILED" });
+    await (await startNode({ ...options, machine: { apply() {} } })).close();
+  });
+
+  it("requires the secret, and adds a node that has it", async () => {
+    const common = { machine, memory: true, secret: "a secret of 16 characters" };
+    await using a = await startNode({ ...common, id: "a", peers: { a: await freeAddress() } });
+    await expect.poll(() => a.status().commitIndex, patiently).toBeGreaterThan(0);
+    const address = await freeAddress();
+    await using b = await startNode({
+      ...common,
+      id: "b",
+      peers: { b: address },
+      joins: a.status().clusterId,
+    });
+    await a.changeMembers([{ kind: "add", member: { id: b.member, address }, promotes: true }]);
+    await expect.poll(() => b.status().configuration?.voters, patiently).toHaveLength(2);
+    const waiting = { signal: new AbortController().signal, timeoutMs: patiently.timeout };
+    await expect(websocketNetwork().dial(address, { role: "peer" }, waiting)).rejects.toMatchObject({
+      code: "UNAUTHENTICATED",
+    });
+  });
+});
