@@ -33,18 +33,25 @@ export const membershipChange = union({
   demote: { member: idField },
   remove: { member: idField },
   move: { member: idField, endpoint: endpointField },
-  /** Like `remove`, but the node joins again if it keeps running or restarts. */
   leave: { member: idField },
   setTargetVoters: { count: nonNegative },
-  /**
-   * Announces that the member is about to stop. If the member is a voter, it exchanges roles with a healthy spare. A
-   * node sends this change when it closes. It cannot be combined with other changes.
-   */
   handOver: { member: idField },
 });
 
 /** `member` is a node id. If two members share that id, `member` must include the incarnation. */
-export type MembershipChange = ValueOf<typeof membershipChange>;
+export type MembershipChange =
+  | { readonly kind: "promote"; readonly member: string }
+  | { readonly kind: "demote"; readonly member: string }
+  | { readonly kind: "remove"; readonly member: string }
+  | { readonly kind: "move"; readonly member: string; readonly endpoint: string }
+  /** Like `remove`, but the node joins again if it keeps running or restarts. */
+  | { readonly kind: "leave"; readonly member: string }
+  | { readonly kind: "setTargetVoters"; readonly count: number }
+  /**
+   * Announces that the member is about to stop. If the member is a voter, it exchanges roles with a healthy spare. A
+   * node sends this change when it closes. It cannot be combined with other changes.
+   */
+  | { readonly kind: "handOver"; readonly member: string };
 
 const reportedMember = struct({ id: idField, endpoint: endpointField });
 export type ReportedMember = ValueOf<typeof reportedMember>;

@@ -42,7 +42,7 @@ import { queueRequests } from "./queue.ts";
 import { watchRequests } from "./watch.ts";
 
 const consistency = oneOf(["linearizable", "local"]);
-export type Consistency = ValueOf<typeof consistency>;
+export type Consistency = "linearizable" | "local";
 
 const limit = integer(1, maxListLimit);
 

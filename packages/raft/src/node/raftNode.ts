@@ -3,7 +3,6 @@
 import type { Latencies } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
-import type { Progress } from "../core/progress.ts";
 import type {
   Configuration,
   ConfigurationAt,
@@ -77,7 +76,7 @@ export interface PeerStatus {
   /** The highest index that the peer has acknowledged as durable. Known to the leader only. */
   readonly matchIndex: Index | undefined;
   /** The replication mode. Known to the leader only. */
-  readonly mode: Progress["mode"] | undefined;
+  readonly mode: "probe" | "replicate" | "snapshot" | undefined;
   /** Progress of the snapshot that is being sent to the peer. */
   readonly snapshot:
     | { readonly index: Index; readonly sentBytes: number; readonly bytes: number }

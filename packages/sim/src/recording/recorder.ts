@@ -23,7 +23,6 @@ import {
   stateColumns,
   type Table,
 } from "../viewer/browser/recording.ts";
-import type { RunObserver } from "../world/trace.ts";
 import type { World } from "../world.ts";
 
 /** A recording with this number of events produces about 10 MB of HTML. */
@@ -50,7 +49,7 @@ type StateRow = Record<StateColumn, number>;
  * If the recording exceeds `maxEvents`, its older half is dropped. The newest events matter most, because a violation
  * ends the run.
  */
-export class RunRecorder implements RunObserver {
+export class RunRecorder {
   /** The steps of the application, if the run has one. @internal */
   steps: readonly RecordedStep[] | undefined;
   private readonly maxEvents: number;
@@ -84,7 +83,7 @@ export class RunRecorder implements RunObserver {
     this.strings = new Strings(maxEvents);
   }
 
-  /** Attaches the recorder to a run. Call this method once, before the first event. */
+  /** Attaches the recorder to a run. Call this method once, before the first event. @internal */
   attach(run: Recordable): void {
     if (this.run !== undefined)
       throw invalidOptions("A recorder can record only one run. Create another one.");
@@ -94,6 +93,7 @@ export class RunRecorder implements RunObserver {
     run.world.trace.observer = this;
   }
 
+  /** @internal */
   stepped(node: string, state: RaftState, event?: Event): void {
     if (this.hasMessages && event?.kind === "received") this.arrived(event.from, node, event.message);
     const at = this.nodeAt(node);
@@ -115,6 +115,7 @@ export class RunRecorder implements RunObserver {
     this.bound();
   }
 
+  /** @internal */
   sent(from: string, to: string, message: PeerMessage): void {
     const kind = this.hasMessages ? kindOf(message) : -1;
     if (kind < 0) return;
@@ -132,6 +133,7 @@ export class RunRecorder implements RunObserver {
     this.bound();
   }
 
+  /** @internal */
   began(kind: IntervalKind, node: string, other?: string): void {
     const key = `${kind} ${node} ${other ?? ""}`;
     if (![node, other ?? node].every((name) => this.nodes.includes(name))) return;
@@ -147,6 +149,7 @@ export class RunRecorder implements RunObserver {
     this.open.set(key, row);
   }
 
+  /** @internal */
   ended(kind: IntervalKind, node: string, other?: string): void {
     const key = `${kind} ${node} ${other ?? ""}`;
     const row = this.open.get(key);
@@ -155,10 +158,12 @@ export class RunRecorder implements RunObserver {
     this.intervals.set(row, "endMs", this.nowMs);
   }
 
+  /** @internal */
   faulted(fault: Omit<RecordedFault, "atMs">): void {
     this.faults.push({ atMs: this.nowMs, ...fault });
   }
 
+  /** @internal */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void {
     const row = this.operations.add({
       startMs: this.nowMs,
@@ -376,6 +381,7 @@ interface Waiting {
 class PendingMessages {
   private readonly waiting = new Map<string, Waiting>();
 
+  /** @internal */
   sent(key: string, row: number): void {
     const known = this.waiting.get(key);
     if (known === undefined) {
