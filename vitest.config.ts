@@ -19,7 +19,7 @@ const common = {
 
 /** Long simulations, exhaustive searches, mutants, and tests that depend on real timers. */
 const slow = [
-  "test/{arguments,explorer,mutants,raft/specification,sim/recipes,sim/seeds}/*.test.ts",
+  "test/{api,arguments,explorer,mutants,raft/specification,sim/recipes,sim/seeds}/*.test.ts",
   "test/sim/{determinism,liveness,livenessMutants,networkFaults,oracle,processFaults,viewer}.test.ts",
   "test/sim/cluster/{autopilot,directories,membership,oneCluster,powerCuts,restoredCluster,sessions}.test.ts",
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
