@@ -1,9 +1,8 @@
-/** The public interface of a node, as returned by `startNode`. */
+/** The interface of a node, as returned by `startNode`. */
 
 import type { Latencies } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
-import type { Progress } from "../core/progress.ts";
 import type {
   Configuration,
   ConfigurationAt,
@@ -77,7 +76,7 @@ export interface PeerStatus {
   /** The highest index that the peer has acknowledged as durable. Known to the leader only. */
   readonly matchIndex: Index | undefined;
   /** The replication mode. Known to the leader only. */
-  readonly mode: Progress["mode"] | undefined;
+  readonly mode: "probe" | "replicate" | "snapshot" | undefined;
   /** Progress of the snapshot that is being sent to the peer. */
   readonly snapshot:
     | { readonly index: Index; readonly sentBytes: number; readonly bytes: number }
@@ -117,16 +116,35 @@ export interface JoinProgress {
 }
 
 /** A node's local status, as plain data. */
-export interface NodeStatus {
+export interface RaftStatus {
   readonly member: MemberId;
-  /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
-  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
   /**
    * Why the node is not ready, or undefined if it is. Once a restarted node is ready, an operator may stop the next
    * node. All readiness checks report this value.
    */
   readonly notReadyReason: string | undefined;
   readonly clusterId: string | undefined;
+  readonly role: Role;
+  readonly term: Term;
+  readonly leader: MemberId | undefined;
+  /** The leader's advertised address. */
+  readonly leaderAddress: string | undefined;
+  readonly commitIndex: Index;
+  readonly appliedIndex: Index;
+  readonly lastIndex: Index;
+  /** The newest snapshot, if any. */
+  readonly snapshot: SnapshotStatus | undefined;
+  readonly configuration: Configuration | undefined;
+  /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
+  readonly configurationIndex: Index;
+  /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
+  readonly warnings: readonly string[];
+}
+
+/** A node's local status, with its peers and its disk. */
+export interface NodeStatus extends RaftStatus {
+  /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
+  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
   /**
    * `client`: the cluster has enough members, so this node holds no data. `none`: the node is waiting to
    * bootstrap or join, or it was removed.
@@ -136,24 +154,11 @@ export interface NodeStatus {
   readonly discovered: readonly PeerAddress[];
   /** The number of voters that bootstrapped the cluster, or 0 if that number is unknown. */
   readonly initialVoters: number;
-  readonly role: Role;
-  readonly term: Term;
-  readonly leader: MemberId | undefined;
-  /** The leader's advertised address. */
-  readonly leaderAddress: string | undefined;
   /** Address of the candidate that this node voted for in this term. Set only while no leader is known. */
   readonly candidateAddress: string | undefined;
-  readonly commitIndex: Index;
-  readonly appliedIndex: Index;
-  readonly lastIndex: Index;
   readonly durableIndex: Index;
   /** The log begins after this entry. */
   readonly compactedIndex: Index;
-  /** The newest snapshot, if any. */
-  readonly snapshot: SnapshotStatus | undefined;
-  readonly configuration: Configuration | undefined;
-  /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
-  readonly configurationIndex: Index;
   /**
    * Index of the committed entry that removed this node. A later entry, not yet received, may add the node
    * again.
@@ -165,8 +170,6 @@ export interface NodeStatus {
   /** Undefined if the node has no disk, or has not measured it. */
   readonly disk: DiskStatus | undefined;
   readonly peers: readonly PeerStatus[];
-  /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
-  readonly warnings: readonly string[];
 }
 
 /** The events that `RaftNode.observe` reports. */
@@ -190,8 +193,57 @@ export type NodeEvent =
   | { readonly kind: "peerConnected"; readonly peer: NodeId }
   | { readonly kind: "peerLost"; readonly peer: NodeId; readonly reason: string };
 
-export interface RaftNode<Result> {
+/** The part of a node that `quorate/raft` makes public. */
+export interface RaftRequests<Result> {
   readonly member: MemberId;
+  /**
+   * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
+   * afterwards.
+   *
+   * If the command was not accepted, rejects with `NOT_LEADER`, `OVERLOADED`, `TOO_LARGE` or `UNAVAILABLE`.
+   * If its entry was overwritten, rejects with `UNAVAILABLE`. These errors have outcome `none`.
+   *
+   * While the command is in flight, the call can also reject with `UNAVAILABLE` (leadership lost),
+   * `CLOSED` or `ABORTED`. These errors have outcome `unknown`.
+   */
+  propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
+  /**
+   * Resolves once this node has applied all entries that were committed before the call. Reading the state
+   * machine at that point is linearizable. Calls that pass no signal are batched, and all calls in a batch return the
+   * same promise.
+   *
+   * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
+   * `ABORTED`.
+   */
+  readIndex(options?: WaitOptions): Promise<ReadPoint>;
+  /**
+   * Applies all `changes` atomically and resolves with the committed configuration. A new voter starts as a
+   * learner and is promoted later, once it has caught up.
+   *
+   * Rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or `ABORTED`. The
+   * last three can have the outcome `unknown`. With `ifIndex`, the call is safe to repeat.
+   */
+  changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
+  /**
+   * Transfers leadership to another voter and resolves when the new leader is known (Dissertation §3.10).
+   * Writes wait during the transfer.
+   *
+   * Rejects with `NOT_LEADER`, `INVALID_ARGUMENT` (the target is not a voter), `TRANSFER_FAILED` (there is no other
+   * voter, or no voter took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`.
+   */
+  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
+  /**
+   * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the
+   * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
+   */
+  observe(listener: (event: NodeEvent) => void): () => void;
+  /** Resolves after `close`. Rejects with the cause if the node stops because of a failure. */
+  readonly closed: Promise<void>;
+  /** Transfers leadership, rejects pending requests, and closes the transport and the log. Idempotent. */
+  close(): Promise<void>;
+}
+
+export interface RaftNode<Result> extends RaftRequests<Result> {
   /**
    * A scheduler that limits how long work runs in each turn of the event loop. The limit prevents the work from
    * delaying heartbeats long enough to cause an election.
@@ -210,43 +262,6 @@ export interface RaftNode<Result> {
    */
   lowDisks(): readonly LowDisk[];
   /**
-   * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
-   * afterwards.
-   *
-   * If the command was not accepted, rejects with `NOT_LEADER`, `OVERLOADED`, `TOO_LARGE` or `UNAVAILABLE`.
-   * If its entry was overwritten, rejects with `PROPOSAL_DROPPED`. These errors have outcome `none`.
-   *
-   * While the command is in flight, the call can also reject with `PROPOSAL_DROPPED` (leadership lost),
-   * `CLOSED` or `ABORTED`. These errors have outcome `unknown`.
-   */
-  propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
-  /**
-   * Resolves once this node has applied all entries that were committed before the call. Reading the state
-   * machine at that point is linearizable. Calls that pass no signal are batched, and all calls in a batch return the
-   * same promise.
-   *
-   * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
-   * `ABORTED`.
-   */
-  readIndex(options?: WaitOptions): Promise<ReadPoint>;
-  /**
-   * Applies all `changes` atomically and resolves with the committed configuration. A new voter starts as a
-   * learner and is promoted later, once it has caught up.
-   *
-   * If the call rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED`, the changes
-   * were not applied. If it rejects with `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED`, the outcome is unknown. With
-   * `ifIndex`, the call is safe to repeat.
-   */
-  changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
-  /**
-   * Transfers leadership to another voter and resolves when the new leader is known (Dissertation §3.10).
-   * Writes wait during the transfer.
-   *
-   * Rejects with `NOT_LEADER`, `INVALID_ARGUMENT` (the target is not a voter), `TRANSFER_FAILED` (there is no other
-   * voter, or no voter took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`.
-   */
-  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
-  /**
    * If this node is the leader, transfers leadership and waits until the new leader serves requests. Takes at
    * most one election timeout and never rejects.
    *
@@ -260,15 +275,6 @@ export interface RaftNode<Result> {
    */
   joining(progress: JoinProgress): void;
   status(): NodeStatus;
-  /**
-   * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the
-   * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
-   */
-  observe(listener: (event: NodeEvent) => void): () => void;
-  /** Resolves after `close`. Rejects with the cause if the node stops because of a failure. */
-  readonly closed: Promise<void>;
-  /** Transfers leadership, rejects pending requests, and closes the transport and the log. Idempotent. */
-  close(): Promise<void>;
 }
 
 export type SnapshotEvent =

@@ -5,6 +5,7 @@
  * To create a new directory, the node writes the identity file, writes the superblock, syncs the directory, and then
  * creates the LevelDB database. With this order, the node can recover from a crash at any point.
  */
+
 import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import {
@@ -19,6 +20,7 @@ import {
 } from "@quorate/base";
 import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
 import { decodeSlots } from "../log/superblock.ts";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory.ts";
 import { initialSlots, openLog } from "../recovery/open.ts";
 import {
   createDirectory,
@@ -67,7 +69,7 @@ export interface DirectoryOptions {
 /**
  * Opens the data directory of node `nodeId`, and creates it if necessary. Rejects with:
  *
- * - `DIRECTORY_IN_USE` if the directory is already open.
+ * - `IN_USE` if the directory is already open.
  * - `WRONG_DIRECTORY` if the directory belongs to another node or has an unsupported format.
  * - `UNSUPPORTED_VERSION` if the data needs a version above `supportedVersion`.
  * - `DATA_LOST` if the term or vote may have been lost.
@@ -77,13 +79,26 @@ export async function openDirectory(directory: string, options: DirectoryOptions
   return lockAndRun(directory, (layout, unlock) => openLocked(layout, unlock, options));
 }
 
+/** Opens `directory`, or a new log in memory if it is undefined. */
+export function openStorage(directory: string | undefined, options: DirectoryOptions): Promise<LogStore> {
+  if (directory !== undefined) return openDirectory(directory, options);
+  return openLog({
+    ...options,
+    batches: new MemoryBatchStore(),
+    slots: new MemorySlotFile(),
+    snapshots: new MemorySnapshotFiles(),
+    location: "memory",
+    mayCreate: true,
+  });
+}
+
 /**
  * Atomically replaces the data in `directory`. The directory can be a mount point, and does not have to exist yet.
  *
  * `build` writes a complete data directory at `staging`. If `archiveId` is set, the old data moves to the subdirectory
  * `before-<archiveId>` (see `archivePath`). If `archiveId` is not set, `directory` must be empty.
  *
- * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `DIRECTORY_IN_USE` or
+ * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `IN_USE` or
  * `STORAGE_FAILED`.
  */
 export async function replaceDirectory<Result>(
