@@ -62,7 +62,7 @@ const recipes: Calls<Q.Namespace> = {
   group: ["a"],
   barrier: ["a"],
   doubleBarrier: ["a", { parties: 1 }],
-  election: ["a", { healthCheck, zone: "a", preferredZones: ["a"] }],
+  election: ["a", { healthCheck, priority: 1 }],
   lock: ["a"],
   readWriteLock: ["a"],
   semaphore: ["a", { capacity: 1 }],

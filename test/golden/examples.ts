@@ -35,7 +35,6 @@ const lease = { name, term };
 const range = { from: "a", to: "b" };
 const consistency = "local";
 const limits = { historyRevisions: 10, historyBytes: 4_096, quotaBytes: 65_536 };
-const candidate = { preference: 2, version: "1", zone: "eu" };
 const stored = { key, value, format: "json" } as const;
 const body = { value, format: "json" } as const;
 const pair = { ...stored, createRevision: 3, modRevision: 4, version: 1 };
@@ -136,7 +135,7 @@ export const commandExamples = examples<Command>({
   ],
   acquireLease: [
     { ...acquire, wait: false, requestHandover: true, priority: -3 },
-    { ...acquire, wait: true, requestHandover: false, priority: 3, preempt: true, candidate },
+    { ...acquire, wait: true, requestHandover: false, priority: 3, preempt: true },
     {
       ...acquire,
       names: [name],
@@ -333,7 +332,7 @@ const report = {
   holders: 2,
   capacity: 3,
 } as const;
-const granted = { session, holder, priority: -3, state: "granted", ...candidate, term, fromMs: 10 } as const;
+const granted = { session, holder, priority: -3, state: "granted", term, fromMs: 10 } as const;
 
 export const responseExamples = examples<ResponseBody>({
   executed: results.map((result) => ({ result })),

@@ -35,7 +35,7 @@ describe("a client whose cluster is replaced", () => {
   it("lists its group member again, and its watcher sees no gap", async () => {
     const { client, replace } = await setUp();
     const group = client.group("api");
-    const member = await group.join({ id: "x", metadata: 1 });
+    const member = await group.join({ id: "x", data: 1 });
     const lists = group.watch()[Symbol.asyncIterator]();
     expect((await lists.next()).value).toHaveLength(1);
     const next = lists.next();
@@ -43,7 +43,7 @@ describe("a client whose cluster is replaced", () => {
     await second.lease.tryAcquire(member.lease.name);
     await expect.poll(() => second.group("api").members(), { timeout: 30_000 }).toHaveLength(1);
     await (await second.group("api").join({ id: "y" })).update(2);
-    expect((await next).value).toContainEqual(expect.objectContaining({ id: "x", metadata: 1 }));
+    expect((await next).value).toContainEqual(expect.objectContaining({ id: "x", data: 1 }));
     await lists.return?.();
   });
 

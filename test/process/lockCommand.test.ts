@@ -181,7 +181,7 @@ describe("quorate schedule", () => {
 
 describe("quorate group", () => {
   it("lists groups and their members", async () => {
-    await using _member = await contender.group("api").join({ id: "x", metadata: { port: 80 } });
+    await using _member = await contender.group("api").join({ id: "x", data: { port: 80 } });
     expect(await finished("group", "list")).toBe("0: NAME  MEMBERS\napi   1\n");
     expect(await finished("group", "show", "api")).toMatch(/^x +\d+ +{"port":80}$/m);
   });

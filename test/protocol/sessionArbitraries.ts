@@ -6,7 +6,6 @@ import type { Basics } from "./storeArbitraries.ts";
 type Acquire = CommandOf<"acquireLease">;
 
 const words = fc.stringMatching(/^[a-z/0-9]{0,12}$/);
-const candidacy = { preference: fc.nat(1_023), version: words, zone: words };
 const spans = {
   limit: fc.integer({ min: 1, max: 10_000 }),
   consistency: fc.constantFrom("linearizable" as const, "local" as const),
@@ -17,12 +16,11 @@ export const timesToLive = fc.oneof(
   fc.constant(Number.POSITIVE_INFINITY),
 );
 
-/** Generates acquires, with optional preemption and candidate attributes. */
+/** Generates acquires, with optional preemption. */
 export function eager(acquires: fc.Arbitrary<Acquire>): fc.Arbitrary<Acquire> {
-  return fc.tuple(acquires, fc.boolean(), fc.record(candidacy)).map(([acquire, preempt, candidate]) => ({
+  return fc.tuple(acquires, fc.boolean()).map(([acquire, preempt]) => ({
     ...acquire,
     ...(preempt ? { preempt } : {}),
-    ...(candidate.preference === 0 && candidate.version + candidate.zone === "" ? {} : { candidate }),
   }));
 }
 
@@ -55,7 +53,6 @@ export function sessionResponses({ naturals, counts }: Basics): fc.Arbitrary<Res
     fromMs: naturals,
     priority: fc.integer({ min: -2_147_483_647 }),
     state: fc.constantFrom("waiting" as const, "granted" as const, "held" as const, "ending" as const),
-    ...candidacy,
   });
   const page = { more: fc.boolean(), revision: naturals };
   return fc.oneof(

@@ -132,7 +132,7 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
   await using shards = cluster.shards("orders", { keys: ["eu", "us"], holder: "worker-1" });
   void shards.run(({ signal }) => once(signal, "abort"));
   await Promise.all([1, 2, 3].map((body) => cluster.queue("mail").send(body)));
-  await using _member = await cluster.group("api").join({ id: "api-1", metadata: { port: 8080 } });
+  await using _member = await cluster.group("api").join({ id: "api-1", data: { port: 8080 } });
   await page.keyboard.press("5");
   await shows(card("Schedules"), /invoices\s30 2 .*cron-1/s);
   await page.keyboard.press("6");

@@ -497,7 +497,7 @@ export const commandTable: readonly CommandSpec[] = [
       { usage: "list [PREFIX]", about: "List groups", options: ["limit", ...connection], example: "--json" },
       {
         usage: "show <NAME>",
-        about: "Show the members and their metadata",
+        about: "Show the members and their data",
         options: connection,
         example: "api",
       },

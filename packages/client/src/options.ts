@@ -148,15 +148,12 @@ const candidacy = {
   data,
   healthCheck: healthOptions,
   priority: anyNumber,
-  version: text,
-  zone: text,
   preempt: boolean,
 };
 const leasing = {
   ...timed,
   ...candidacy,
   ttlMs: anyNumber,
-  preference: anyNumber,
   requestHandover: boolean,
   lockDelayMs: anyNumber,
   progressMs: anyNumber,
@@ -250,8 +247,6 @@ export const clientOptions: OptionsByCall = {
     ttlMs: electionMs,
     renewDeadlineMs: electionMs,
     renewIntervalMs: electionMs,
-    strategy: oneOf(["fifo", "priority", "oldest-version"]),
-    preferredZones: listOf(text),
   }),
   "election.lead": optionSet<LeadOptions>({
     ...supervised,
@@ -337,7 +332,7 @@ export const clientOptions: OptionsByCall = {
   "group.join": optionSet<GroupJoinOptions>({
     ...timed,
     id: unchecked,
-    metadata: unchecked,
+    data: unchecked,
     healthCheck: healthOptions,
     holder: text,
     onError: callback,

@@ -132,9 +132,6 @@ export const maxLeaseDataBytes = 65_536;
 export const maxLockDelayMs = 3_600_000;
 /** Maximum `afterMs` of a break, which is how long the holder may keep renewing a lease that is being broken. */
 export const maxBreakAfterMs = 86_400_000;
-/** Maximum size of a candidate's `version` and of its `zone`. */
-export const maxCandidateLabelBytes = 64;
-export const maxPreference = 1_023;
 /** Maximum absolute value of a priority. */
 export const maxPriority = 2_147_483_647;
 /** Maximum sessions or leases per internal command. */

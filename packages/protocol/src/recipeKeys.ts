@@ -16,7 +16,7 @@ export function recipeKey(kind: string, name: string, part?: string): string {
 }
 
 /** The kinds of recipe whose keys hold the application's own data. */
-const dataKinds = ["checkpoint", "counter", "once", "queue"];
+const dataKinds = ["checkpoint", "once", "queue"];
 
 /** Returns the part of a full store's headroom that a write of `key` may use. Only a recipe's own records have one. */
 export function headroomShare(key: string): number {

@@ -172,14 +172,12 @@ describe("the queue", () => {
 });
 
 describe("a candidate", () => {
-  const candidate = { preference: 2, version: "1.2.3", zone: "eu-1" };
-
-  it("is ranked by preference, then by priority", () => {
+  it("is ranked by priority", () => {
     a.acquire("x");
-    b.acquire("x", { priority: 9 });
-    c.acquire("x", { priority: -1, candidate });
+    b.acquire("x", { priority: -9 });
+    c.acquire("x", { priority: -1 });
     const d = new TestSession(log);
-    d.acquire("x", { candidate: { ...candidate, zone: "eu-2" } });
+    d.acquire("x");
     const { candidates } = listCandidates(log.state, "x", 10);
     expect(candidates.map(({ session, state }) => [session, state])).toEqual([
       [a.id, "held"],
@@ -188,7 +186,6 @@ describe("a candidate", () => {
       [b.id, "waiting"],
     ]);
     expect(candidates[2]).toEqual({
-      ...candidate,
       term: 0,
       fromMs: 0,
       session: c.id,

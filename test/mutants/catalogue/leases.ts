@@ -70,7 +70,7 @@ export const leases: readonly Mutant[] = [
     name: "a waiter preempts a holder with a higher priority",
     source: "strategies are decided in the state machine",
     file: "packages/kv/src/machine/leases.ts",
-    find: "if (!grants.every((grant) => outranks(rank, grant))) return;",
+    find: "if (!grants.every((grant) => priority > grant.priority)) return;",
     replace: "",
     killedBy: machine,
     search: unsearched("simulated clients do not preempt"),

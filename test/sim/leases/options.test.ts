@@ -15,7 +15,7 @@ const refused: readonly (readonly [LeaseOptions, RegExp])[] = [
   [{ progressMs: notANumber }, /progressMs is NaN/],
   [{ lockDelayMs: notANumber }, /lockDelayMs is NaN/],
   [{ priority: notANumber }, /priority is NaN/],
-  [{ preference: 1.5 }, /preference is 1.5/],
+  [{ priority: 1.5 }, /priority is 1.5/],
   [{ timeoutMs: notANumber }, /timeoutMs is NaN/],
 ];
 

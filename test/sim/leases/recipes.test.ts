@@ -89,50 +89,31 @@ describe("an election", () => {
       await next;
     }));
 
-  it("asks the leader to hand over to a better candidate, by priority or by the oldest version", () =>
-    withLeases({ seed: 25 }, async ({ world, a, b, c }) => {
-      const strategy = "oldest-version";
-      const newer = await a.election("x", { ...fast, strategy, version: "1.10.0" }).campaign();
-      const newest = b.election("x", { ...fast, strategy, version: "2.0.0" }).campaign();
+  it("asks the leader to hand over only to a candidate that sets a higher priority, and lists the candidates", () =>
+    withLeases({ seed: 25 }, async ({ world, a, b, c, connect }) => {
+      const leader = await a.election("x", { ...fast, holder: "a", priority: -2 }).campaign();
+      const lower = b.election("x", { ...fast, holder: "b", priority: -3 }).campaign();
+      const plain = connect("d")
+        .election("x", { ...fast, holder: "d" })
+        .campaign();
+      await world.sleep(500);
+      expect(leader.handoverSignal.aborted).toBe(false);
+      const higher = c.election("x", { ...fast, holder: "c", priority: 1 }).campaign();
       await world.sleep(200);
-      expect(newer.handoverSignal.aborted).toBe(false);
-      const oldest = c.election("x", { ...fast, strategy, version: "1.9.3" }).campaign();
-      await world.sleep(200);
-      expect(newer.handoverSignal.aborted).toBe(true);
-      await newer.release();
-      const lease = await oldest;
-      await lease.release();
-      await newest;
-    }));
-
-  it("follows the preferred zones, and lists the candidates", () =>
-    withLeases({ seed: 29 }, async ({ world, a, b, c }) => {
-      const candidateAt = (at: number, zone: string, version: string) =>
-        [a, b, c][at]?.election("x", {
-          ...fast,
-          strategy: "oldest-version",
-          preferredZones: ["eu-1", "eu-2"],
-          holder: `c${at}`,
-          zone,
-          version,
-        });
-      const far = await candidateAt(0, "us-1", "1.0.0")!.campaign();
-      const second = candidateAt(1, "eu-2", "1.0.0")!.campaign();
-      const best = candidateAt(2, "eu-1", "2.0.0")!.campaign();
-      await world.sleep(200);
-      expect(far.handoverSignal.aborted).toBe(true);
-      const candidates = await candidateAt(0, "us-1", "1.0.0")!.candidates();
-      expect(
-        candidates.map(({ holder, zone, version, state }) => `${holder} ${zone} ${version} ${state}`),
-      ).toEqual(["c0 us-1 1.0.0 held", "c2 eu-1 2.0.0 waiting", "c1 eu-2 1.0.0 waiting"]);
-      await far.release();
-      await (await best).release();
-      await second;
+      expect(leader.handoverSignal.aborted).toBe(true);
+      const candidates = await a.election("x").candidates();
+      expect(candidates.map(({ holder, priority, state }) => `${holder} ${priority} ${state}`)).toEqual([
+        "a -2 held",
+        "c 1 waiting",
+        "d 0 waiting",
+        "b -3 waiting",
+      ]);
+      for (const lease of [leader, higher, plain, lower]) await (await lease).release();
     }));
 
   it("lets a better candidate preempt the leader", () =>
     withLeases({ seed: 30 }, async ({ world, a, b }) => {
-      const options = { ...fast, strategy: "priority", preempt: true } as const;
+      const options = { ...fast, preempt: true } as const;
       const leading = a
         .election("x", { ...options, priority: 1 })
         .lead((lease) => world.until(() => lease.status === "lost"), {
@@ -185,12 +166,7 @@ describe("an election", () => {
       /renewDeadlineMs \(10000\) must be greater than 1.2 × renewIntervalMs \(9000\)/,
     ],
     [{ renewIntervalMs: 0 }, /^renewIntervalMs .* is 0/],
-    [{ version: "1.2.3" }, /require the strategy/],
-    [{ strategy: "oldest-version", version: "1.2" }, /version is 1.2/],
-    [{ strategy: "youngest" }, /^strategy .* is "youngest"/],
-    [{ preferredZones: ["eu-1"] }, /requires the zone/],
-    [{ preferredZones: ["eu-1", "eu-1"], zone: "eu-1" }, /without duplicates/],
-    [{ preempt: true }, /preempt requires .* a strategy/],
+    [{ preempt: true }, /preempt requires the priority/],
   ])("rejects %j, as client-go would", (options, pattern) =>
     withLeases({ seed: 28 }, async ({ a }) => {
       expect(() => a.election("x", options as never)).toThrow(pattern);

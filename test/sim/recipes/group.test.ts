@@ -22,7 +22,7 @@ itUnderFaults(
         const healthCheck = { check: () => isHealthy(name), intervalMs: 200, failures: 2 };
         await using registration = await cluster
           .group<string>("api")
-          .join({ id: name, metadata: id, healthCheck, signal });
+          .join({ id: name, data: id, healthCheck, signal });
         joined.set(client, registration);
         while (!signal.aborted) {
           await sleep(500);
@@ -36,7 +36,7 @@ itUnderFaults(
         isHealthy = (name) => name !== "c3";
         await world.sleep(6_000);
         const expected = valid()
-          .map(([{ id: metadata }, { id, term }]) => ({ id, term, metadata }))
+          .map(([{ id: data }, { id, term }]) => ({ id, term, data }))
           .sort((a, b) => a.id.localeCompare(b.id));
         expect(expected.map(({ id }) => id)).toEqual(["c1", "c2"]);
         expect(await group.members()).toEqual(expected);
@@ -48,13 +48,13 @@ itUnderFaults(
 );
 
 describe("a group", () => {
-  it("registers a member again after a lost session, with its latest metadata", () =>
+  it("registers a member again after a lost session, with its latest data", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       const [a, b] = [world.connect("a", { sessionTtlMs: 1_500 }), world.connect("b")];
-      const member = await a.group("api").join({ id: "x", metadata: 1 });
+      const member = await a.group("api").join({ id: "x", data: 1 });
       const { term, signal } = member;
       await member.update(2);
-      expect(await b.group("api").members()).toEqual([{ id: "x", term, metadata: 2 }]);
+      expect(await b.group("api").members()).toEqual([{ id: "x", term, data: 2 }]);
       world.partition(["a"]);
       await world.sleep(3_000);
       expect(signal.aborted).toBe(true);
@@ -62,7 +62,7 @@ describe("a group", () => {
       await member.update(3);
       world.heal();
       await world.until(() => member.term > term);
-      expect(await b.group("api").members()).toMatchObject([{ metadata: 3 }]);
+      expect(await b.group("api").members()).toMatchObject([{ data: 3 }]);
       expect(await listGroups(b)).toEqual([{ name: "api", members: 1 }]);
       const text = prometheusText(a.metrics());
       expect(text).toContain(
@@ -102,7 +102,7 @@ describe("a group", () => {
   it("lists a member that waits for its lease again, but not after it has left", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       const [a, b] = [world.connect("a"), world.connect("b")];
-      const member = await a.group("api").join({ id: "x", metadata: 1 });
+      const member = await a.group("api").join({ id: "x", data: 1 });
       expect(await b.lease.get(member.lease.name)).toMatchObject({ holder: "a" });
       const taking = b.lease.acquire(member.lease.name);
       await world.sleep(500);
@@ -110,7 +110,7 @@ describe("a group", () => {
       await taking;
       await world.sleep(1_000);
       expect(() => member.check()).toThrow();
-      expect(await b.group("api").members()).toEqual([{ id: "x", term: member.term, metadata: 1 }]);
+      expect(await b.group("api").members()).toEqual([{ id: "x", term: member.term, data: 1 }]);
       await member.leave();
       expect(await b.group("api").members()).toEqual([]);
     }));
@@ -124,7 +124,7 @@ describe("a group", () => {
         [{ id: "x", timeoutMs: 500 }, "TIMED_OUT"],
         [{ id: "x#y" }, "INVALID_ARGUMENT"],
         [{ signal: AbortSignal.abort() }, "ABORTED"],
-        [{ metadata: "x".repeat(70_000) }, "TOO_LARGE"],
+        [{ data: "x".repeat(70_000) }, "TOO_LARGE"],
         [{ healthCheck: { check: () => true, failures: 0 } }, "INVALID_OPTIONS"],
       ] as const) {
         await expect(group.join(options)).rejects.toMatchObject({ code });

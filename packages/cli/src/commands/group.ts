@@ -10,7 +10,7 @@ import { connectionOptions, withCluster } from "./connection.ts";
 const memberColumns: Readonly<Record<string, (member: GroupMember) => unknown>> = {
   ID: ({ id }) => id,
   TERM: ({ term }) => term,
-  METADATA: ({ metadata }) => JSON.stringify(metadata) ?? "-",
+  DATA: ({ data }) => JSON.stringify(data) ?? "-",
 };
 
 export async function runGroup(positionals: readonly string[], options: ParsedOptions): Promise<number> {

@@ -121,15 +121,13 @@ async function list(cluster: Cluster, prefix: string, options: ParsedOptions): P
 }
 
 function candidateLines(candidates: readonly LeaseCandidate[]): readonly string[] {
-  const rows = candidates.map(({ holder, state, priority, version, zone, session }) => [
+  const rows = candidates.map(({ holder, state, priority, session }) => [
     holder === "" ? "-" : holder,
     state,
     String(priority),
-    version === "" ? "-" : version,
-    zone === "" ? "-" : zone,
     String(session),
   ]);
-  return textTable(["CANDIDATE", "STATE", "PRIORITY", "VERSION", "ZONE", "SESSION"], rows);
+  return textTable(["CANDIDATE", "STATE", "PRIORITY", "SESSION"], rows);
 }
 
 function historyLines(history: readonly LeaseGrant[]): readonly string[] {

@@ -224,7 +224,7 @@ export interface Namespace {
   /** Inspects or triggers a schedule without running its job in this process. */
   schedule(name: string): ScheduleControl;
   /** Returns a group for membership and service discovery. */
-  group<Metadata extends Json = Json>(name: string): Group<Metadata>;
+  group<Data extends Json = Json>(name: string): Group<Data>;
   barrier(name: string): Barrier;
   doubleBarrier(name: string, options: DoubleBarrierOptions): DoubleBarrier;
   /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS` if an option is invalid. */

@@ -1,26 +1,26 @@
 import type { HealthCheck, Lease, LeaseCheck } from "./lease.ts";
 import type { Json, RequestOptions } from "./types.ts";
 
-export interface GroupMember<Metadata = unknown> {
+export interface GroupMember<Data = unknown> {
   readonly id: string;
   /** The fencing token of the registration. It increases each time a member registers with this id. */
   readonly term: number;
-  /** Undefined if the member has no metadata. The type is not checked at run time. */
-  readonly metadata: Metadata;
+  /** Undefined if the member has no data. The type is not checked at run time. */
+  readonly data: Data;
 }
 
 /**
  * `timeoutMs` limits the wait for the first registration. By default, there is no limit. Aborting `signal` cancels the
  * wait. If the member has already joined, aborting `signal` removes the member from the group.
  */
-export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
+export interface GroupJoinOptions<Data = Json> extends RequestOptions {
   /**
    * The member's id. It has at most 240 bytes and must not contain `#`. If the id is in use, `join` waits until it is
    * free. Default: a random id.
    */
   readonly id?: string;
   /** JSON of at most 64 KiB, such as the member's address. */
-  readonly metadata?: Metadata;
+  readonly data?: Data;
   /** The member is registered only while this check passes. */
   readonly healthCheck?: HealthCheck;
   /** A human-readable name for this process, at most 256 bytes. Default: `HOST/PID`. */
@@ -34,7 +34,7 @@ export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
  * as soon as possible. A healthy member stays listed while it waits for its lease again. The registration prevents the
  * Node.js process from exiting.
  */
-export interface Registration<Metadata = Json> extends AsyncDisposable {
+export interface Registration<Data = Json> extends AsyncDisposable {
   readonly id: string;
   /** The lease of the latest registration. */
   readonly lease: Lease;
@@ -44,8 +44,8 @@ export interface Registration<Metadata = Json> extends AsyncDisposable {
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` while the member does not hold its lease. */
   check(): LeaseCheck;
-  /** Replaces the metadata. If the member is not registered, the next registration publishes the new value. */
-  update(metadata: Metadata, options?: RequestOptions): Promise<void>;
+  /** Replaces the data. If the member is not registered, the next registration publishes the new value. */
+  update(data: Data, options?: RequestOptions): Promise<void>;
   /**
    * Leaves the group and waits for the cluster to confirm. If the call fails, the removal continues in the background.
    * Idempotent.
@@ -62,12 +62,12 @@ export interface GroupWatchOptions {
 }
 
 /** The live instances of a service. A member that dies is removed within its client's `sessionTtlMs`. */
-export interface Group<Metadata = Json> {
+export interface Group<Data = Json> {
   readonly name: string;
   /** Resolves when the member is registered for the first time. */
-  join(options?: GroupJoinOptions<Metadata>): Promise<Registration<Metadata>>;
+  join(options?: GroupJoinOptions<Data>): Promise<Registration<Data>>;
   /** Returns the members, sorted by id. The read is linearizable. */
-  members(options?: RequestOptions): Promise<readonly GroupMember<Metadata>[]>;
+  members(options?: RequestOptions): Promise<readonly GroupMember<Data>[]>;
   /** Yields the members now and after each change, until `signal` aborts. Rapid changes may be coalesced. */
-  watch(options?: GroupWatchOptions): AsyncIterable<readonly GroupMember<Metadata>[]>;
+  watch(options?: GroupWatchOptions): AsyncIterable<readonly GroupMember<Data>[]>;
 }

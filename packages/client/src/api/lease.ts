@@ -52,8 +52,6 @@ export interface LeaseOptions extends RequestOptions {
    * Default: 0.
    */
   readonly priority?: number;
-  /** An integer from 0 to 1,023 that is compared before `priority`. Higher values are served first. Default: 0. */
-  readonly preference?: number;
   /** Asks a lower-ranked holder to release the lease. Default: false. */
   readonly requestHandover?: boolean;
   /**
@@ -61,10 +59,6 @@ export interface LeaseOptions extends RequestOptions {
    * lease with reason `preempted`. Default: false.
    */
   readonly preempt?: boolean;
-  /** A version label that `candidates()` shows. At most 64 bytes. Default: "". */
-  readonly version?: string;
-  /** A zone label that `candidates()` shows. At most 64 bytes. Default: "". */
-  readonly zone?: string | undefined;
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
   /**
@@ -238,10 +232,7 @@ export interface LeaseCandidate {
   readonly fromMs: number | null;
   readonly holder: string;
   readonly session: number;
-  readonly preference: number;
   readonly priority: number;
-  readonly version: string;
-  readonly zone: string;
 }
 
 export interface BreakOptions extends RequestOptions {

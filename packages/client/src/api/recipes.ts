@@ -60,21 +60,10 @@ export interface ElectionOptions {
   /** Data that any client can read while this candidate is the leader. */
   readonly data?: Value;
   /**
-   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. A candidate that
-   * outranks the leader by priority, version or zone (see `preferredZones`) asks the leader to hand over.
+   * An integer. The candidate with the highest priority leads next, and equal ones lead in order of arrival. If this
+   * option is set, the candidate also asks a leader of lower priority to hand over. Default: 0, without that request.
    */
-  readonly strategy?: "fifo" | "priority" | "oldest-version";
-  /** An integer for the `priority` strategy. The highest value wins. */
   readonly priority?: number;
-  /** The version for the `oldest-version` strategy, as `major.minor.patch`. The maximum is 1023.1023.2047. */
-  readonly version?: string;
-  /** The zone that this candidate runs in, at most 64 bytes. */
-  readonly zone?: string;
-  /**
-   * Zones in order of preference. All candidates must use the same list. Candidates are ranked by zone first,
-   * then by strategy. By default, zones are ignored.
-   */
-  readonly preferredZones?: readonly string[];
   /** Forces a lower-ranked leader to step down within `ttlMs`, with reason `preempted`. Default: false. */
   readonly preempt?: boolean;
 }

@@ -4,19 +4,15 @@ import { hostname } from "node:os";
 import { invalidArgument, QuorateError } from "@quorate/base";
 import {
   type ByteString,
-  type Candidacy,
   type Command,
   emptySessionTtlMs,
-  isPlainCandidacy,
   isSessionTtl,
-  maxCandidateLabelBytes,
   maxHolderBytes,
   maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
   maxLockDelayMs,
   maxNamesPerAcquire,
-  maxPreference,
   maxPriority,
   maxSessionTtlMs,
   utf8ByteString,
@@ -156,7 +152,6 @@ function commandOf(
     format,
     lockDelayMs,
     ...(preempt ? { preempt } : {}),
-    ...candidateOf(options),
     ...sharingOf(names, options),
   };
 }
@@ -177,26 +172,9 @@ function sharingOf(names: readonly ByteString[], options: AcquireOptions): { rea
 
 /** Returns the plan for downgrading the exclusive grant of `term` to a read lock. The read lock has no data. */
 export function downgradePlan(plan: AcquirePlan, term: number): AcquirePlan {
-  const { holder, priority, candidate } = plan.command;
+  const { holder, priority } = plan.command;
   const shared = commandOf(plan.names, { capacity: maxLeaseCapacity, priority }, false);
-  return { ...plan, command: { ...shared, holder, ...(candidate && { candidate }), downgrades: term } };
-}
-
-/** Omits `candidate` if all its fields have their default values. */
-function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions): {
-  readonly candidate?: Candidacy;
-} {
-  if (!Number.isSafeInteger(preference))
-    throw invalidArgument(`preference is ${preference}; it must be an integer.`);
-  requireNumber("preference", preference, 0, maxPreference);
-  const candidate = { preference, version: encodeLabel("version", version), zone: encodeLabel("zone", zone) };
-  return isPlainCandidacy(candidate) ? {} : { candidate };
-}
-
-function encodeLabel(label: string, text: string): ByteString {
-  const bytes = utf8ByteString(text);
-  if (bytes !== undefined && bytes.length <= maxCandidateLabelBytes) return bytes;
-  throw invalidArgument(`The ${label} must be text of at most ${maxCandidateLabelBytes} bytes.`);
+  return { ...plan, command: { ...shared, holder, downgrades: term } };
 }
 
 export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<typeof encodeValue> {

@@ -249,14 +249,12 @@ async function candidates(
   return response.candidates.map(candidateOf);
 }
 
-function candidateOf({ holder, version, zone, term, fromMs, ...rest }: CandidateReport): LeaseCandidate {
+function candidateOf({ holder, term, fromMs, ...rest }: CandidateReport): LeaseCandidate {
   return {
     ...rest,
     term: term === 0 ? null : term,
     fromMs: term === 0 ? null : fromMs,
     holder: textOfByteString(holder),
-    version: textOfByteString(version),
-    zone: textOfByteString(zone),
   };
 }
 

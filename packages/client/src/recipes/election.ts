@@ -1,13 +1,6 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import {
-  AbortScope,
-  afterEffect,
-  invalidOptions,
-  QuorateError,
-  requireFunction,
-  unreachable,
-} from "@quorate/base";
+import { AbortScope, afterEffect, invalidOptions, QuorateError, requireFunction } from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import { HealthMonitor } from "../healthCheck.ts";
@@ -179,7 +172,6 @@ function aggregateMessage(name: string, errors: readonly unknown[]): string {
   return `Multiple errors occurred in election ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
 }
 
-const maxZones = 1_000;
 /** The `JitterFactor` of client-go. */
 const jitterFactor = 1.2;
 
@@ -198,67 +190,17 @@ function electionLease(
       `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × renewIntervalMs (${renewIntervalMs})`,
     );
   }
-  const { holder, data, zone, healthCheck, preempt = false } = options;
-  const rank = { ...rankOf(options), ...zoneRankOf(options) };
-  if (preempt && rank.requestHandover !== true)
-    throw invalidOptions('preempt requires preferredZones or a strategy other than "fifo"');
+  const { holder, data, priority, healthCheck, preempt = false } = options;
+  if (preempt && priority === undefined) throw invalidOptions("preempt requires the priority option");
   return {
     ttlMs,
     renewDeadlineMs,
     renewIntervalMs,
-    ...rank,
-    ...(preempt ? { preempt: true } : {}),
-    zone,
+    ...(priority === undefined ? {} : { priority, requestHandover: true, preempt }),
     holder,
     healthCheck,
     data,
   };
-}
-
-type Rank = Pick<LeaseOptions, "preference" | "priority" | "requestHandover" | "version">;
-
-function zoneRankOf({ zone, preferredZones }: ElectionOptions): Rank {
-  if (preferredZones === undefined) return {};
-  if (zone === undefined) throw invalidOptions("preferredZones requires the zone option");
-  if (new Set(preferredZones).size < preferredZones.length || preferredZones.length > maxZones)
-    throw invalidOptions(`preferredZones must list at most ${maxZones} zones, without duplicates`);
-  const at = preferredZones.indexOf(zone);
-  return { preference: at < 0 ? 0 : preferredZones.length - at, requestHandover: true };
-}
-
-function rankOf(options: ElectionOptions): Rank {
-  const { strategy = "fifo", priority, version } = options;
-  switch (strategy) {
-    case "fifo":
-      if (priority === undefined && version === undefined) return {};
-      throw invalidOptions('priority and version require the strategy "priority" or "oldest-version"');
-    case "priority":
-      return { priority: priority ?? 0, requestHandover: true };
-    case "oldest-version":
-      return {
-        priority: -versionNumber(version),
-        requestHandover: true,
-        ...(version === undefined ? {} : { version }),
-      };
-    default:
-      return unreachable(strategy);
-  }
-}
-
-/** Maps a version to an integer, so that a newer version has a larger integer. */
-function versionNumber(version: string | undefined): number {
-  const parts =
-    /^(\d+)\.(\d+)\.(\d+)$/
-      .exec(version ?? "")
-      ?.slice(1)
-      .map(Number) ?? [];
-  const [major = -1, minor = -1, patch = -1] = parts;
-  if (major < 0 || major > 1_023 || minor > 1_023 || patch > 2_047) {
-    throw invalidOptions(
-      `The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`,
-    );
-  }
-  return (major * 1_024 + minor) * 2_048 + patch;
 }
 
 interface NewLeaders {

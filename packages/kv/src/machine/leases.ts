@@ -13,7 +13,6 @@ import {
   maxLeaseCapacity,
   maxLeases,
   maxWaitersPerName,
-  plainCandidacy,
   type TimerProgress,
 } from "@quorate/protocol";
 import { shareRefusal } from "./accounts.ts";
@@ -32,15 +31,7 @@ import {
 import { bytesOfAcquisition, leaseQuotaRefusal } from "./limits.ts";
 import { endIfUnused } from "./sessions.ts";
 import type { ApplyContext, Handlers, SessionState } from "./state.ts";
-import {
-  type Acquisition,
-  grantOf,
-  isSame,
-  type LeaseState,
-  mutableSession,
-  outranks,
-  type Rank,
-} from "./state.ts";
+import { type Acquisition, grantOf, isSame, type LeaseState, mutableSession } from "./state.ts";
 
 type Acquire = CommandOf<"acquireLease">;
 type Describe = CommandOf<"updateLease">;
@@ -78,7 +69,7 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
   if (sender === undefined) return sessionNeeded;
   const leases = command.names.map((name) => leaseOf(context.state, name));
   const acquisition = acquisitionOf(sender, command, leases);
-  const { names, priority, candidate, capacity } = acquisition;
+  const { names, priority, capacity } = acquisition;
   if (command.downgrades !== undefined) return downgrade(context, acquisition, command.downgrades);
   const reason = limitProblem(context, sender.session, leases) ?? tooManyHolders(command, leases);
   if (reason !== undefined) return { kind: "refused", reason };
@@ -96,19 +87,18 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
     return { kind: "leaseGranted", term: context.state.revision };
   }
   enqueue(context, acquisition);
-  const rank = { priority, candidate };
-  if (command.preempt === true) preempt(context, names, rank);
+  if (command.preempt === true) preempt(context, names, priority);
   settleQueues(context);
   const { term } = sender.session.acquisitions.get(sender.sequence) as Acquisition;
   if (term > 0) return { kind: "leaseGranted", term };
   if (command.requestHandover) {
-    for (const grant of grantsOf(context, names)) if (outranks(rank, grant)) markHandover(context, grant);
+    for (const grant of grantsOf(context, names)) if (priority > grant.priority) markHandover(context, grant);
   }
   return queued(context, acquisition);
 }
 
 function acquisitionOf(sender: Sender, command: Acquire, leases: readonly LeaseState[]): Acquisition {
-  const { names, priority, holder, data, format, lockDelayMs, candidate = plainCandidacy } = command;
+  const { names, priority, holder, data, format, lockDelayMs } = command;
   let ticket = 0;
   for (const { queue } of leases) for (const waiter of queue) ticket = Math.max(ticket, waiter.ticket + 1);
   return {
@@ -118,7 +108,6 @@ function acquisitionOf(sender: Sender, command: Acquire, leases: readonly LeaseS
     ticket,
     names,
     priority,
-    candidate,
     holder,
     data,
     format,
@@ -302,12 +291,12 @@ function grantsOf({ state }: ApplyContext, names: Acquire["names"]): ReadonlySet
 }
 
 /**
- * Preempts the holders of the leases in `names`, but only if `rank` outranks every holder. Preempting only some holders
+ * Preempts the holders of the leases in `names`, but only if `priority` exceeds all of theirs. Preempting only some holders
  * would not lead to a grant.
  */
-function preempt(context: ApplyContext, names: Acquire["names"], rank: Rank): void {
+function preempt(context: ApplyContext, names: Acquire["names"], priority: number): void {
   const grants = [...grantsOf(context, names)];
-  if (!grants.every((grant) => outranks(rank, grant))) return;
+  if (!grants.every((grant) => priority > grant.priority)) return;
   for (const grant of grants) {
     // An unclaimed grant can end immediately, because no client is using it.
     if (!grant.claimed) drop(context, grant, "unclaimed");

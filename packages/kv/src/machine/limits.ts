@@ -48,8 +48,8 @@ function defaultHistoryBytes({ quotaBytes }: StoreLimits): number {
 }
 
 /** Returns the bytes that a grant or a waiter counts towards the quota. */
-export function bytesOfAcquisition({ names, holder, data, candidate }: Acquisition): number {
-  const fields = holder.length + data.length + candidate.version.length + candidate.zone.length;
+export function bytesOfAcquisition({ names, holder, data }: Acquisition): number {
+  const fields = holder.length + data.length;
   return names.reduce((sum, name) => sum + bytesOfName(name), leaseOverheadBytes + fields);
 }
 

@@ -164,9 +164,9 @@ export function listCandidates(
 }
 
 function candidateOf(acquisition: Acquisition): CandidateReport {
-  const { session, holder, priority, candidate, term, fromMs } = acquisition;
+  const { session, holder, priority, term, fromMs } = acquisition;
   const state = term === 0 ? "waiting" : grantState(acquisition);
-  return { session, holder, priority, state, ...candidate, term, fromMs };
+  return { session, holder, priority, state, term, fromMs };
 }
 
 function grantState({

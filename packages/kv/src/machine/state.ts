@@ -5,7 +5,6 @@
 
 import {
   type ByteString,
-  type Candidacy,
   type CommandKind,
   type CommandOf,
   type CommandResult,
@@ -235,7 +234,6 @@ export interface Acquisition extends GrantFields {
   readonly owner: number;
   /** The sequence number of the acquire command, which identifies the acquisition within the session. */
   readonly sequence: number;
-  readonly candidate: Candidacy;
   /** Gives the arrival order. It is above the ticket of every earlier waiter that shares a queue with this one. */
   readonly ticket: number;
   /** A shared acquisition is granted only if the lease has fewer holders than this. 0 if it is exclusive. */
@@ -255,8 +253,6 @@ export interface Acquisition extends GrantFields {
   /** Whether a handover was requested. */
   readonly handover: boolean;
 }
-
-export type Rank = Pick<Acquisition, "priority" | "candidate">;
 
 export interface LeaseState {
   readonly name: ByteString;
@@ -288,13 +284,7 @@ export interface LeaseState {
 
 /** Defines the order of waiters in every lease queue: by rank, then by arrival. */
 export function comesBefore(a: Acquisition, b: Acquisition): boolean {
-  return outranks(a, b) || (a.ticket < b.ticket && !outranks(b, a));
-}
-
-/** Compares by preference, then by priority. */
-export function outranks(a: Rank, b: Rank): boolean {
-  const [preferred, other] = [a.candidate.preference, b.candidate.preference];
-  return preferred === other ? a.priority > b.priority : preferred > other;
+  return a.priority === b.priority ? a.ticket < b.ticket : a.priority > b.priority;
 }
 
 /** Returns the current grant with this term. */

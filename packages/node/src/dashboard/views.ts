@@ -287,7 +287,7 @@ export const groupsView: View<GroupRow> = recipeView("group", 10, (store, base, 
     total: store.pairs.count(range) - pairs.length + members.size,
     members: [...members].map(([id, pair]) => ({
       id: textOf(textOfByteString(id)),
-      metadata: /^\{"metadata":(.*?)\}?$/.exec(preview(pair, previewBytes))?.[1] ?? "",
+      data: /^\{"data":(.*?)\}?$/.exec(preview(pair, previewBytes))?.[1] ?? "",
     })),
   };
 });

@@ -3,7 +3,6 @@
 import {
   boolean,
   byteArray,
-  byteString,
   flag,
   integer,
   listOf,
@@ -18,37 +17,16 @@ import {
 } from "@quorate/base/pure";
 import {
   maxBreakAfterMs,
-  maxCandidateLabelBytes,
   maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLockDelayMs,
   maxNamesPerAcquire,
-  maxPreference,
   maxPriority,
 } from "../limits.ts";
 import { mayWrite, type Requirement } from "../requirements.ts";
 import { holderField, type LeaseRef, leaseNameField, leaseRef, valueFormat } from "../types.ts";
 import { batchOf, command, proposalTerm } from "./row.ts";
 import { sequenceField } from "./session.ts";
-
-export const candidacyFields = {
-  /** A non-negative rank that is compared before the priority. Higher values come first. */
-  preference: integer(0, maxPreference),
-  /** The candidate's version, as a display label in UTF-8. May be empty. */
-  version: byteString(0, maxCandidateLabelBytes),
-  /** The candidate's zone, as a display label in UTF-8. May be empty. */
-  zone: byteString(0, maxCandidateLabelBytes),
-};
-
-/** Optional attributes of a lease candidate. */
-export type Candidacy = Shape<typeof candidacyFields>;
-
-export const plainCandidacy: Candidacy = { preference: 0, version: "", zone: "" };
-
-/** True if all attributes have their default values. */
-export function isPlainCandidacy({ preference, version, zone }: Candidacy): boolean {
-  return preference === 0 && version === "" && zone === "";
-}
 
 /** Each kind is stored as its index in this list, so add new kinds only at the end. */
 export const dueKinds = [
@@ -82,7 +60,7 @@ export const leaseData = byteArray(maxLeaseDataBytes);
 /** The fields of an acquire command that the store keeps unchanged with the waiter or the grant. */
 export const grantFields = {
   names: listOf(leaseNameField, maxNamesPerAcquire),
-  /** Among waiters of equal preference, the highest priority is served first. Ties are served in order of arrival. */
+  /** The highest priority is served first. Ties are served in order of arrival. */
   priority: signedInteger(maxPriority),
   holder: holderField,
   format: valueFormat,
@@ -101,8 +79,6 @@ const acquire = struct({
   requestHandover: boolean,
   /** Revokes the lease of a lower-ranked holder. */
   preempt: flag,
-  /** Must be omitted if it equals `plainCandidacy`. */
-  candidate: optional(struct(candidacyFields)),
   /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
   capacity: optional(integer(1, maxLeaseCapacity)),
   /**
@@ -119,9 +95,8 @@ function writesLease({ lease }: { readonly lease: LeaseRef }): readonly Requirem
 }
 
 function acquireProblem(command: Acquire): string | undefined {
-  const { names, candidate, capacity, downgrades, lockDelayMs, preempt, requestHandover } = command;
+  const { names, capacity, downgrades, lockDelayMs, preempt, requestHandover } = command;
   if (new Set(names).size < names.length) return "it names a lease twice";
-  if (candidate !== undefined && isPlainCandidacy(candidate)) return "an empty candidate must be omitted";
   if (capacity === undefined) return downgrades === undefined ? undefined : "a downgrade needs a capacity";
   if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
     return "a shared lease must have exactly one name, and cannot use a lock delay, preemption or a handover request";

@@ -12,7 +12,7 @@ import {
   type ValueOf,
   where,
 } from "@quorate/base/pure";
-import { candidacyFields, grantFields, leaseData } from "../commands/lease.ts";
+import { grantFields, leaseData } from "../commands/lease.ts";
 import { maxAcquisitionsPerSession, maxIdChars, maxLeaseCapacity, maxLeaseNameBytes } from "../limits.ts";
 import { holderField, ttlField, valueFormat } from "../types.ts";
 
@@ -106,7 +106,6 @@ export const pastGrantField = where(
 export type PastGrant = ValueOf<typeof pastGrantField>;
 
 export const candidateReport = struct({
-  ...candidacyFields,
   session: positive,
   holder: holderField,
   priority: grantFields.priority,

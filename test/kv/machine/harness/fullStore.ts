@@ -53,8 +53,7 @@ function addLeases(log: Log): void {
   const [holder, waiter, expired] = [new TestSession(log), new TestSession(log), new TestSession(log)];
   holder.run({ ...put("c", "4"), attached: true } as Command);
   holder.acquire("x");
-  const candidate = { preference: 2, version: "1", zone: "eu" };
-  waiter.acquire(["x", "w"], { priority: -1, preempt: true, candidate });
+  waiter.acquire(["x", "w"], { priority: 1, preempt: true });
   for (const session of [holder, waiter]) session.acquire("s", { capacity: 2 });
   log.run({ kind: "breakLease", name: "s", force: false, afterMs: 30 });
   expired.acquire("y", { lockDelayMs: 500 });

@@ -1,5 +1,5 @@
 /** Helpers that send lease commands from sessions and from the leader. */
-import type { Candidacy, Command, CommandResult, DueKind } from "@quorate/protocol";
+import type { Command, CommandResult, DueKind } from "@quorate/protocol";
 import type { Log } from "./log.ts";
 
 interface AcquireOptions {
@@ -10,7 +10,6 @@ interface AcquireOptions {
   readonly preempt?: true;
   readonly capacity?: number;
   readonly downgrades?: number;
-  readonly candidate?: Candidacy;
 }
 
 export function acquireCommand(

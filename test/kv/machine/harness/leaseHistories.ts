@@ -24,14 +24,10 @@ const acquire: fc.Arbitrary<Extract<Command, { kind: "acquireLease" }>> = fc.rec
   lockDelayMs: fc.constantFrom(0, 0, 500),
 });
 
-/** Acquires that may have a preference or preempt the holder. */
-const eagerAcquire: fc.Arbitrary<Command> = fc
-  .tuple(acquire, fc.constantFrom(0, 1, 2), fc.boolean())
-  .map(([command, preference, isEager]) => ({
-    ...command,
-    ...(preference === 0 ? {} : { candidate: { preference, version: "1.2.3", zone: "eu" } }),
-    ...(isEager ? { preempt: true as const } : {}),
-  }));
+const eagerAcquire: fc.Arbitrary<Command> = acquire.map((command) => ({
+  ...command,
+  preempt: true as const,
+}));
 
 const bySession: fc.Arbitrary<Command> = fc.oneof(
   { weight: 4, arbitrary: acquire },

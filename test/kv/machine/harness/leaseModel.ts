@@ -11,7 +11,6 @@ interface ModelAcquire {
   readonly sequence: number;
   readonly names: readonly string[];
   readonly priority: number;
-  readonly preference: number;
   readonly at: number;
   readonly lockDelayMs: number;
   term: number;
@@ -31,11 +30,8 @@ interface ModelSession {
   idleMs: number;
 }
 
-function byRank(
-  a: Pick<ModelAcquire, "preference" | "priority">,
-  b: Pick<ModelAcquire, "preference" | "priority">,
-): number {
-  return b.preference - a.preference || b.priority - a.priority;
+function byRank(a: Pick<ModelAcquire, "priority">, b: Pick<ModelAcquire, "priority">): number {
+  return b.priority - a.priority;
 }
 
 export class LeaseModel {
@@ -244,7 +240,6 @@ export class LeaseModel {
       sequence: sender?.sequence ?? 0,
       names: command.names,
       priority: command.priority,
-      preference: command.candidate?.preference ?? 0,
       at,
       lockDelayMs: command.lockDelayMs,
       term: 0,

@@ -157,7 +157,7 @@ function group(application: Application): Recipe {
       };
       const stop = new AbortController();
       const healthCheck = { check, intervalMs: 2_000 };
-      const options = { id: replica.name, metadata: replica.id, healthCheck, onError, signal: stop.signal };
+      const options = { id: replica.name, data: replica.id, healthCheck, onError, signal: stop.signal };
       void retry(replica, () => cluster.group(name).join(options)).then((joined) => {
         member = joined;
       });
@@ -168,7 +168,7 @@ function group(application: Application): Recipe {
     },
     async participants() {
       const members = await observer.group(name).members();
-      return members.filter(({ id, metadata }) => application.replicas.get(id)?.id === metadata).length;
+      return members.filter(({ id, data }) => application.replicas.get(id)?.id === data).length;
     },
   };
 }

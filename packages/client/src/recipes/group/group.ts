@@ -42,7 +42,7 @@ const rejoinMs = 5_000;
 /** Twice the default TTL, because a restarted member waits for the lease of its previous process. */
 const reportRivalAfterMs = 30_000;
 
-export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<Metadata> {
+export function createGroup<Data>(ports: RecipePorts, name: string): Group<Data> {
   requireRecipeName("group name", name);
   const prefix = recipeKey("group", name, "");
   return {
@@ -62,16 +62,16 @@ export function createGroup<Metadata>(ports: RecipePorts, name: string): Group<M
   };
 }
 
-async function* watch<Metadata>(
+async function* watch<Data>(
   ports: RecipePorts,
   name: string,
   signal: AbortSignal,
   onError: GroupWatchOptions["onError"],
-): AsyncGenerator<readonly GroupMember<Metadata>[]> {
+): AsyncGenerator<readonly GroupMember<Data>[]> {
   const { clock, router } = ports;
   const changes = new Wakeup();
   let cancelTimer: Cancel | undefined;
-  let last: readonly GroupMember<Metadata>[] | undefined;
+  let last: readonly GroupMember<Data>[] | undefined;
   try {
     for await (const entries of follow(ports, recipeKey("group", name, ""), signal, { changes, onError })) {
       const keepMs = router.reconnectedMs + rejoinMs - clock.nowMs();
@@ -114,29 +114,29 @@ function parseKey({ key }: KeyValue): { name: string; id: string; term: number }
 }
 
 /** If several processes use one id, the key with the highest term wins. `kept` members need no key. */
-function membersOf<Metadata>(
+function membersOf<Data>(
   entries: readonly KeyValue[],
-  kept: readonly GroupMember<Metadata>[] = [],
-): GroupMember<Metadata>[] {
+  kept: readonly GroupMember<Data>[] = [],
+): GroupMember<Data>[] {
   const members = new Map(kept.map((member) => [member.id, member]));
   const keys = entries.map((entry) => ({ ...parseKey(entry), value: Object(entry.value) }));
   for (const { id, term, value } of keys.filter(({ term }) => term >= 0).sort((a, b) => a.term - b.term))
-    members.set(id, { id, term: term || value.term, metadata: value.metadata });
+    members.set(id, { id, term: term || value.term, data: value.data });
   return [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-/** Validates and copies the metadata. */
-function valueWith(metadata: unknown): object {
-  const { bytes } = encodeValue({ metadata } as Json, "member");
-  const length = bytes.length - '{"metadata":}'.length;
+/** Validates and copies the data. */
+function valueWith(data: unknown): object {
+  const { bytes } = encodeValue({ data } as Json, "member");
+  const length = bytes.length - '{"data":}'.length;
   if (length <= maxLeaseDataBytes) return JSON.parse(new TextDecoder().decode(bytes));
   throw new QuorateError(
     "TOO_LARGE",
-    `The metadata has ${length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
+    `The data has ${length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
   );
 }
 
-class Member<Metadata> implements Registration<Metadata> {
+class Member<Data> implements Registration<Data> {
   readonly id: string;
   readonly closed: Promise<void>;
   readonly #ports: RecipePorts;
@@ -154,11 +154,11 @@ class Member<Metadata> implements Registration<Metadata> {
   #writes: Promise<unknown> = Promise.resolve();
   #joining: { resolve(): void; reject(error: unknown): void } | undefined;
 
-  static async join<Metadata>(
+  static async join<Data>(
     ports: RecipePorts,
     group: string,
-    options: GroupJoinOptions<Metadata>,
-  ): Promise<Registration<Metadata>> {
+    options: GroupJoinOptions<Data>,
+  ): Promise<Registration<Data>> {
     const member = new Member(ports, group, options);
     const registered = (): Promise<void> =>
       new Promise((resolve, reject) => {
@@ -174,8 +174,8 @@ class Member<Metadata> implements Registration<Metadata> {
     }
   }
 
-  private constructor(ports: RecipePorts, group: string, options: GroupJoinOptions<Metadata>) {
-    const { id = randomHex(ports.random, 16), metadata, healthCheck, holder, onError, signal } = options;
+  private constructor(ports: RecipePorts, group: string, options: GroupJoinOptions<Data>) {
+    const { id = randomHex(ports.random, 16), data, healthCheck, holder, onError, signal } = options;
     requireRecipeName("member id", id);
     requireLeaseOptions({ holder });
     this.id = id;
@@ -183,7 +183,7 @@ class Member<Metadata> implements Registration<Metadata> {
     this.#name = recipeKey("group", group, id);
     this.#holder = holder;
     this.#subject = `member ${JSON.stringify(id)} of group ${JSON.stringify(group)}`;
-    this.#value = valueWith(metadata);
+    this.#value = valueWith(data);
     this.#health =
       healthCheck === undefined ? undefined : new HealthMonitor(ports, this.#subject, healthCheck);
     const started = ports.supervisor.start(
@@ -211,17 +211,17 @@ class Member<Metadata> implements Registration<Metadata> {
     return this.lease.check();
   }
 
-  async update(metadata: Metadata, options: RequestOptions = {}): Promise<void> {
+  async update(data: Data, options: RequestOptions = {}): Promise<void> {
     const request = {
       timeoutMs: this.#ports.requestTimeoutMs,
       ...checkOptions("registration.update", options),
     };
     if (this.#task.stopping.aborted) throw new QuorateError("CLOSED", `The ${this.#subject} has left.`);
     await waitFor(this.#ports, `the update of ${this.#subject}`, request, async () => {
-      this.#value = valueWith(metadata);
+      this.#value = valueWith(data);
       if (this.#listing === undefined || this.#listing === "rejoining") return;
       await this.#publish(this.#listing).catch((error: unknown) => {
-        throw afterEffect(error, "The next registration publishes the new metadata.");
+        throw afterEffect(error, "The next registration publishes the new data.");
       });
     });
   }

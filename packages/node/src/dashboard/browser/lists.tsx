@@ -126,9 +126,9 @@ export function Shards({ prefix }: { prefix: string }): VNode {
 export function Groups({ prefix }: { prefix: string }): VNode {
   const members = ({ members, total }: GroupRow) => (
     <div class="chips">
-      {members.map(({ id, metadata }) => (
-        <span key={id} class="badge" title={metadata}>
-          <b>{id}</b> {metadata}
+      {members.map(({ id, data }) => (
+        <span key={id} class="badge" title={data}>
+          <b>{id}</b> {data}
         </span>
       ))}
       {total > members.length && `and ${number(total - members.length)} more`}

@@ -153,8 +153,8 @@ export interface ScheduleRow {
 export interface GroupRow {
   readonly name: string;
   readonly total: number;
-  /** The first 64 members, with the start of their metadata. */
-  readonly members: readonly { readonly id: string; readonly metadata: string }[];
+  /** The first 64 members, with the start of their data. */
+  readonly members: readonly { readonly id: string; readonly data: string }[];
 }
 
 export interface ShardsRow {
