@@ -284,13 +284,12 @@ export const loads: Readonly<Record<string, Load>> = {
     return () => Promise.all(times(4, backup));
   },
   async http({ client, http }) {
-    await prepare(client, [put("k", maxValueBytes)]);
     const session = await client.openSession();
     await prepare(
       client,
       times(1_000, (n) => inSession(session, n, acquire([keyOf(n).padEnd(512, "x")]))),
     );
-    return () => Promise.all(times(256, (n) => http(n % 2 === 0 ? "/metrics" : "/v1/watch?key=k&from=1")));
+    return () => Promise.all(times(256, () => http("/metrics")));
   },
   async "slow-readers"({ client, dial }) {
     await prepare(client, [put("k", maxValueBytes)]);

@@ -67,10 +67,8 @@ const recipes: Calls<Q.Namespace> = {
   readWriteLock: ["a"],
   semaphore: ["a", { capacity: 1 }],
   shards: ["a", { keys: ["a"] }],
-  using: [["a"], 5_000, work, o],
   once: ["once", work, o],
   queue: ["a", o],
-  counter: ["a"],
 };
 
 const cluster: Calls<Q.Cluster> = {
@@ -265,17 +263,6 @@ covers<Pick<Q.Election, "proclaim" | "resign">>(
   { proclaim: [1, o], resign: [o] },
   Object.keys(election),
 );
-
-covers("a counter", (client, name) => client.counter(name), {
-  get: [o],
-  add: [1, { fence }],
-  increment: [o],
-  decrement: [o],
-  set: [1, o],
-  compareAndSet: [0, 1, o],
-  watch: [o],
-  close: [],
-});
 
 covers("a barrier", (client, name) => client.barrier(name), { set: [o], remove: [o], isSet: [o], wait: [o] });
 covers("a double barrier", (client, name) => client.doubleBarrier(name, { parties: 1 }), { enter: [o] });

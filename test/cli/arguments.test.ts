@@ -19,7 +19,6 @@ describe("the command line", () => {
     [["--endpoints", "ws://h:1", "get", "k"], { command: "get", options: { endpoints: "ws://h:1" } }],
     [["get", "k", "--endpoints=ws://h:1"], { options: { endpoints: "ws://h:1" } }],
     [["put", "k", "v", "--if-revision", "7"], { options: { "if-revision": "7" } }],
-    [["del", "k"], { command: "delete" }],
     [["get", "-5"], { positionals: ["-5"] }],
     [
       ["--json", "lease", "--limit", "1", "list", "--", "-x"],
@@ -112,7 +111,7 @@ describe("the command line", () => {
   });
 
   it.each(["bash", "zsh", "fish"])("lists subcommand options in the %s completion", (shell) => {
-    expect(completionScript(shell)).toMatch(/"lease break .*--after --force/);
+    expect(completionScript(shell)).toMatch(/"lease break .*--delay --force/);
   });
 
   it("accepts endpoints without a scheme", () => {

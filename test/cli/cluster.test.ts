@@ -55,14 +55,14 @@ describe("the CLI with a cluster", () => {
 
   it("deletes only the keys with the prefix", async () => {
     for (const key of ["jobs/1", "jobs/2", "jobs0"]) expect((await write("put", key, "v")).code).toBe(0);
-    expect((await write("del", "--prefix", "jobs/")).code).toBe(0);
+    expect((await write("delete", "--prefix", "jobs/")).code).toBe(0);
     expect(await quorate("list", "jobs")).toEqual(success("jobs0\tv\n"));
   });
 
   it("reports a missing key as NOT_FOUND", async () => {
     for (const { code, stderr } of [
       await quorate("get", "missing", "--json"),
-      await write("del", "missing"),
+      await write("delete", "missing"),
     ]) {
       expect(code).toBe(5);
       expect(JSON.parse(stderr).error).toMatchObject({
@@ -89,7 +89,7 @@ describe("the CLI with a cluster", () => {
 describe("the CLI without a cluster", () => {
   it("prints the package version", async () => {
     const manifest = readFileSync(new URL("../../packages/cli/package.json", import.meta.url), "utf8");
-    expect(await run("version")).toEqual(success(`${JSON.parse(manifest).version}\n`));
+    expect(await run("--version")).toEqual(success(`${JSON.parse(manifest).version}\n`));
   });
 
   it("prints a completion script and rejects an unknown shell", async () => {

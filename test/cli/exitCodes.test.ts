@@ -77,8 +77,8 @@ describe("--help", () => {
     expect(helpText("lease list")).toMatch(/--limit <N> .*default: 1000/);
     expect(helpText("demo")).toMatch(/^Usage: quorate demo \[options\] <STORY>\n/);
     const lines = helpText(undefined).split("\n");
-    for (const { usage, alias, about } of commandTable) {
-      const name = usage.split(" ")[0] + (alias ? `|${alias}` : "");
+    for (const { usage, about } of commandTable) {
+      const name = usage.split(" ")[0];
       expect(lines.find((line) => line.startsWith(`  ${name} `))?.endsWith(`  ${about}`)).toBe(true);
     }
   });

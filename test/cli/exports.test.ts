@@ -10,7 +10,7 @@ const clientValues = `${errors} connect defineMachine parseSequencer prometheusT
 const clientTypes = `
   AcquireOptions ActiveRun AnyMachineDefinition Barrier BarrierSetting CacheChange ChangeEvent Clock
   Cluster ClusterHealth ClusterMember ClusterMembers ClusterMetrics ClusterRoles ClusterSessions
-  ClusterStatus ClusterUsers CommandContext CompareOperator ConnectOptions Counter DeleteEvent
+  ClusterStatus ClusterUsers CommandContext CompareOperator ConnectOptions DeleteEvent
   ConnectEnvironmentOptions
   DoubleBarrier Election ElectionOptions Format GrantEnd Group GroupJoinOptions GroupMember GroupWatchOptions HealthCheck
   Json Key KeySet KeyValue KeyValueCache KeyValueStore Latency LeadOptions Leader Lease LeaseCandidate

@@ -28,14 +28,14 @@ describe("sessions.list()", () => {
     expect(second).toMatchObject({ ttlMs: 15_000, held: 0, waiting: 1, keys: 0, holder: "" });
     expect(others).toEqual([]);
     expect(await b.sessions.list({ limit: 1 })).toEqual([first]);
-    expect(await b.sessions.list({ after: first?.session ?? 0 })).toEqual([second]);
+    expect(await b.sessions.list({ cursor: first?.session ?? 0 })).toEqual([second]);
     await advance(nodes.clock, 5_000, waiting);
   });
 
   it("rejects invalid limits and ids", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
-    for (const options of [{ limit: 0 }, { limit: 10_001 }, { after: -1 }, { after: Number.NaN }]) {
+    for (const options of [{ limit: 0 }, { limit: 10_001 }, { cursor: -1 }, { cursor: Number.NaN }]) {
       expect(await errorFrom(cluster.sessions.list(options))).toMatchObject({ code: "INVALID_ARGUMENT" });
     }
     expect(await errorFrom(cluster.sessions.close(0))).toMatchObject({ code: "INVALID_ARGUMENT" });

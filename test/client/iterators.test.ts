@@ -9,7 +9,6 @@ describe.each<[string, Open]>([
   ["lease.watch", (cluster, options) => cluster.lease.watch("l", options)],
   ["lease.watch in a namespace", (cluster, options) => cluster.namespace("n/").lease.watch("l", options)],
   ["election.watch", (cluster, options) => cluster.election("e").watch(options)],
-  ["counter.watch", (cluster, options) => cluster.counter("c").watch(options)],
   ["group.watch", (cluster, options) => cluster.group("g").watch(options)],
 ])("%s", (_name, open) => {
   it.each(["return()", "its signal"])(

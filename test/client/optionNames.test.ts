@@ -1,6 +1,7 @@
 import { type Cluster, connect } from "@quorate/client";
 import { clientOptions } from "@quorate/client/internal";
 import { describe, expect, it } from "vitest";
+import { joinOptions, nodeOptions } from "../../packages/node/src/options.ts";
 
 /** The endpoint is unreachable. Options are validated before anything is sent. */
 function opened() {
@@ -22,6 +23,12 @@ async function refusalOf(call: () => unknown): Promise<string> {
   }
   return "nothing was refused";
 }
+
+it("the API has at most 110 option names", () => {
+  const sets = [...Object.values(clientOptions), ...Object.values(nodeOptions), joinOptions];
+  const names = new Set(sets.flatMap(({ entries }) => Object.keys(entries)));
+  expect(names.size, "Reuse a name that has the same meaning, or remove an option").toBeLessThanOrEqual(110);
+});
 
 describe("an unknown option", () => {
   it.each([
@@ -121,7 +128,6 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "shards.setKeys": [[]],
   "shards.status": [],
   "shards.remove": [],
-  "cluster.using": ["x", 5_000, () => {}],
   "cluster.once": ["x", () => 1],
   "cluster.lease.acquire": ["x"],
   "cluster.lease.tryAcquire": ["x"],
@@ -167,13 +173,6 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "queue.peek": ["dead"],
   "queue.redrive": [],
   "queue.purge": ["dead"],
-  "counter.get": [],
-  "counter.add": [1],
-  "counter.increment": [],
-  "counter.decrement": [],
-  "counter.set": [1],
-  "counter.compareAndSet": [0, 1],
-  "counter.watch": [],
   "members.list": [],
   "members.promote": ["a"],
   "members.demote": ["a"],
@@ -227,7 +226,6 @@ describe("every client call", () => {
             shards: cluster.shards("x"),
             queue: cluster.queue("x"),
             worker: path[0] === "worker" && cluster.queue("idle").process(() => {}),
-            counter: cluster.counter("x"),
             lock: cluster.lock("x"),
           }
         : {}),

@@ -6,13 +6,9 @@ import { metricLines } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
-import { encodeProposal } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import type { HttpResponse } from "@quorate/transport";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { handleWatch } from "../../packages/node/src/http/watch.ts";
 import { NodeRoutes } from "../../packages/node/src/routes.ts";
-import { finish } from "../etcd/virtual.ts";
 
 const ended: NodeCluster[] = [];
 
@@ -99,11 +95,10 @@ describe("a node's HTTP server", () => {
     const node = (await singleNode()) as AssembledNode;
     const routes = new NodeRoutes();
     routes.open({ ...node, clock: systemClock() });
-    await node.kv.put("large", "v".repeat(500_000));
     const ended = new AbortController();
-    const query = new URLSearchParams("key=large&from=1");
-    await routes.handle({
-      path: "/v1/watch",
+    const query = new URLSearchParams();
+    const response = routes.handle({
+      path: "/metrics",
       query,
       method: "GET" as const,
       headers: {},
@@ -112,9 +107,10 @@ describe("a node's HTTP server", () => {
       disconnect: () => {},
       authenticated: () => {},
     });
+    const { body } = await (response as { queued: Promise<HttpResponse> }).queued;
     const before = node.server.unsent.bytes;
     ended.abort();
-    expect(before - node.server.unsent.bytes).toBeGreaterThan(500_000);
+    expect(before - node.server.unsent.bytes).toBeGreaterThanOrEqual(body.length);
   });
 
   it("serves metrics in the Prometheus format", async () => {
@@ -242,135 +238,29 @@ describe("a node's HTTP server", () => {
   });
 });
 
-describe("the watch over HTTP", () => {
-  async function ask(cluster: NodeCluster, query: string): Promise<Record<string, unknown>> {
-    const { status, body } = await get(cluster, `/v1/watch?${query}`);
-    return { status, ...JSON.parse(body) };
-  }
-
-  it("returns a starting revision, and then each change once, in order", async () => {
-    const cluster = await singleNode();
-    const { next } = await ask(cluster, "prefix=jobs/");
-    const waited = ask(cluster, `prefix=jobs/&from=${next}`);
-    const first = await cluster.kv.put("jobs/1", { n: 1 });
-    await cluster.kv.put("other", "x");
-    expect(await waited).toMatchObject({
-      status: 200,
-      events: [
-        { kind: "put", key: "jobs/1", revision: first.revision, value: { n: 1 }, format: "json", version: 1 },
-      ],
-      next: first.revision + 1,
-    });
-    await cluster.kv.put("jobs/2", Uint8Array.of(1, 2));
-    const { revision } = await cluster.kv.delete("jobs/1");
-    const kinds: unknown[] = [];
-    for (let from = first.revision + 1; from <= revision; ) {
-      const page = await ask(cluster, `prefix=jobs/&from=${from}`);
-      for (const event of page.events as { kind: string; key: string }[])
-        kinds.push(`${event.kind} ${event.key}`);
-      from = page.next as number;
-    }
-    expect(kinds).toEqual(["put jobs/2", "delete jobs/1"]);
-  });
-
-  it("adds the exact bytes of a key that is not valid UTF-8", async () => {
-    const cluster = await singleNode();
-    const { revision } = await cluster.kv.put(Uint8Array.of(255), 1);
-    expect(await ask(cluster, `prefix=&from=${revision}`)).toMatchObject({ events: [{ keyBase64: "/w==" }] });
-  });
-
-  it("parses no large JSON value, and returns deeply nested and invalid ones", async () => {
-    const cluster = await inlineNode();
-    const texts = [30_000, 40_000]
-      .map((depth) => "[".repeat(depth) + "]".repeat(depth))
-      .concat('1,"key":"b"');
-    const onSuccess = texts.map(
-      (text, at) => ({ kind: "put", key: `k${at}`, value: Buffer.from(text), format: "json" }) as const,
-    );
-    await cluster.kv.put("ready", 1);
-    const command = { kind: "transaction", compares: [], onSuccess, onFailure: [] } as const;
-    await cluster.raft.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
-    using parse = vi.spyOn(JSON, "parse");
-    const { body } = await get(cluster, "/v1/watch?prefix=k&from=1");
-    expect(Math.max(...parse.mock.calls.map(([text]) => text.length))).toBe(60_000);
-    parse.mockRestore();
-    const [nested, ...others] = JSON.parse(body).events;
-    expect(Array.isArray(nested.value)).toBe(true);
-    expect(others).toMatchObject([1, 2].map((at) => ({ key: `k${at}`, value: texts[at], unparsed: true })));
-  });
-
-  it("limits the size of a response", async () => {
-    const bytes = new Uint8Array(500_000);
-    let revision = 0;
-    const next = async () => {
-      revision += 1;
-      const entry = { format: "text", bytes, createRevision: 1, version: 1 };
-      return {
-        value: {
-          kind: "put",
-          key: "k",
-          keyBytes: Buffer.from("k"),
-          revision,
-          last: revision % 2 === 0,
-          entry,
-        },
-      };
-    };
-    const kv = { watch: () => ({ next, return: async () => {} }) };
-    const query = new URLSearchParams("key=k&from=1");
-    const { signal } = new AbortController();
-    const httpRequest = {
-      path: "/v1/watch",
-      query,
-      method: "GET" as const,
+it("refuses a user's requests beyond its share, until one of them ends", async () => {
+  const node = (await singleNode("correct horse battery staple")) as AssembledNode;
+  const routes = new NodeRoutes();
+  routes.open({ ...node, clock: systemClock(), ui: true });
+  const [ann, bob] = [await node.users.add("ann"), await node.users.add("bob")];
+  const ended = new AbortController();
+  const ask = (token: string, { signal } = new AbortController()) =>
+    routes.handle({
+      method: "GET",
+      path: "/ui/api/status",
       headers: {},
-      caller: { kind: "open" } as const,
-      disconnect: () => {},
-      authenticated: () => {},
+      query: new URLSearchParams(),
+      caller: { kind: "token", token },
+      maxLongPolls: 8,
       signal,
-    };
-    const page = await handleWatch(
-      { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
-      httpRequest,
-      { principal: undefined } as never,
-      async (make) => finish(make() as Steps<HttpResponse>),
-    );
-    // The response includes both events of the second revision.
-    expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
-  });
-
-  it("refuses to resume a watch of another cluster", async () => {
-    const cluster = await singleNode();
-    const { next, cluster: id } = await ask(cluster, "key=k");
-    const resume = (clusterId: unknown) =>
-      ask(cluster, `key=k&from=${next}&cluster=${clusterId}&timeoutMs=0`);
-    expect(await resume(id)).toMatchObject({ status: 200, cluster: cluster.node.status().clusterId });
-    expect(await resume("0".repeat(32))).toMatchObject({ status: 410, error: { code: "CLUSTER_CHANGED" } });
-  });
-
-  it("returns no events on timeout", async () => {
-    const cluster = await singleNode();
-    const { next } = await ask(cluster, "key=quiet");
-    expect(await ask(cluster, `key=quiet&from=${next}&timeoutMs=50`)).toMatchObject({
-      status: 200,
-      events: [],
+      disconnect() {},
+      authenticated() {},
     });
-  });
-
-  it("rejects invalid queries and compacted revisions", async () => {
-    const cluster = await singleNode();
-    expect(await ask(cluster, "")).toMatchObject({ status: 400, error: { code: "INVALID_ARGUMENT" } });
-    expect(await ask(cluster, "key=a&from=x")).toMatchObject({ status: 400 });
-    await cluster.kv.limit({ historyRevisions: 1 });
-    for (let n = 0; n < 5; n += 1) await cluster.kv.put("key", n);
-    expect(await ask(cluster, "key=key&from=1")).toMatchObject({ status: 410, error: { code: "COMPACTED" } });
-  });
-
-  it("requires the secret", async () => {
-    expect(await get(await singleNode("correct horse battery staple"), "/v1/watch?key=a")).toMatchObject({
-      status: 401,
-    });
-  });
+  for (let count = 0; count < 7; count += 1) await ask(ann, ended);
+  expect(await ask(ann)).toMatchObject({ status: 503, body: expect.stringContaining("HTTP requests") });
+  expect(await ask(bob)).toMatchObject({ status: 200 });
+  ended.abort();
+  expect(await ask(ann)).toMatchObject({ status: 200 });
 });
 
 it("discards an unread response once its user is removed", async () => {
@@ -379,7 +269,7 @@ it("discards an unread response once its user is removed", async () => {
   const routes = new NodeRoutes();
   routes.open({ ...node, clock: systemClock() } as never);
   await new Promise<void>((disconnect) => {
-    const request = { method: "GET", path: "/v1/watch", headers: {}, query: new URLSearchParams() } as const;
+    const request = { method: "GET", path: "/metrics", headers: {}, query: new URLSearchParams() } as const;
     const { signal } = new AbortController();
     routes.handle({ ...request, caller: { kind: "token", token }, signal, disconnect, authenticated() {} });
     void node.users.remove("ann");
@@ -397,7 +287,7 @@ it("all endpoints return 503 while the node starts", () => {
     signal: new AbortController().signal,
   };
   const routes = new NodeRoutes();
-  for (const path of ["/healthz", "/readyz", "/metrics", "/v1/watch"]) {
+  for (const path of ["/healthz", "/readyz", "/metrics"]) {
     expect(routes.handle({ ...httpRequest, path })).toMatchObject({
       status: 503,
       body: "This node is starting.\n",

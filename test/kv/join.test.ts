@@ -10,7 +10,7 @@ import { type AssembledNode, assembleNode, type NodePorts } from "@quorate/node/
 import type { LogStore } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport/links";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";
 import { deadline, until } from "../transport/harness.ts";
 
@@ -302,11 +302,12 @@ describe("a node whose storage fails", () => {
     const disk = await brokenDisk();
     const node = kept(await assembled({ log: disk.log }));
     const exited = new AbortController();
+    using _exit = vi.spyOn(process, "exit").mockImplementation(() => exited.abort() as never);
     const work = async (): Promise<void> => {
       disk.fail();
       await Promise.all([errorFrom(node.kv.put("key", 1)), once(exited.signal, "abort")]);
     };
-    const running = node.lock("job").run(work, { exitOnLossMs: 1, exit: () => exited.abort() });
+    const running = node.lock("job").run(work, { exitOnLossMs: 1 });
     expect(await errorFrom(running)).toMatchObject({ code: "LEASE_LOST", reason: "node-stopped" });
   });
 });

@@ -14,7 +14,6 @@ it.each<(space: Namespace) => unknown>([
   (space) => space.once("", work),
   (space) => space.once("a", missing),
   (space) => space.lock("a").run(missing),
-  (space) => space.using("a", 5_000, missing),
   (space) => space.election("a").lead(missing),
   (space) => space.schedule("a", "@daily", work, { ttlMs: -1 }),
   (space) => space.schedule("a", "@daily", work, { holder }),
@@ -90,7 +89,7 @@ it("keeps the process alive between the attempts of a recipe", async () => {
     { network, clock: systemClock(), random: systemRandom(), logger: silentLogger, hold },
     { endpoints: ["ws://a:1"], requestTimeoutMs: 5, sessionTtlMs: 5_000, session: true },
   );
-  const waiting = Promise.allSettled([cluster.counter("c").watch()[Symbol.asyncIterator]().next()]);
+  const waiting = Promise.allSettled([cluster.barrier("b").wait()]);
   await expect.poll(() => released, { timeout: 30_000 }).toBeGreaterThan(1);
   expect(wasIdle).toBe(false);
   await cluster.close();

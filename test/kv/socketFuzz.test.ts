@@ -56,8 +56,8 @@ const headers = several(
 );
 const requestLine = concat(
   mostly("GET ", "GET ", "GET ", "HEAD ", "POST ", "CONNECT ", "OPTIONS "),
-  words("/ // * http:// /metrics /healthz /v1/watch?key= /v1/watch?timeoutMs=1&prefix="),
-  several(words("/ \\ [ ] @ : % %00 %ed%a0%80 .. # ? &from=1 &from=9007199254740991 &key=")),
+  words("/ // * http:// /metrics /healthz /ui/api/keys?prefix= /ui/api/leases?cursor="),
+  several(words("/ \\ [ ] @ : % %00 %ed%a0%80 .. # ? &exact &cursor= &prefix=")),
   mostly(" HTTP/1.1\r\nHost: localhost\r\n", " HTTP/1.0\r\n"),
 );
 const upgradeLines = words("client peer").map(
@@ -74,6 +74,7 @@ describe("a node", () => {
   ])("with %s survives random HTTP requests, upgrades and resets", async (name, options) => {
     const isTls = name === "TLS";
     await using cluster = await join({
+      ui: true,
       id: "a",
       listen: isTls ? "wss://127.0.0.1:0" : listen,
       logger,

@@ -137,12 +137,9 @@ describe("the store", () => {
     for (let n = 1; n <= 5; n += 1) await kv.put(`k${n}`, n);
     const { revision } = await kv.deleteRange({ prefix: "k" });
     await kv.put("k9", 9);
-    const first = await kv.list({ prefix: "k" }, { revision: revision - 1, limit: 3, count: true });
-    expect([first.entries.map(({ key }) => key), first.count, first.revision]).toEqual([
-      ["k1", "k2", "k3"],
-      5,
-      5,
-    ]);
+    const first = await kv.list({ prefix: "k" }, { revision: revision - 1, limit: 3 });
+    const { count } = await kv.count({ prefix: "k" }, { revision: first.revision });
+    expect([first.entries.map(({ key }) => key), count, first.revision]).toEqual([["k1", "k2", "k3"], 5, 5]);
     const second = await kv.list(
       { prefix: "k" },
       { revision: first.revision, cursor: first.cursor as string },
@@ -269,16 +266,12 @@ describe("a watch", () => {
   });
 });
 
-it("a list filters, sorts and then limits, and counts the whole range", async () => {
+it("a list filters, sorts and then limits", async () => {
   const { kv } = await singleNode();
   for (const key of ["d", "c", "b", "a"]) await kv.put(key, 1);
-  const page = await kv.list(
-    { prefix: "" },
-    { sortBy: "createRevision", minModRevision: 2, limit: 2, count: true },
-  );
+  const page = await kv.list({ prefix: "" }, { sortBy: "createRevision", minModRevision: 2, limit: 2 });
   expect(page).toMatchObject({
     entries: [{ key: "c" }, { key: "b" }],
-    count: 4,
     more: true,
     cursor: undefined,
   });

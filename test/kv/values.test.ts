@@ -204,7 +204,9 @@ describe("the outcome", () => {
     await expect(cluster.lock("lock").run(lose)).rejects.toMatchObject(lost);
     await expect(cluster.once("job", lose)).rejects.toMatchObject(lost);
     const stop = new AbortController();
-    const leading = cluster.election("role").lead(lose, { signal: stop.signal, onLost: () => stop.abort() });
+    const leading = cluster
+      .election("role")
+      .lead((held) => lose(held).then(() => stop.abort()), { signal: stop.signal });
     await expect(leading).rejects.toMatchObject({ code: "ABORTED", outcome: "unknown" });
     await expect(cluster.lock("lock").run(() => cluster.close())).rejects.toMatchObject({
       code: "CLOSED",

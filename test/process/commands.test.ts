@@ -105,7 +105,7 @@ describe("the basic commands", () => {
     }
     await cluster.kv.put("many", "v");
     for (const deleted of [2_560, 0]) {
-      const { code, stdout } = await quorate("del", "--prefix", "many/", "--json");
+      const { code, stdout } = await quorate("delete", "--prefix", "many/", "--json");
       expect([code, JSON.parse(stdout).deleted]).toEqual([0, deleted]);
     }
   });

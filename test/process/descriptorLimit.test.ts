@@ -32,7 +32,7 @@ it("keeps descriptors for storage, peers and health checks", async () => {
   for (let count = 0; count < 400; count += 1) {
     const socket = connect(port, "127.0.0.1").on("error", () => {});
     open.push(() => socket.destroy());
-    if (count < 100) socket.write("GET /v1/watch?key=x&from=2 HTTP/1.0\r\n\r\n");
+    if (count < 100) socket.write("GET /ui/api/status HTTP/1.0\r\n\r\n");
     await once(socket, "connect");
   }
   expect((await fetch(`http://127.0.0.1:${port}/healthz`)).status).toBe(200);

@@ -424,7 +424,7 @@ describe("quorate lease", () => {
   });
 
   it("shows the workers and owners of a shard set", async () => {
-    await using shards = contender.shards("parts", { keys: ["p0", "p1"], holder: "w", maxPerWorker: 1 });
+    await using shards = contender.shards("parts", { keys: ["p0", "p1"], holder: "w", concurrency: 1 });
     await new Promise((resolve, reject) => shards.run(resolve).catch(reject));
     const { ended, out } = quorate("shards", "parts");
     expect(await within("the end", ended), out()).toBe(0);

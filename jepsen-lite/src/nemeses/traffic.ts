@@ -24,7 +24,7 @@ function malformedRequest(random: DeterministicRandom): Buffer | string {
     "/%",
     "*",
     "http://[",
-    "/v1/watch?prefix=%ff&from=-1",
+    "/ui/api/keys?prefix=%ff&cursor=-1",
     `/${"a".repeat(20_000)}`,
   ]);
   const header = random.pick([
@@ -114,7 +114,7 @@ const loads: Readonly<Record<string, (client: Cluster) => Promise<unknown>>> = {
           .commit(),
       ),
     );
-    await Promise.all(times(4, () => kv.list(range, { limit: 10_000, count: true })));
+    await Promise.all([kv.count(range), ...times(4, () => kv.list(range, { limit: 10_000 }))]);
     await kv.deleteRange(range);
   },
   async "1,024 writes in flight"({ kv }) {
@@ -122,9 +122,9 @@ const loads: Readonly<Record<string, (client: Cluster) => Promise<unknown>>> = {
     await kv.delete(`${prefix}window`);
   },
   "4,096 reads in flight": ({ kv }) => Promise.all(times(4_096, () => kv.get(`${prefix}absent`))),
-  "32 leases at once": (client) => {
+  "32 leases at once": async (client) => {
     const names = times(32, (index) => `${prefix}${index}/`.padEnd(512, "n"));
-    return client.using(names, 4_000, () => {}, { timeoutMs: 5_000 });
+    await using _lease = await client.lease.acquire(names, { ttlMs: 4_000, timeoutMs: 5_000 });
   },
 };
 

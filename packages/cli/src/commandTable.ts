@@ -4,7 +4,6 @@ import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
 export interface CommandSpec {
   /** The name and arguments, in commander's syntax. */
   readonly usage: string;
-  readonly alias?: string;
   readonly about: string;
   readonly options?: readonly OptionName[];
   /** Option descriptions that replace those in `optionTable`. */
@@ -90,7 +89,6 @@ export const commandTable: readonly CommandSpec[] = [
     options: ["prefix", "if-revision", ...connection],
     example: "--prefix jobs/",
     notes: "Prints the revision. With --prefix, deletes up to 131,072 keys atomically.",
-    alias: "del",
   },
   {
     usage: "list [PREFIX]",
@@ -414,7 +412,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "elect <NAME> <CMD...>",
     about: "Run a command while elected leader",
-    options: ["ttl", "once", ...connection],
+    options: ["ttl", ...connection],
     example: "scheduler -- ./scheduler",
     notes: `Works like lock, but campaigns again if the lease is lost.\n${inheritedCredential}`,
   },
@@ -537,8 +535,9 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "break <NAME>",
         about: "Revoke a lease",
-        options: ["after", "force", ...connection],
-        example: "nightly --after 30s",
+        options: ["delay", "force", ...connection],
+        example: "nightly --delay 30s",
+        optionDescriptions: { delay: "time to give the holder to finish (default: none)" },
       },
       {
         usage: "skip-grace-period",
@@ -611,5 +610,4 @@ export const commandTable: readonly CommandSpec[] = [
     example: "bash",
     notes: 'Load it with "source <(quorate completion bash)". In fish, pipe it to "source".',
   },
-  { usage: "version", about: "Print the version" },
 ];

@@ -51,7 +51,7 @@ export const exitCodeMeanings: readonly (readonly [code: number, meaning: string
   [exitCodes.notAcquired, "lock, lease acquire: the lease was not acquired"],
   [
     exitCodes.leaseLost,
-    "lock, elect --once, lease acquire: the lease was lost, or the command was stopped for a handover",
+    "lock, elect, lease acquire: the lease was lost, or the command was stopped for a handover",
   ],
   [exitCodes.runnerFailed, "lock, elect: quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
 ];

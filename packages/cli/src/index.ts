@@ -25,7 +25,6 @@ export {
   ConflictError,
   type ConnectEnvironmentOptions,
   type ConnectOptions,
-  type Counter,
   connect,
   type DeleteEvent,
   type DoubleBarrier,

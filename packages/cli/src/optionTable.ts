@@ -1,7 +1,6 @@
 /** Option definitions for parsing, help and completion. `node/flags.ts` adds those of `quorate node`. */
 
 const definitions = {
-  after: { value: "TIME", about: "time to give the holder to finish (default: none)" },
   at: { value: "TIME", about: "show who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z" },
   "etcd-base-port": { value: "PORT", about: "first of the etcd API's consecutive ports, such as 2379" },
   "base-port": { value: "PORT", about: "first of the nodes' consecutive ports (default: 7101)" },
@@ -50,7 +49,6 @@ const definitions = {
   "no-table": { about: "print lines instead of a live table" },
   nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
   "no-token": { about: "do not create a token (for a user who has a client certificate)" },
-  once: { about: "exit with code 121 if the lease is lost" },
   "ordering-key": { value: "KEY", about: "deliver after the earlier messages with this key have ended" },
   overlap: {
     value: "POLICY",

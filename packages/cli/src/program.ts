@@ -31,9 +31,7 @@ export function errorContextOf(args: readonly string[], nodeFlags: Flags = {}): 
   const tokens = tokensOf(args, nodeFlags);
   const command = tokens.find((token) => token.kind === "positional");
   return {
-    command:
-      commandTable.find(({ alias }) => alias && alias === command?.value)?.usage.split(" ")[0] ??
-      command?.value,
+    command: command?.value,
     json: tokens.some((token) => token.kind === "option" && token.name === "json"),
   };
 }
@@ -95,8 +93,7 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
     .exitOverride()
     .configureOutput({ writeOut: write, writeErr: write })
     .configureHelp({
-      subcommandTerm: (command) =>
-        `${[command.name(), ...command.aliases()].join("|")} ${command.usage().replace(/\[options\] ?/, "")}`,
+      subcommandTerm: (command) => `${command.name()} ${command.usage().replace(/\[options\] ?/, "")}`,
     })
     .addHelpText("after", "\nExamples:\n  quorate cluster\n  quorate put greeting hello")
     .addHelpText("afterAll", ({ error }) => (error ? "" : `\nExit codes:\n${codes.join("\n")}`));
@@ -149,7 +146,6 @@ function addCommand(
   const runsProgram = spec.usage.endsWith("<CMD...>");
   const own = command.registeredArguments.slice(0, -1).map((argument) => argument.name());
   if (runsProgram) command.usage(`[options] <${own.join("> <")}> -- <CMD...>`);
-  if (spec.alias) command.alias(spec.alias);
   for (const child of spec.subcommands ?? []) addCommand(command, child, args, nodeFlags, accept);
   const usage = `Usage: ${prefix} ${command.name()} ${command.usage()}`;
   const notes = spec.notes ? `\n${spec.notes}\n` : "";
@@ -162,9 +158,7 @@ function addCommand(
       command.error(`Specify only ${own.join(" and ")} before --. Put the command after --.`);
     }
     const [name = "", ...positionals] = [...group, command.name(), ...command.args];
-    accept(
-      name === "version" ? { kind: "version" } : { kind: "command", command: name, positionals, options },
-    );
+    accept({ kind: "command", command: name, positionals, options });
   });
 }
 

@@ -140,12 +140,12 @@ async function listSessions(
   ports: RequestPorts,
   options: SessionListOptions,
 ): Promise<readonly SessionInfo[]> {
-  const { after = 0, limit = 1_000 } = options;
+  const { cursor = 0, limit = 1_000 } = options;
   if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit)
     throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
-  if (!Number.isSafeInteger(after + 1) || after < 0)
-    throw invalidArgument(`The "after" option must be a session id, not ${after}.`);
-  const body = { kind: "listSessions", from: after + 1, limit, consistency: "linearizable" } as const;
+  if (!Number.isSafeInteger(cursor + 1) || cursor < 0)
+    throw invalidArgument(`The "cursor" option must be a session id, not ${cursor}.`);
+  const body = { kind: "listSessions", from: cursor + 1, limit, consistency: "linearizable" } as const;
   const reply = await runCall(ports, options, (context) => ports.retrier.call(body, reading, context));
   if (reply.body.kind !== "sessions") throw unexpectedResponse("a read", reply.body, "none");
   return reply.body.sessions.map(infoOf);

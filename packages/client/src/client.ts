@@ -37,11 +37,10 @@ import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
 import { withNamespaces } from "./namespace.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
 import { queueRequests, requestsByMethod } from "./queueRequests.ts";
-import { createCounter } from "./recipes/counter.ts";
 import { createElection } from "./recipes/election.ts";
 import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts";
 import { createGroup } from "./recipes/group/group.ts";
-import { createLock, createReadWriteLock, createSemaphore, usingLocks } from "./recipes/lock.ts";
+import { createLock, createReadWriteLock, createSemaphore } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
 import type { QueueRequests } from "./recipes/queue/context.ts";
 import { queueMethod } from "./recipes/queue/queue.ts";
@@ -295,11 +294,9 @@ type Recipes = Pick<
   | "election"
   | "lock"
   | "queue"
-  | "counter"
   | "readWriteLock"
   | "semaphore"
   | "shards"
-  | "using"
   | "once"
 >;
 
@@ -318,14 +315,12 @@ function recipesOf(queues: QueueRequests, ports: RecipePorts): Recipes {
       return createLock(ports, name);
     },
     queue,
-    counter: (name) => createCounter(ports, name),
     readWriteLock: (name, ...options: readonly unknown[]) => {
       checkOptions("cluster.readWriteLock", options[0]);
       return createReadWriteLock(ports, name);
     },
     semaphore: (name, options) => createSemaphore(ports, name, options),
     shards: (name, options = {}) => createShards(ports, name, options),
-    using: async (names, ms, work, options) => usingLocks(ports, names, ms, work, options),
     once: async (key, work, options = {}) => runOnce(ports, key, work, options),
   };
 }

@@ -213,3 +213,11 @@ function between(from: Key, to: Key): KeyRange {
   if (range.from <= range.to) return range;
   throw invalidArgument("Invalid range: `from` sorts after `to`.");
 }
+
+/** Converts the `at` option to Unix milliseconds. */
+export function timeOf(at: Date): number {
+  // Avoid `instanceof`, which misses dates from another realm.
+  const ms = typeof at?.getTime === "function" ? at.getTime() : Number.NaN;
+  if (Number.isSafeInteger(ms)) return Math.max(0, ms);
+  throw invalidArgument(`at is ${types.isDate(at) ? String(at) : showValue(at)}; it must be a valid Date.`);
+}

@@ -36,7 +36,6 @@ export type {
   StoreSnapshot,
   TransferResult,
 } from "./api/cluster.ts";
-export type { Counter } from "./api/counter.ts";
 export type { Group, GroupJoinOptions, GroupMember, GroupWatchOptions, Registration } from "./api/group.ts";
 export type {
   KeyValueStore,

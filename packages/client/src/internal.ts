@@ -17,8 +17,6 @@ export {
   type Setting,
   withClientVariables,
 } from "./environment.ts";
-export { CompactedError, clusterChanged } from "./errors.ts";
-export { bytesOnly } from "./kv/watch.ts";
 export { processHolder } from "./lease/options.ts";
 export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
 export {

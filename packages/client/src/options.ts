@@ -48,7 +48,6 @@ import type {
   SessionListOptions,
   TransferOptions,
 } from "./api/cluster.ts";
-import type { CounterWriteOptions } from "./api/counter.ts";
 import type { GroupJoinOptions, GroupWatchOptions } from "./api/group.ts";
 import type {
   IncrementOptions,
@@ -130,7 +129,7 @@ export const filters: Entries<Pick<ListOptions, `${"min" | "max"}${"Mod" | "Crea
   maxCreateRevision: anyNumber,
 };
 const paged = { ...reading, ...filters, limit: anyNumber, order: unchecked, keysOnly: unchecked };
-const work = { exitOnLossMs: number(0), exit: callback };
+const work = { exitOnLossMs: number(0) };
 const supervised = {
   ...work,
   ...signal,
@@ -174,7 +173,6 @@ const lease = optionSet<LeaseOptions>(leasing);
 const run = optionSet<LeaseOptions & WorkOptions>({ ...leasing, ...work });
 const acquire = optionSet<AcquireOptions>({ ...leasing, capacity: anyNumber });
 const receive = optionSet<ReceiveOptions>({ ...timed, visibilityTimeoutMs: anyNumber });
-const counterWrite = optionSet<CounterWriteOptions>(fenced);
 const listing = optionSet<LimitOptions>(limited);
 const permissions = optionSet<Permissions & RequestOptions>({ ...timed, read: unchecked, write: unchecked });
 
@@ -223,7 +221,7 @@ export const clientOptions: OptionsByCall = {
   "kv.putSequential": optionSet<UnconditionalPutOptions>(expiring),
   "kv.increment": optionSet<IncrementOptions>({ ...fenced, by: anyNumber, ttlMs: anyNumber }),
   "kv.delete": optionSet<WriteOptions>({ ...fenced, ...conditions }),
-  "kv.list": optionSet<ListOptions>({ ...paged, sortBy: unchecked, cursor: text, count: boolean }),
+  "kv.list": optionSet<ListOptions>({ ...paged, sortBy: unchecked, cursor: text }),
   "kv.pages": optionSet<PagesOptions>(paged),
   "kv.update": optionSet<UnconditionalPutOptions>(expiring),
   "kv.cache": optionSet<CacheOptions>({ ...timed, maxBytes: integer(1), onError: callback }),
@@ -248,12 +246,7 @@ export const clientOptions: OptionsByCall = {
     renewDeadlineMs: electionMs,
     renewIntervalMs: electionMs,
   }),
-  "election.lead": optionSet<LeadOptions>({
-    ...supervised,
-    rejoin: boolean,
-    onLost: callback,
-    onNewLeader: callback,
-  }),
+  "election.lead": optionSet<LeadOptions>({ ...supervised, rejoin: boolean }),
   "election.campaign": request,
   "election.candidates": listing,
   "election.leader": request,
@@ -273,7 +266,7 @@ export const clientOptions: OptionsByCall = {
     keys: unchecked,
     ttlMs: anyNumber,
     holder: text,
-    maxPerWorker: integer(1, maxShardsPerWorker),
+    concurrency: integer(1, maxShardsPerWorker),
   }),
   "shards.run": optionSet<ShardRunOptions>({
     ...supervised,
@@ -283,7 +276,6 @@ export const clientOptions: OptionsByCall = {
   "shards.setKeys": request,
   "shards.status": request,
   "shards.remove": request,
-  "cluster.using": request,
   "cluster.once": optionSet<OnceOptions>({ ...timed, ttlMs: anyNumber, retentionMs: anyNumber }),
   "cluster.lease.acquire": acquire,
   "cluster.lease.tryAcquire": acquire,
@@ -291,9 +283,9 @@ export const clientOptions: OptionsByCall = {
   "cluster.lease.list": optionSet<LeaseListOptions>({ ...limited, prefix: unchecked }),
   "cluster.lease.candidates": listing,
   "cluster.lease.verify": request,
-  "cluster.lease.history": optionSet<LeaseHistoryOptions>({ ...timed, atMs: anyNumber }),
+  "cluster.lease.history": optionSet<LeaseHistoryOptions>({ ...timed, at: unchecked }),
   "cluster.lease.watch": observe,
-  "cluster.lease.break": optionSet<BreakOptions>({ ...timed, afterMs: anyNumber, force: boolean }),
+  "cluster.lease.break": optionSet<BreakOptions>({ ...timed, delayMs: anyNumber, force: boolean }),
   "cluster.lease.skipGracePeriod": request,
   "cluster.lease.requestHandover": request,
   "lease.proclaim": request,
@@ -390,13 +382,6 @@ export const clientOptions: OptionsByCall = {
   "message.nack": optionSet<NackOptions>({ ...timed, delayMs: anyNumber, reason: text }),
   "message.fail": request,
   "message.release": request,
-  "counter.get": request,
-  "counter.add": counterWrite,
-  "counter.increment": counterWrite,
-  "counter.decrement": counterWrite,
-  "counter.set": counterWrite,
-  "counter.compareAndSet": counterWrite,
-  "counter.watch": observe,
   "members.list": request,
   "members.promote": member,
   "members.demote": member,
@@ -404,7 +389,7 @@ export const clientOptions: OptionsByCall = {
   "members.move": member,
   "members.setTargetVoters": member,
   "members.change": member,
-  "sessions.list": optionSet<SessionListOptions>({ ...limited, after: anyNumber }),
+  "sessions.list": optionSet<SessionListOptions>({ ...limited, cursor: anyNumber }),
   "sessions.close": optionSet<SessionCloseOptions>({ ...timed, force: boolean }),
   "users.list": request,
   "users.add": optionSet<AddUserOptions>({ ...timed, roles: unchecked, withToken: boolean }),

@@ -19,7 +19,7 @@ export interface ProcessorOptions extends Omit<ProcessOptions, "signal"> {}
 /** The options of `cluster.election()`, and those of `lead()` that bound the work. */
 export interface LeaderOnlyOptions
   extends ElectionOptions,
-    Pick<LeadOptions, "maxAttempts" | "exitOnLossMs" | "exit"> {
+    Pick<LeadOptions, "maxAttempts" | "exitOnLossMs"> {
   /** Receives the error of each failed attempt, and whatever blocks the campaign. Default: use Nest's `Logger`. */
   readonly onError?: LeadOptions["onError"];
 }

@@ -18,9 +18,9 @@ export async function prepareLeader(
   cluster: Cluster,
   { name, place, options, call }: Work & { readonly kind: "LeaderOnly" },
 ): Promise<() => Running> {
-  const { maxAttempts = Infinity, exitOnLossMs, exit, onError: given, ...electionOptions } = { ...options };
+  const { maxAttempts = Infinity, exitOnLossMs, onError: given, ...electionOptions } = { ...options };
   const onError = given ?? ((error: unknown) => logFailure(`The election "${name}" failed`, error));
-  const limits = { maxAttempts, exitOnLossMs, exit, onError };
+  const limits = { maxAttempts, exitOnLossMs, onError };
   const election = cluster.election(name, electionOptions);
   async function work(lease: Lease): Promise<void> {
     await call(lease, lease.signal);

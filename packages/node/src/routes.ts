@@ -5,7 +5,6 @@
  *     /healthz   liveness: the process responds
  *     /readyz    readiness: the operator may stop the next node
  *     /metrics   Prometheus metrics
- *     /v1/watch  long-polling watch
  *     /ui        the dashboard, if it is enabled
  */
 import { metricsType } from "@quorate/client/internal";
@@ -28,16 +27,15 @@ import {
   type View,
 } from "./dashboard/views.ts";
 import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
-import { handleWatch, type Render, type WatchSources } from "./http/watch.ts";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
 
-type RouteSources = MetricSources & WatchSources & DashboardSources & { readonly ui?: boolean | undefined };
+type RouteSources = MetricSources & DashboardSources & { readonly ui?: boolean | undefined };
 
 interface Opened {
   readonly sources: RouteSources;
   readonly metrics: NodeMetrics;
   readonly dashboard: Dashboard;
-  /** The queue for metrics and watches. It gets as much processing time as one client connection. */
+  /** The queue for metrics. It gets as much processing time as one client connection. */
   readonly queue: WorkQueue;
 }
 
@@ -96,11 +94,6 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
           return { status: 200, contentType: metricsType, body: yield* node.metrics.text() };
         }),
       }),
-    },
-    "/v1/watch": {
-      access: "user",
-      handle: (node, request, guard) =>
-        handleWatch(node.sources, request, guard, (make) => render(node, request, guard, make)),
     },
     "/ui": page,
     "/ui/": page,
@@ -218,7 +211,7 @@ async function render(
   { sources, queue }: Pick<Opened, "sources" | "queue">,
   { signal, disconnect }: HttpRequest,
   { account }: Guard,
-  make: Parameters<Render>[0],
+  make: () => HttpResponse | Steps<HttpResponse>,
 ): Promise<HttpResponse> {
   const { unsent } = sources.server;
   function* build(): Steps<HttpResponse> {

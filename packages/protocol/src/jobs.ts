@@ -49,7 +49,7 @@ export function attemptsIn(value: unknown): Attempts {
 export type Assignment = {
   /** The shard keys, sorted. */
   readonly keys: readonly string[];
-  /** The worker id for each key, or 0 if every worker has reached its `maxPerWorker`. */
+  /** The worker id for each key, or 0 if every worker has reached its `concurrency`. */
   readonly owners: readonly number[];
   /** For each key, the worker that runs the shard because the work failed on its owner, or 0. */
   readonly substitutes: readonly number[];

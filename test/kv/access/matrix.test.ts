@@ -1,7 +1,6 @@
 /** Tries every request, command and HTTP route as every kind of caller. */
 
 import { join } from "@quorate/node";
-import type { AssembledNode } from "@quorate/node/internal";
 import { type Command, commandSpecs, type KeyRange, type RequestBody, requestRules } from "@quorate/protocol";
 import { clientHello } from "@quorate/transport/links";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -121,7 +120,6 @@ const routeLevels: Record<string, Level> = {
   "/healthz": "public",
   "/readyz": "public",
   "/metrics": "monitor",
-  "/v1/watch": "read",
   "/ui": "public",
   "/ui/": "public",
   "/ui/app.js": "public",
@@ -145,7 +143,7 @@ const routeLevels: Record<string, Level> = {
   "/ui/api/break": "admin",
   "/ui/api/process": "admin",
 };
-const routesWithNames = /metrics|watch|keys|leases|schedules|shards|queues/;
+const routesWithNames = /metrics|keys|leases|schedules|shards|queues/;
 
 const examples: Example[] = [...requestExamples.filter(({ kind }) => kind !== "execute"), ...commandExamples];
 const nameFields = ["key", "name", "names", "prefix", "to"];
@@ -298,15 +296,4 @@ it("each HTTP route is allowed only at its level", async () => {
       expect((await response.text()).includes("confidential")).toBe(isAllowed && routesWithNames.test(path));
     }
   }
-});
-
-it("a revocation ends a waiting HTTP watch", async () => {
-  const cluster = (await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" })) as AssembledNode;
-  onTestFinished(() => cluster.close());
-  const headers = { authorization: `Bearer ${await cluster.users.add("a", { roles: ["admin"] })}` };
-  const response = fetch(`${cluster.node.address.replace("ws", "http")}/v1/watch?key=k&from=1`, { headers });
-  await expect.poll(() => cluster.server.watches, { timeout: 20_000 }).toBe(1);
-  await cluster.users.remove("a");
-  await cluster.kv.put("k", 1);
-  expect((await response).status).toBe(403);
 });

@@ -28,10 +28,10 @@ export const queues: readonly Mutant[] = [
     id: "counter-lost-update",
     name: "a counter reads and writes in two steps",
     source: "an increment must be atomic",
-    file: "packages/client/src/recipes/counter.ts",
-    find: "    return updated((await kv.increment(key, { ...options, by })).value);",
+    file: "packages/client/src/kv/store.ts",
+    find: "return runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest);",
     replace:
-      "    const sum = Number((await kv.get(key))?.value ?? 0) + by;\n    await set(sum, options);\n    return sum;",
+      "const value = Number((await kv.get(key))?.value ?? 0) + by;\nreturn { value, ...(await kv.put(key, value)) };",
     killedBy: "test/sim/recipes/counter.test.ts",
     search,
   },

@@ -167,8 +167,7 @@ export class HostileUser implements Disposable {
   }
 
   async httpRequests(): Promise<void> {
-    const { address, prefix } = this.#target;
-    const url = `${address.replace("ws", "http")}/v1/watch?key=${prefix}none&from=${2 ** 52}&timeoutMs=300000`;
+    const url = `${this.#target.address.replace("ws", "http")}/ui/api/status`;
     await Promise.race(times(100, () => this.#http(url)));
   }
 

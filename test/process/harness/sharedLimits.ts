@@ -17,7 +17,7 @@ const root = join(import.meta.dirname, "../../..");
 export const secret = "the-secret-of-the-nodes";
 const deadline = { withinMs: 60_000 };
 /** The node drains these limits all the time, so the hostile user only keeps them busy. */
-const drained: readonly Limit[] = ["keepAliveBytes", "writeWindow", "largeFrames"];
+const drained: readonly Limit[] = ["keepAliveBytes", "writeWindow", "largeFrames", "httpRequests"];
 
 export const chartMiB: number =
   1_024 *
@@ -112,8 +112,10 @@ export class SharedNode implements AsyncDisposable {
     const headers = { authorization: `Bearer ${this.#token}` };
     const body = JSON.stringify({ key: btoa("other/key"), value: "A".repeat(200_000) });
     const put = await fetch(`${this.#etcdUrl}/v3/kv/put`, { method: "POST", headers, body });
-    const poll = await fetch(`${this.address.replace("ws", "http")}/v1/watch?key=other/key`, { headers });
-    expect([put.status, poll.status], (await put.text()) + (await poll.text())).toEqual([200, 200]);
+    const keys = await fetch(`${this.address.replace("ws", "http")}/ui/api/keys?prefix=other/key`, {
+      headers,
+    });
+    expect([put.status, keys.status], (await put.text()) + (await keys.text())).toEqual([200, 200]);
     expect(lease.signal.aborted).toBe(false);
   }
 

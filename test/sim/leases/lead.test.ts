@@ -1,7 +1,7 @@
-import type { Lease, LeaseLostError } from "@quorate/client";
+import type { Lease } from "@quorate/client";
 import { describe, expect, it } from "vitest";
 import { fast, ttlMs, untilLost, withLeases } from "../harness/leases.ts";
-import { metWithin, within } from "../harness/stage.ts";
+import { metWithin } from "../harness/stage.ts";
 
 describe("election.lead()", () => {
   it("rejects with the work's error after maxAttempts, and does not campaign again", () =>
@@ -20,7 +20,7 @@ describe("election.lead()", () => {
       expect(await a.election("x").candidates()).toEqual([]);
     }));
 
-  it("reports each loss with the work's error as its cause, and rejects with it if rejoin is false", () =>
+  it("reports the work's error after a loss, and makes it the cause of the rejection if rejoin is false", () =>
     withLeases({ seed: 57 }, async ({ world, a }) => {
       const reported: unknown[] = [];
       let runs = 0;
@@ -32,8 +32,7 @@ describe("election.lead()", () => {
         if (runs === 1) throw new Error("the file is gone");
         return "too late";
       };
-      const onLost = ({ code, cause }: LeaseLostError): number => reported.push(code, cause);
-      const leading = a.election("x", fast).lead(work, { onLost });
+      const leading = a.election("x", fast).lead(work, { onError: (error) => reported.push(error) });
       for (const run of [1, 2, 3]) {
         await metWithin(world, 4 * ttlMs, () => runs === run);
         world.partition(["a"]);
@@ -42,7 +41,7 @@ describe("election.lead()", () => {
       }
       expect(await leading).toBe("done");
       const gone = expect.objectContaining({ message: "the file is gone" });
-      expect(reported).toEqual(["LEASE_LOST", gone, "LEASE_LOST", undefined, "LEASE_LOST", undefined]);
+      expect(reported).toEqual([gone]);
 
       runs = 0;
       const once = a.election("y", fast).lead(work, { rejoin: false });
@@ -66,83 +65,6 @@ describe("election.lead()", () => {
       world.partition(["a"]);
       await world.sleep(ttlMs);
       await refused;
-    }));
-
-  it("awaits onLost, and rejects if onLost fails", () =>
-    withLeases({ seed: 58 }, async ({ world, a }) => {
-      const listenerError = new Error("enough");
-      const listeners = [
-        (): never => {
-          throw listenerError;
-        },
-        async (): Promise<void> => {
-          await world.sleep(300);
-          throw listenerError;
-        },
-      ];
-      for (const [at, onLost] of listeners.entries()) {
-        const leading = a.election(`x${at}`, fast).lead(untilLost, { onLost });
-        const refused = expect(leading).rejects.toBe(listenerError);
-        await world.sleep(500);
-        world.partition(["a"]);
-        await world.sleep(ttlMs);
-        world.heal();
-        await refused;
-      }
-    }));
-
-  it("rejects immediately if onNewLeader fails while it campaigns", () =>
-    withLeases({ seed: 59 }, async ({ world, a, b }) => {
-      const first = await b.election("x", fast).campaign();
-      const listenerError = new Error("enough");
-      const listeners = [
-        (): never => {
-          throw listenerError;
-        },
-        (): Promise<void> => Promise.reject(listenerError),
-      ];
-      for (const onNewLeader of listeners) {
-        const waiting = a.election("x", fast).lead(untilLost, { onNewLeader });
-        await expect(within(world, ttlMs, waiting)).rejects.toBe(listenerError);
-      }
-      expect(first.status).toBe("held");
-      await world.sleep(50); // An aborted campaign leaves the queue in the background.
-      expect(await b.election("x").candidates()).toHaveLength(1);
-    }));
-
-  it("waits for the work if onNewLeader fails while it leads, and aggregates multiple errors", () =>
-    withLeases({ seed: 60 }, async ({ world, a }) => {
-      const listenerError = new Error("enough");
-      const workError = new Error("no money");
-      let runs = 0;
-      const workOf = (ending: () => string) => async (): Promise<string> => {
-        runs += 1;
-        await world.sleep(2 * ttlMs);
-        return ending();
-      };
-      const onNewLeader = async (): Promise<void> => {
-        await world.sleep(500);
-        throw listenerError;
-      };
-      const startedMs = world.nowMs;
-      const done = a.election("x", fast).lead(
-        workOf(() => "done"),
-        { onNewLeader },
-      );
-      await expect(done).rejects.toBe(listenerError);
-      expect(world.nowMs - startedMs).toBeGreaterThan(2 * ttlMs);
-
-      const failed = a.election("x", fast).lead(
-        workOf(() => {
-          throw workError;
-        }),
-        { onNewLeader },
-      );
-      await expect(failed).rejects.toMatchObject({
-        errors: [workError, listenerError],
-        message: expect.stringContaining("no money"),
-      });
-      expect(runs).toBe(2);
     }));
 
   it("rejects with ABORTED if aborted while it campaigns, but returns the work's result while it leads", () =>
@@ -205,25 +127,16 @@ describe("election.lead()", () => {
       await failed;
     }));
 
-  it("reports each new leader once, including itself, and resumes after a partition", () =>
+  it("is visible to a watch, which resumes after a partition", () =>
     withLeases({ seed: 55, withinMs: 40_000 }, async ({ world, a, b }) => {
-      const reported: string[] = [];
-      const first = b.election("x", { ...fast, holder: "b" });
-      await first.campaign();
+      const leaders = a.election("x").watch()[Symbol.asyncIterator]();
+      expect(await leaders.next()).toEqual({ done: false, value: undefined });
+      const next = leaders.next();
       world.partition(["a"]);
-      void a
-        .election("x", { ...fast, holder: "a" })
-        .lead(untilLost, { onNewLeader: ({ holder, term }) => reported.push(`${holder} ${term > 0}`) });
+      void b.election("x", { ...fast, holder: "b" }).lead(untilLost);
       // Longer than the request timeout.
       await world.sleep(20_000);
-      expect(reported).toEqual([]);
       world.heal();
-      await world.sleep(5_000);
-      expect(reported).toEqual(["b true"]);
-      await first.proclaim({ port: 7 });
-      await world.sleep(1_000);
-      await first.resign();
-      await world.sleep(1_000);
-      expect(reported).toEqual(["b true", "a true"]);
+      expect((await next).value).toMatchObject({ holder: "b" });
     }));
 });

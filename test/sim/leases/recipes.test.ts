@@ -1,5 +1,5 @@
 import { type Lease, LeaseLostError } from "@quorate/client";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { fast, ttlMs, untilLost, withLeases } from "../harness/leases.ts";
 import { metWithin, within } from "../harness/stage.ts";
 
@@ -15,11 +15,11 @@ describe("an election", () => {
           return untilLost(lease);
         };
         const election = cluster.election("billing", { ...fast, holder: client });
-        void election.lead(
-          work,
-          client === "c" ? { onNewLeader: ({ holder }) => reported.push(holder) } : {},
-        );
+        void election.lead(work);
       }
+      void (async () => {
+        for await (const leader of c.election("billing").watch()) if (leader) reported.push(leader.holder);
+      })();
       await world.sleep(1_000);
       expect(led).toHaveLength(1);
       const first = led[0] as string;
@@ -145,15 +145,14 @@ describe("an election", () => {
 
   it("exits the process if the work continues for exitOnLossMs after a loss", () =>
     withLeases({ seed: 27 }, async ({ world, a }) => {
-      const exits: LeaseLostError[] = [];
-      const options = { exitOnLossMs: 500, exit: (error: LeaseLostError) => exits.push(error) };
-      void a.election("x", fast).lead(() => new Promise(() => {}), options);
+      using exit = vi.spyOn(process, "exit").mockReturnValue(undefined as never);
+      void a.election("x", fast).lead(() => new Promise(() => {}), { exitOnLossMs: 500 });
       await world.sleep(500);
       world.partition(["a"]);
       await world.sleep(1_550);
-      expect(exits).toEqual([]);
+      expect(exit).not.toHaveBeenCalled();
       await world.sleep(600);
-      expect(exits).toMatchObject([{ code: "LEASE_LOST", reason: "unreachable" }]);
+      expect(exit.mock.calls).toEqual([[1]]);
     }));
 
   it.each([
@@ -195,13 +194,10 @@ describe("a lock", () => {
 
   it("on several names is acquired atomically, is renewed during the work, and signals its loss", () =>
     withLeases({ seed: 32 }, async ({ world, a }) => {
-      const using = a.using(["x", "y"], 1_500, async (signal, lease) => {
-        expect(lease.names).toEqual(["x", "y"]);
-        await world.sleep(4_000);
-        return signal.aborted;
-      });
-      expect(await using).toBe(false);
-      const lost = a.using("x", 1_500, (signal) => {
+      const lease = await a.lease.acquire(["x", "y"], { ttlMs: 1_500 });
+      expect(lease.names).toEqual(["x", "y"]);
+      await lease.run(() => world.sleep(4_000));
+      const lost = lease.run(({ signal }) => {
         world.partition(["a"]);
         return new Promise<boolean>((resolve) => signal.addEventListener("abort", () => resolve(true)));
       });

@@ -50,7 +50,7 @@ class LeaseStress {
       () => this.#track("try", this.#taken(client, client.lease.tryAcquire(name, this.#options()))),
       () => this.#onHeld("release", (lease) => lease.release()),
       () => this.#onHeld("proclaim", async (lease) => lease.status === "held" && lease.proclaim(name)),
-      () => this.#track("break", client.lease.break(name, { afterMs: this.#below(3) * 200 })),
+      () => this.#track("break", client.lease.break(name, { delayMs: this.#below(3) * 200 })),
       () => this.#track("handover", client.lease.requestHandover(name)),
       () => this.#lead(client, name),
       () => this.world.inject({ kind: "partition", groups: [[client.name]], forMs: this.#below(4_000) }),
@@ -111,8 +111,8 @@ class LeaseStress {
   }
 
   #use(client: LeaseClient, name: string): void {
-    const work = (signal: AbortSignal): Promise<void> => this.#pause(client, this.#below(500), signal);
-    this.#track("using", client.using(name, sessionTtlMs, work, { signal: this.stop.signal }));
+    const work = ({ signal }: Lease): Promise<void> => this.#pause(client, this.#below(500), signal);
+    this.#track("run", client.lock(name).run(work, { signal: this.stop.signal }));
   }
 
   #onHeld(what: string, action: (lease: Lease) => Promise<unknown>): void {

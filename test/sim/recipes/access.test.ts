@@ -5,7 +5,6 @@ import { expect, it } from "vitest";
 
 const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknown>> = {
   lock: (cluster, name) => cluster.lock(name).run((lease) => lease.checkpoint(1)),
-  using: (cluster, name) => cluster.using(name, 5_000, () => 1),
   once: (cluster, name) =>
     cluster.once(name, (lease) => lease.checkpoint(1).then(() => 1), { retentionMs: 1_000 }),
   semaphore: (cluster, name) =>
@@ -35,10 +34,7 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
     await cluster.kv.update(name, () => 1);
     await cache.waitFor((await cluster.kv.put(name, 2)).revision);
   },
-  async counter(cluster, name) {
-    await cluster.counter(name).increment();
-    await cluster.counter(name).compareAndSet(1, 0);
-  },
+  increment: (cluster, name) => cluster.kv.increment(name),
   async queue(cluster, name) {
     const queue = cluster.queue(name, { maxAttempts: 2 });
     await queue.send(1, { deduplicationId: "a" });

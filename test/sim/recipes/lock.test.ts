@@ -25,11 +25,11 @@ itUnderFaults("a lock with fenced writes loses no update", ({ observer, progress
 
 it("exitOnLossMs does not apply after the work has released its lease", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
-    const exit = vi.fn();
+    using exit = vi.spyOn(process, "exit").mockReturnValue(undefined as never);
     await world
       .connect("a")
       .lock("x")
-      .run((lease) => lease.release().then(() => world.sleep(1_000)), { exitOnLossMs: 100, exit });
+      .run((lease) => lease.release().then(() => world.sleep(1_000)), { exitOnLossMs: 100 });
     expect(exit).not.toHaveBeenCalled();
   }));
 

@@ -435,12 +435,11 @@ describe("a job that misbehaves", () => {
     inWorld(async (_world, a) => {
       const runs: ScheduleRun[] = [];
       const job = (run: ScheduleRun) => (runs.push(run) === 1 ? hang() : { sent: 2 });
-      const exit = vi.fn();
+      using exit = vi.spyOn(process, "exit").mockReturnValue(undefined as never);
       const schedule = a.schedule("job", "@yearly", job, {
         ...quiet,
         runTimeoutMs: 1_000,
         exitOnLossMs: 0,
-        exit,
       });
       expect((await schedule.trigger({ wait: true })).error).toContain("within 1000 ms");
       expect(await schedule.trigger({ wait: true })).toMatchObject({ result: { sent: 2 } });

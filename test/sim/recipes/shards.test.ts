@@ -147,9 +147,9 @@ describe("shards", () => {
         await world.sleep(500);
         await shard.checkpoint("last");
       };
-      const { cluster, shards } = owners.start("a", { keys: keysOf(4), maxPerWorker: 4 }, work);
+      const { cluster, shards } = owners.start("a", { keys: keysOf(4), concurrency: 4 }, work);
       await owners.reach(4);
-      owners.start("b", { maxPerWorker: 1 }, work);
+      owners.start("b", { concurrency: 1 }, work);
       await owners.reach(3, 1);
       await shards.setKeys(keysOf(6));
       await owners.reach(4, 1);
@@ -219,7 +219,7 @@ describe("shards", () => {
       const { cluster, shards } = owners.start("a", { keys: ["k"] });
       await owners.reach(1);
       const before = await shards.status();
-      expect(() => cluster.shards("set", { maxPerWorker: 0 })).toThrow(/^maxPerWorker .* is 0/);
+      expect(() => cluster.shards("set", { concurrency: 0 })).toThrow(/^concurrency .* is 0/);
       for (const keys of [["a", "a"], [""], ["a#"], keysOf(10_001), "abc" as never]) {
         await expect(shards.setKeys(keys)).rejects.toThrow(/shard (key|set)/);
       }

@@ -141,7 +141,7 @@ describe("a nested run", () => {
           await world.sleep(500);
           await expect(lockOf(cluster, "x").run(() => {})).rejects.toThrow(/already holds \w+ "x"/);
           await expect(cluster.lock("x").acquire()).rejects.toMatchObject({ code: "DEADLOCK" });
-          await expect(cluster.using(["z", "y"], 2_000, () => {})).rejects.toThrow(/not reentrant/);
+          await expect(cluster.lock("y").run(() => {})).rejects.toThrow(/not reentrant/);
           later = world.sleep(500).then(() => lockOf(cluster, "x").run(() => 2));
         }),
       );

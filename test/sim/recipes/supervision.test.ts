@@ -196,8 +196,8 @@ it(
     const onError = (recipe: string) => (error: unknown) => seen.add(`${recipe} ${errorCode(error)}`);
     const cache = await cluster.kv.cache("key", { onError: onError("cache") });
     await node.users.remove("app");
-    const onNewLeader = () => seen.add("leader");
-    void cluster.election("job").lead(never, { onError: onError("election"), onNewLeader });
+    const lead = () => seen.add("leader");
+    void cluster.election("job").lead(lead, { onError: onError("election") });
     void cluster.shards("set", { keys: ["k"] }).run(() => seen.add("shard"), { onError: onError("shards") });
     cluster.schedule("job", "* * * * * *", () => void seen.add("run"), { onError: onError("schedule") });
     await world.sleep(20_000);

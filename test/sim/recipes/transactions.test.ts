@@ -5,7 +5,7 @@ itUnderFaults(
   "a nested transaction reads its own writes, and the history agrees with it despite compaction",
   ({ random, observer, progress }) => {
     const all = { prefix: "t/" };
-    const options = { sortBy: "modRevision", order: "descending", count: true } as const;
+    const options = { sortBy: "modRevision", order: "descending" } as const;
     let newest = 0;
     return {
       async client({ cluster: { kv }, sleep }) {
@@ -18,7 +18,7 @@ itUnderFaults(
         };
         const done = await kv
           .txn()
-          .then(toggle, { list: all, ...options }, { increment: "n" })
+          .then(toggle, { list: all, ...options, count: true }, { increment: "n" })
           .commit();
         if (!done.succeeded) throw new Error("A transaction without compares must succeed.");
         const {
@@ -28,7 +28,8 @@ itUnderFaults(
         expect(entries.findIndex((entry) => entry.key === key)).toBe(succeeded ? 0 : -1);
         newest = Math.max(newest, revision);
         try {
-          expect(await kv.list(all, { ...options, revision })).toMatchObject({ entries, count });
+          expect(await kv.list(all, { ...options, revision })).toMatchObject({ entries });
+          expect(await kv.count(all, { revision })).toMatchObject({ count });
           progress();
           if (random.happens(0.2)) await kv.compact(revision);
         } catch (error) {

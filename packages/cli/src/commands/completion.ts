@@ -3,17 +3,17 @@ import { type CommandSpec, commandTable, flagsOf } from "../commandTable.ts";
 import { UsageError } from "../errors.ts";
 import { nodeFlags } from "../node/flags.ts";
 
-function namesOf({ usage, alias }: CommandSpec): string[] {
-  return [...usage.split(" ", 1), ...(alias ? [alias] : [])];
+function nameOf({ usage }: CommandSpec): string {
+  return usage.replace(/ .*/, "");
 }
 
 /** Pairs each command path with its completions. The longest paths come first. */
 function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: string][] {
   const { subcommands = [] } = spec;
   const options = Object.keys(flagsOf(spec, nodeFlags));
-  const words = [...subcommands.flatMap(namesOf), ...options.map((name) => `--${name}`), "--help"];
+  const words = [...subcommands.map(nameOf), ...options.map((name) => `--${name}`), "--help"];
   return [
-    ...subcommands.flatMap((child) => namesOf(child).flatMap((name) => rules(`${path}${name} `, child))),
+    ...subcommands.flatMap((child) => rules(`${path}${nameOf(child)} `, child)),
     [path, words.join(" ")],
   ];
 }

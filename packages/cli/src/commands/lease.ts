@@ -45,12 +45,12 @@ async function requestHandover(cluster: Cluster, name: string): Promise<number> 
 }
 
 async function breakLease(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
-  const afterMs = durationOption(options, "after");
+  const delayMs = durationOption(options, "delay");
   const force = options.force === true;
-  if (force && afterMs !== undefined) {
-    throw new UsageError("--force cannot be used with --after.");
+  if (force && delayMs !== undefined) {
+    throw new UsageError("--force cannot be used with --delay.");
   }
-  if (await cluster.lease.break(name, { force, afterMs })) {
+  if (await cluster.lease.break(name, { force, delayMs })) {
     return exitCodes.done;
   }
   throw notHeld(name);
@@ -81,7 +81,7 @@ async function show(cluster: Cluster, name: string, options: ParsedOptions): Pro
 
 async function showHistory(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
   const atMs = typeof options.at === "string" ? parseTime(options.at, Date.now()) : undefined;
-  const grants = await cluster.lease.history(name, atMs === undefined ? {} : { atMs });
+  const grants = await cluster.lease.history(name, atMs === undefined ? {} : { at: new Date(atMs) });
   if (grants.length === 0) {
     const when = atMs === undefined ? "" : ` at ${new Date(atMs).toISOString()}`;
     throw new CommandFailure(
@@ -160,8 +160,8 @@ export function runShards([name = ""]: readonly string[], options: ParsedOptions
     const status = await cluster.shards(name).status();
     if (status === undefined)
       throw new CommandFailure(exitCodes.notFound, `Shard set ${JSON.stringify(name)} not found.`);
-    const workers = status.workers.map(({ holder, session, assigned, maxPerWorker }) =>
-      [holder || "-", session, assigned, maxPerWorker].map(String),
+    const workers = status.workers.map(({ holder, session, assigned, concurrency }) =>
+      [holder || "-", session, assigned, concurrency].map(String),
     );
     const shards = status.shards.map(({ key, holder, session, term }) =>
       [key, holder, session, term].map((cell) => String(cell || "-")),
@@ -195,10 +195,10 @@ export async function runSession(positionals: readonly string[], options: Parsed
 
 /** Yields the sessions page by page. If `user` is given, yields only that user's sessions. */
 async function* sessionPages(cluster: Cluster, user: string | undefined): AsyncGenerator<SessionInfo[]> {
-  for (let after: number | undefined = 0; after !== undefined; ) {
-    const page: readonly SessionInfo[] = await cluster.sessions.list({ after, limit: pageSize });
+  for (let cursor: number | undefined = 0; cursor !== undefined; ) {
+    const page: readonly SessionInfo[] = await cluster.sessions.list({ cursor, limit: pageSize });
     yield page.filter((info) => user === undefined || info.user === user);
-    after = page[pageSize - 1]?.session;
+    cursor = page[pageSize - 1]?.session;
   }
 }
 

@@ -50,7 +50,7 @@ export async function runElect(positionals: readonly string[], options: ParsedOp
       const lease = await acquireLease(cluster, name, { ttlMs, waitMs: undefined }, interruption);
       const result = await runUnder(lease, argv, ttlMs, interruption);
       // Do not campaign again after a termination signal, even if the lease was also lost.
-      const isOver = result.kind !== "lost" || options.once === true || interruption.signal.aborted;
+      const isOver = result.kind !== "lost" || interruption.signal.aborted;
       if (isOver) return exitCodeOfResult(result);
       process.stderr.write(
         `quorate: Released or lost lease ${JSON.stringify(name)} (term ${lease.term}); campaigning again.\n`,

@@ -3,7 +3,6 @@ import type { MembershipChange } from "@quorate/protocol";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions } from "./barrier.ts";
-import type { Counter } from "./counter.ts";
 import type { Group } from "./group.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
@@ -161,7 +160,7 @@ export interface SessionListOptions extends RequestOptions {
    * Lists only sessions that were opened after the session with this id. To paginate, pass the last id of the previous
    * page.
    */
-  readonly after?: number;
+  readonly cursor?: number;
   /** Maximum number of results, up to 10,000. Default: 1,000. */
   readonly limit?: number;
 }
@@ -237,16 +236,6 @@ export interface Namespace {
   /** Returns a set of shards that workers divide among themselves. Throws if the name or an option is invalid. */
   shards(name: string, options?: ShardsOptions): Shards;
   /**
-   * Runs `work` while holding all the named locks, like redlock's `using`. The locks are acquired atomically,
-   * have a TTL of `ms`, and are renewed until `work` settles.
-   */
-  using<Result>(
-    names: string | readonly string[],
-    ms: number,
-    work: (signal: AbortSignal, lease: Lease) => Result | Promise<Result>,
-    options?: RequestOptions,
-  ): Promise<Result>;
-  /**
    * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
    * process dies after the work but before the result is stored, the next call runs the work again.
    *
@@ -263,8 +252,6 @@ export interface Namespace {
   ): Promise<OnceResult<Result>>;
   /** Returns a work queue. `Body` is the type of its messages, which is not checked at run time. */
   queue<Body = Value>(name: string, options?: QueueOptions): Queue<Body>;
-  /** Returns a shared integer. */
-  counter(name: string): Counter;
 }
 
 /** A client. `connect()`, `join()` and the simulator all return this interface. */

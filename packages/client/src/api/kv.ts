@@ -72,14 +72,9 @@ export interface ListOptions extends ReadOptions, ListSelection {
   readonly cursor?: string | undefined;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
-  /**
-   * Also returns the number of keys in the range, counted before any filter is applied. Allowed only for the first
-   * page.
-   */
-  readonly count?: boolean;
 }
 
-export type PagesOptions = Omit<ListOptions, "cursor" | "count" | "sortBy">;
+export type PagesOptions = Omit<ListOptions, "cursor" | "sortBy">;
 
 /** Returns the new value, or undefined to leave the key unchanged. The arguments are undefined for a missing key. */
 export type Updater<T> = (
@@ -107,8 +102,6 @@ export interface Page<T = unknown> {
   readonly more?: boolean;
   /** The revision at which this page was read. Pass it with `cursor` to read the next page at the same revision. */
   readonly revision: number;
-  /** The total number of keys in the range, before any filter is applied, if the `count` option was set. */
-  readonly count?: number;
 }
 
 export interface KeyValueStore {

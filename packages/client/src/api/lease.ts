@@ -240,7 +240,7 @@ export interface BreakOptions extends RequestOptions {
    * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
    * applies. Default: 0, which means that no further renewal extends the lease.
    */
-  readonly afterMs?: number | undefined;
+  readonly delayMs?: number | undefined;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
    * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. Without
@@ -256,10 +256,10 @@ export interface LeaseListOptions extends LimitOptions {
 
 export interface LeaseHistoryOptions extends RequestOptions {
   /**
-   * A time in Unix milliseconds. The call returns only the grants that were held at that time. Rejects with `COMPACTED`
-   * if the grants of that time have been dropped from the history.
+   * Returns only the grants that were held at this time. The call rejects with `COMPACTED` if the grants of that time have
+   * been dropped from the history.
    */
-  readonly atMs?: number;
+  readonly at?: Date;
 }
 
 export interface LeaseStore {

@@ -1,4 +1,3 @@
-import type { LeaseLostError } from "../errors.ts";
 import type { HealthCheck, Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
 import type { RequestOptions, Value } from "./types.ts";
 
@@ -10,8 +9,6 @@ export interface WorkOptions {
    * another holder may be doing the same work. Default: wait indefinitely.
    */
   readonly exitOnLossMs?: number | undefined;
-  /** For tests. Replaces `process.exit(1)`. */
-  readonly exit?: ((error: LeaseLostError) => void) | undefined;
 }
 
 /** The limits of a leader, a shard or a scheduled run. An attempt is one call of the work. */
@@ -80,26 +77,10 @@ export interface LeadOptions extends JobOptions, WorkOptions {
    */
   readonly rejoin?: boolean;
   /**
-   * Called if an attempt fails, or if this candidate cannot campaign. Default: emit a rate-limited
-   * process warning.
+   * Called if an attempt fails, even after the loss of its lease, or if this candidate cannot campaign. Default: emit a
+   * rate-limited process warning.
    */
   readonly onError?: (error: unknown) => unknown;
-  /**
-   * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the attempt has ended. The next
-   * campaign waits for the callback to finish. If the work threw an error other than the `LeaseLostError`, that error
-   * is in `error.cause`. If the callback fails, `lead` rejects with the callback's error.
-   */
-  readonly onLost?: (error: LeaseLostError) => unknown;
-  /**
-   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, including the initial
-   * leader and this candidate. The calls are in order of lease term. The callback is not called while the process is
-   * disconnected. It is also not called when a leader steps down. Use `watch()`, `leader()` or `lease.signal` to
-   * detect a step-down.
-   *
-   * If the callback is asynchronous, its calls may overlap. `lead` waits for all of them before it settles. If a call
-   * fails, `lead` rejects with that call's error after any running work has settled.
-   */
-  readonly onNewLeader?: (leader: Leader) => unknown;
 }
 
 export interface Election {
@@ -112,11 +93,9 @@ export interface Election {
    * running 10 s after a loss or a timeout. The work should call `lease.check()` before each side effect.
    *
    * `lead` stops campaigning and rejects with:
-   * - the callback's error if a callback fails
    * - the work's error after `maxAttempts` failures
    * - `ABORTED` if the signal aborts while the candidate is waiting
    * - `CLOSED` if the client is closed (`lead` first waits for any running work to settle)
-   * - an `AggregateError` if several of these occur
    */
   lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;
   /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */

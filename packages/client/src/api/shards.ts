@@ -14,7 +14,7 @@ export interface ShardsOptions {
   /** A human-readable name for this worker, at most 256 bytes. Default: `HOST/PID`. */
   readonly holder?: string;
   /** The maximum number of shards that this worker takes, from 1 to 2,000. Default: 2,000. */
-  readonly maxPerWorker?: number;
+  readonly concurrency?: number;
 }
 
 export interface ShardRunOptions extends JobOptions, WorkOptions {
@@ -55,7 +55,7 @@ export interface ShardsStatus {
   readonly workers: readonly {
     readonly holder: string;
     readonly session: number;
-    readonly maxPerWorker: number;
+    readonly concurrency: number;
     readonly assigned: number;
   }[];
   /** The shards, sorted by key. `holder`, `session` and `term` are null while a shard has no owner. */

@@ -57,7 +57,7 @@ import type { Supervisor } from "../supervision/supervisor.ts";
 import { Cache } from "./cache.ts";
 import { transactionBuilder } from "./transaction.ts";
 import { updateKey } from "./update.ts";
-import { bytesOnly, type Watches } from "./watch.ts";
+import type { Watches } from "./watch.ts";
 
 export interface StorePorts extends RequestPorts {
   readonly writer: Writer;
@@ -99,11 +99,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     list: async (keys, options = {}) => list(ports, checkOptions("kv.list", options), rangeOf(keys)),
     pages: (keys, options = {}) => pages(ports, checkOptions("kv.pages", options), rangeOf(keys)),
     ...derivedMethods(ports, () => kv),
-    count: async (keys, options = {}) => {
-      const counting = { ...checkOptions("kv.count", options), limit: 0, keysOnly: true, count: true };
-      const { count = 0, revision } = await list(ports, counting, rangeOf(keys));
-      return { count, revision };
-    },
+    count: async (keys, options = {}) => count(ports, checkOptions("kv.count", options), rangeOf(keys)),
     deleteRange: async (keys, options = {}) => {
       checkOptions("kv.deleteRange", options);
       const command: Transaction = {
@@ -118,11 +114,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     },
     txn: () => transactionBuilder((transaction, options) => transact(ports, transaction, options)),
     watch: ((keys: KeySet, options?: WatchOptions) =>
-      ports.watches.open(
-        keys,
-        checkOptions("kv.watch", options),
-        bytesOnly in Object(options),
-      )) as KeyValueStore["watch"],
+      ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
     compact: async (revision, options = {}) =>
       maintain(ports, "compact", revision, checkOptions("kv.compact", options)),
     raiseRevision: async (revision, options = {}) =>
@@ -256,9 +248,9 @@ async function* pages<T>(ports: StorePorts, options: ListOptions, range: KeyRang
 }
 
 async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange): Promise<Page<T>> {
-  const { cursor, order = "ascending", keysOnly = false, limit = defaultListLimit, count } = options;
+  const { cursor, order = "ascending", keysOnly = false, limit = defaultListLimit } = options;
   requireListOptions(order, keysOnly);
-  if (!Number.isInteger(limit) || limit < (count ? 0 : 1) || limit > maxListLimit)
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit)
     throw invalidArgument(`limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`);
   const selection = selectionOf(options);
   const isInKeyOrder = selection.sortBy === undefined;
@@ -279,10 +271,7 @@ async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange)
     ...past,
     ...selection,
   };
-  if (count && cursor !== undefined)
-    throw invalidArgument("count cannot be combined with cursor. Request the count with the first page.");
-  const request = count ? { ...body, count } : body;
-  const { body: response, clusterId } = await read(ports, request, options, resumed?.clusterId);
+  const { body: response, clusterId } = await read(ports, body, options, resumed?.clusterId);
   if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
   const last = isInKeyOrder ? response.pairs.at(-1) : undefined;
   return {
@@ -290,8 +279,24 @@ async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange)
     cursor: response.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
     revision: response.revision,
     ...(!isInKeyOrder && { more: response.more }),
-    ...(response.count === undefined ? {} : { count: response.count }),
   };
+}
+
+async function count(
+  ports: StorePorts,
+  options: ReadOptions,
+  range: KeyRange,
+): ReturnType<KeyValueStore["count"]> {
+  const page = { range, limit: 0, reverse: false, keysOnly: true, count: true };
+  const body = {
+    kind: "list",
+    ...page,
+    consistency: consistencyOf(options),
+    ...revisionOption(options),
+  } as const;
+  const { body: response } = await read(ports, body, options);
+  if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
+  return { count: response.count ?? 0, revision: response.revision };
 }
 
 function revisionOption({ revision }: ReadOptions): { readonly revision?: number } {

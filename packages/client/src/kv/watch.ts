@@ -52,11 +52,7 @@ export interface WatchPorts {
   readonly ended: (watch: KeyWatch) => void;
 }
 
-/** An internal option of `kv.watch`. If it is present, entries have `bytes` but no decoded `value`. */
-export const bytesOnly: unique symbol = Symbol("bytesOnly");
-
 interface WatchPlan {
-  readonly isBytesOnly: boolean;
   readonly range: KeyRange;
   /** The first revision to deliver, or 0 to start after all acknowledged writes. */
   readonly from: number;
@@ -279,7 +275,7 @@ class KeyWatch implements Watch<WatchEvent> {
     if (revision < this.#next) return;
     // Decode each part when it arrives, so that a large revision does not block the event loop.
     for (const [at, change] of changes.entries()) {
-      const event = eventOf(change, revision, !more && at === changes.length - 1, this.#plan);
+      const event = eventOf(change, revision, !more && at === changes.length - 1);
       this.#part.push({ event, bytes: changeBytes(change), stream: this.#stream });
     }
     if (more) return;
@@ -303,22 +299,17 @@ class KeyWatch implements Watch<WatchEvent> {
   }
 }
 
-function eventOf(
-  { key, pair, previous }: WatchedChange,
-  revision: number,
-  last: boolean,
-  { isBytesOnly }: WatchPlan,
-): ChangeEvent {
+function eventOf({ key, pair, previous }: WatchedChange, revision: number, last: boolean): ChangeEvent {
   const change = {
     key: textOfByteString(key),
     keyBytes: bytesOf(key),
     revision,
     last,
-    previous: previous === undefined ? undefined : keyValueOf(previous, isBytesOnly),
+    previous: previous === undefined ? undefined : keyValueOf(previous, false),
   };
   return pair === undefined
     ? { kind: "delete", ...change }
-    : { kind: "put", ...change, entry: keyValueOf(pair, isBytesOnly) };
+    : { kind: "put", ...change, entry: keyValueOf(pair, false) };
 }
 
 interface QueuedEvent {
@@ -435,7 +426,7 @@ export class Watches {
   }
 
   /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */
-  open(keys: KeySet, options: WatchOptions = {}, isBytesOnly = false): Watch<WatchEvent> {
+  open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
     if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1))
       throw invalidArgument(`The "from" option must be a revision (a positive integer), not ${from}.`);
@@ -454,7 +445,7 @@ export class Watches {
     }
     const watch = new KeyWatch(
       { ...this.#ports, ended: (ended) => this.#open.delete(ended) },
-      { range, from, previous: prevKv, filter: filter ?? "all", progress, signal, isBytesOnly },
+      { range, from, previous: prevKv, filter: filter ?? "all", progress, signal },
     );
     if (!signal?.aborted) this.#open.add(watch);
     return watch;

@@ -26,7 +26,7 @@ import type {
   Sequencer,
 } from "../api/lease.ts";
 import type { LimitOptions, RequestOptions } from "../api/types.ts";
-import { decodeValue, keyBytes } from "../encoding.ts";
+import { decodeValue, keyBytes, timeOf } from "../encoding.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "../iterators.ts";
@@ -306,9 +306,9 @@ async function readHistory(
 async function history(
   ports: LeaseStorePorts,
   name: string,
-  { atMs, ...options }: LeaseHistoryOptions,
+  { at, ...options }: LeaseHistoryOptions,
 ): Promise<readonly LeaseGrant[]> {
-  if (Number.isNaN(atMs)) throw invalidArgument("atMs is NaN; it must be a time in Unix milliseconds.");
+  const atMs = at === undefined ? undefined : timeOf(at);
   const { lease, past, current } = await readHistory(ports, name, options);
   const open = { shared: lease.capacity > 0, toMs: null, toRevision: null, end: null };
   const held = current
@@ -419,10 +419,10 @@ async function nextReport(
 }
 
 async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOptions): Promise<boolean> {
-  const { afterMs = 0, force = false } = options;
-  if (!Number.isSafeInteger(afterMs) || afterMs < 0 || afterMs > maxBreakAfterMs)
-    throw invalidArgument(`afterMs is ${afterMs}; it must be an integer from 0 to ${maxBreakAfterMs} ms.`);
-  const command: Command = { kind: "breakLease", name: leaseName(name), afterMs, force };
+  const { delayMs = 0, force = false } = options;
+  if (!Number.isSafeInteger(delayMs) || delayMs < 0 || delayMs > maxBreakAfterMs)
+    throw invalidArgument(`delayMs is ${delayMs}; it must be an integer from 0 to ${maxBreakAfterMs} ms.`);
+  const command: Command = { kind: "breakLease", name: leaseName(name), afterMs: delayMs, force };
   return hadEffect(await execute(ports, command, options));
 }
 

@@ -50,7 +50,7 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
         options: { ...leadOptions, ttlMs: leaseOptions.ttlMs },
       };
       const supervision: TaskOptions<string> = { recipe: "election", name, onError };
-      return cluster.supervisor.run(supervision, (task) => lead(election, { ...candidate, task }));
+      return cluster.supervisor.run(supervision, (task) => campaignLoop({ ...candidate, task }));
     },
     candidates: async (request) =>
       cluster.lease.candidates(name, checkOptions("election.candidates", request)),
@@ -73,22 +73,11 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
   return election;
 }
 
-async function lead<Result>(election: Election, candidate: Candidate<Result>): Promise<Result> {
-  const newLeaders = watchNewLeaders(candidate.task, election, candidate.options.onNewLeader);
-  const leading = campaignLoop(candidate, newLeaders.failed);
-  const [led] = await Promise.allSettled([leading]);
-  const failures = await newLeaders.end();
-  const errors = [...new Set([...(led.status === "rejected" ? [led.reason] : []), ...failures])];
-  if (errors.length > 1) throw new AggregateError(errors, aggregateMessage(election.name, errors));
-  if (failures.length > 0) throw failures[0];
-  return leading;
-}
-
-async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortSignal): Promise<Result> {
+async function campaignLoop<Result>(candidate: Candidate<Result>): Promise<Result> {
   const { ports, task, health, work, options } = candidate;
   const { signal, rejoin = true } = options;
   const log = new AttemptLog(ports, task, options);
-  using scope = new AbortScope(signal, failed, task.stopping);
+  using scope = new AbortScope(signal, task.stopping);
   const stop = scope.signal;
   let hasLed = false;
   let last: Promise<{ readonly result: Result } | undefined> | undefined;
@@ -119,7 +108,6 @@ async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortS
     });
   const ending = await last;
   if (ending !== undefined) return ending.result;
-  if (failed.aborted) throw failed.reason;
   if (!signal?.aborted) ports.supervisor.requireOpen(hasLed ? "unknown" : "none");
   throw explain(new QuorateError("ABORTED", "The campaign was aborted.", { cause: signal?.reason }));
 }
@@ -131,13 +119,12 @@ async function conclude<Result>(
   isHandover: boolean,
   isLast: boolean,
 ): Promise<{ readonly result: Result } | undefined> {
-  const { rejoin = true, signal, onLost } = options;
+  const { rejoin = true, signal } = options;
   if (isHandover && !rejoin && (end.kind === "done" || end.kind === "stopped"))
     throw new QuorateError("ABORTED", "The work was asked to hand over.", { outcome: "unknown" });
   const isCutShort = isHandover || (task.stopping.aborted && !signal?.aborted);
   if (end.kind === "done") return isCutShort ? undefined : end;
   if (end.kind === "stopped" && (isCutShort || end.error === undefined)) return undefined;
-  if (end.kind === "lost") await onLost?.(end.error);
   const isStopped = signal?.aborted || task.stopping.aborted;
   if (!rejoin || (isLast && !(end.kind === "lost" && isStopped))) throw end.error;
   return undefined;
@@ -168,10 +155,6 @@ function notLeading(name: string): QuorateError {
   return new QuorateError("NOT_ELECTED", `This candidate is not the leader of ${JSON.stringify(name)}.`);
 }
 
-function aggregateMessage(name: string, errors: readonly unknown[]): string {
-  return `Multiple errors occurred in election ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
-}
-
 /** The `JitterFactor` of client-go. */
 const jitterFactor = 1.2;
 
@@ -200,67 +183,5 @@ function electionLease(
     holder,
     healthCheck,
     data,
-  };
-}
-
-interface NewLeaders {
-  /** Aborts as soon as the listener fails. The abort reason is the error. */
-  readonly failed: AbortSignal;
-  /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
-  end(): Promise<readonly unknown[]>;
-}
-
-/**
- * Calls `listener` once for each new leader, in order of lease term, and keeps retrying during outages. Notifications
- * stop when the listener fails. Without a listener, no requests are sent.
- */
-function watchNewLeaders(
-  task: SupervisedTask<string>,
-  election: Pick<Election, "watch">,
-  listener: ((leader: Leader) => unknown) | undefined,
-): NewLeaders {
-  const stopped = new AbortController();
-  const failed = new AbortController();
-  const failures: unknown[] = [];
-  let allSettled: Promise<unknown> = Promise.resolve();
-  const follow = (promise: Promise<unknown>): void => {
-    const settled = promise.catch((error: unknown) => {
-      failures.push(error);
-      stopped.abort();
-      failed.abort(error);
-    });
-    allSettled = Promise.all([allSettled, settled]);
-  };
-  if (listener !== undefined) {
-    const onLeader = onlyNew((leader) => {
-      if (!stopped.signal.aborted) follow(Promise.resolve(leader).then(listener));
-    });
-    const { signal } = stopped;
-    const watch = async (recovered: () => void): Promise<void> => {
-      for await (const leader of election.watch({ signal })) {
-        recovered();
-        onLeader(leader);
-      }
-    };
-    // The campaign gets the same permanent errors, such as `CLOSED`, and `lead` rejects with them.
-    allSettled = Promise.allSettled([task.repeat(watch, signal)]);
-  }
-  return {
-    failed: failed.signal,
-    end: async () => {
-      stopped.abort();
-      await allSettled;
-      return failures;
-    },
-  };
-}
-
-function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefined) => void {
-  let last: Leader | undefined;
-  return (leader) => {
-    // A lower lease term also means a new leader, because terms restart if the cluster is bootstrapped again.
-    if (leader === undefined || (leader.term === last?.term && leader.holder === last.holder)) return;
-    last = leader;
-    listener(leader);
   };
 }

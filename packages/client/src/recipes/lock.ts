@@ -9,7 +9,6 @@ import { requireArgument, text } from "@quorate/base/options";
 import { maxLeaseCapacity } from "@quorate/protocol";
 import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
-import type { RequestOptions } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
 import type { RecipeMeter } from "../supervision/meters.ts";
 import type { RecipePorts } from "./recipe.ts";
@@ -17,7 +16,7 @@ import { runWithLease } from "./runWithLease.ts";
 
 interface Target {
   readonly kind: "lock" | "semaphore";
-  readonly names: string | readonly string[];
+  readonly name: string;
   readonly sharing?: { readonly capacity: number };
   /** Plain locks have no metrics, because an application may use very many lock names, such as one per record. */
   readonly meter?: RecipeMeter;
@@ -29,7 +28,7 @@ let activeRuns = 0;
 
 export function createLock(ports: RecipePorts, name: string): Lock {
   requireArgument(text, name, "The name");
-  return lockOf(ports, { kind: "lock", names: name });
+  return lockOf(ports, { kind: "lock", name });
 }
 
 export function createReadWriteLock(ports: RecipePorts, name: string): ReadWriteLock {
@@ -37,8 +36,8 @@ export function createReadWriteLock(ports: RecipePorts, name: string): ReadWrite
   const sharing = { capacity: maxLeaseCapacity };
   return {
     name,
-    read: lockOf(ports, { kind: "lock", names: name, sharing, meter: ports.meters.of("read_lock", name) }),
-    write: lockOf(ports, { kind: "lock", names: name, meter: ports.meters.of("write_lock", name) }),
+    read: lockOf(ports, { kind: "lock", name, sharing, meter: ports.meters.of("read_lock", name) }),
+    write: lockOf(ports, { kind: "lock", name, meter: ports.meters.of("write_lock", name) }),
   };
 }
 
@@ -46,27 +45,11 @@ export function createSemaphore(ports: RecipePorts, name: string, options: Semap
   requireArgument(text, name, "The name");
   const { capacity } = checkOptions("cluster.semaphore", options);
   const meter = ports.meters.of("semaphore", name);
-  return { ...lockOf(ports, { kind: "semaphore", names: name, sharing: { capacity }, meter }), capacity };
+  return { ...lockOf(ports, { kind: "semaphore", name, sharing: { capacity }, meter }), capacity };
 }
 
-/** Implements `cluster.using`. */
-export function usingLocks<Result>(
-  ports: RecipePorts,
-  names: string | readonly string[],
-  ms: number,
-  work: (signal: AbortSignal, lease: Lease) => Result | Promise<Result>,
-  options: RequestOptions = {},
-): Promise<Result> {
-  const request = checkOptions("cluster.using", options);
-  requireFunction(work, "The work");
-  return runLocked(ports, { kind: "lock", names }, (lease) => work(lease.signal, lease), {
-    ...request,
-    ttlMs: ms,
-  });
-}
-
-function lockOf(ports: RecipePorts, target: Target & { readonly names: string }): Lock {
-  const { kind, names: name, sharing, meter } = target;
+function lockOf(ports: RecipePorts, target: Target): Lock {
+  const { kind, name, sharing, meter } = target;
   return {
     name,
     async acquire(options) {
@@ -104,12 +87,11 @@ async function metered<Result extends Lease | undefined>(
 }
 
 /**
- * Throws if an enclosing `run` call holds one of the leases. This also applies to shared leases, because the nested
+ * Throws if an enclosing `run` call holds the lease. This also applies to shared leases, because the nested
  * request could queue behind a client that is waiting for the outer lease to be released.
  */
-function rejectNested(ports: RecipePorts, { kind, names }: Target): void {
-  const name = heldByEnclosingRun(ports.lease, names);
-  if (name !== undefined) {
+function rejectNested(ports: RecipePorts, { kind, name }: Target): void {
+  if (isHeldByEnclosingRun(ports.lease, name)) {
     throw new QuorateError(
       "DEADLOCK",
       `The caller already holds ${kind} ${JSON.stringify(name)} in an enclosing run(), so waiting for it could deadlock. ` +
@@ -123,34 +105,32 @@ function isHeld(lease: Lease): boolean {
   return !(lease.downgraded ?? lease).signal.aborted;
 }
 
-/** Returns one of `names` that an enclosing call of `runEnclosed` still holds, or undefined if there is none. */
-export function heldByEnclosingRun(store: LeaseStore, names: Target["names"]): string | undefined {
-  return enclosing
-    .getStore()
-    ?.filter((held) => held.store === store && isHeld(held.lease))
-    .flatMap(({ lease }) => lease.names)
-    .find((name) => [names].flat().includes(name));
+/** Returns true if an enclosing call of `runEnclosed` still holds the lease `name`. */
+export function isHeldByEnclosingRun(store: LeaseStore, name: string): boolean {
+  const outer = enclosing.getStore() ?? [];
+  return outer.some((held) => held.store === store && held.lease.name === name && isHeld(held.lease));
 }
 
 async function runLocked<Result>(
   ports: RecipePorts,
   target: Target,
   work: Work<Result>,
-  { exitOnLossMs, exit, ...options }: AcquireOptions & WorkOptions,
+  { exitOnLossMs, ...options }: AcquireOptions & WorkOptions,
 ): Promise<Result> {
-  const workOptions: WorkOptions = { exitOnLossMs, exit };
   requireFunction(work, "The work");
   rejectNested(ports, target);
   const lease = await metered(
     target.meter,
-    ports.lease.acquire(target.names, { ...options, ...target.sharing }),
+    ports.lease.acquire(target.name, { ...options, ...target.sharing }),
   );
-  const outcome = await runWithLease(ports, lease, () => runEnclosed(ports.lease, lease, work), workOptions);
+  const outcome = await runWithLease(ports, lease, () => runEnclosed(ports.lease, lease, work), {
+    exitOnLossMs,
+  });
   if (outcome.kind === "done") return outcome.result;
   throw outcome.error;
 }
 
-/** Runs `work`. Inside `work`, `heldByEnclosingRun` can find `lease`. */
+/** Runs `work`. Inside `work`, `isHeldByEnclosingRun` can find `lease`. */
 export async function runEnclosed<Result>(
   store: LeaseStore,
   lease: Lease,

@@ -15,7 +15,7 @@ import type { Json } from "../api/types.ts";
 import { keyTtl } from "../encoding.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { checkOptions } from "../options.ts";
-import { heldByEnclosingRun, runEnclosed } from "./lock.ts";
+import { isHeldByEnclosingRun, runEnclosed } from "./lock.ts";
 import { runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 const prefix = "quorate/once/";
@@ -85,7 +85,7 @@ export async function runOnce<Result extends Json>(
 }
 
 function rejectNested(store: LeaseStore, key: string): void {
-  if (heldByEnclosingRun(store, prefix + key) === undefined) return;
+  if (!isHeldByEnclosingRun(store, prefix + key)) return;
   throw new QuorateError(
     "DEADLOCK",
     `once(${JSON.stringify(key)}) was called from its own work, so it would wait for itself. ` +

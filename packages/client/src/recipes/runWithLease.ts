@@ -116,15 +116,13 @@ function lossOf(lease: Lease): LeaseLostError | undefined {
 }
 
 function watchOverdue(clock: Clock, lease: Lease, options: WorkOptions): () => void {
-  const { exitOnLossMs, exit = () => process.exit(1) } = options;
+  const { exitOnLossMs } = options;
   if (exitOnLossMs === undefined) return () => {};
   const { signal } = lease;
   let cancelTimer = (): void => {};
   const onLoss = (): void => {
     if (lease.status === "released") return;
-    cancelTimer = clock.after(exitOnLossMs, () =>
-      callListener("exit", () => exit(signal.reason as LeaseLostError)),
-    );
+    cancelTimer = clock.after(exitOnLossMs, () => callListener("exit", () => process.exit(1)));
   };
   signal.addEventListener("abort", onLoss, { once: true });
   return () => {

@@ -1,6 +1,5 @@
 /** Implements `cluster.queue`, by validating arguments and sending the commands of the state machine. */
 
-import { types } from "node:util";
 import { afterEffect, invalidArgument, QuorateError, showValue } from "@quorate/base";
 import {
   type ByteString,
@@ -28,7 +27,7 @@ import type {
   SentMessage,
 } from "../../api/queue.ts";
 import type { LimitOptions, RequestOptions, Value } from "../../api/types.ts";
-import { decodeValue, encodeValue, keyBytes } from "../../encoding.ts";
+import { decodeValue, encodeValue, keyBytes, timeOf } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
@@ -192,13 +191,6 @@ async function send(
   );
   queue.meter.count(duplicate ? "deduplicated" : "sent");
   return { id: formatMessageId(id), duplicate };
-}
-
-function timeOf(at: Date): number {
-  // Avoid `instanceof`, which misses dates from another realm.
-  const ms = typeof at?.getTime === "function" ? at.getTime() : Number.NaN;
-  if (Number.isSafeInteger(ms)) return Math.max(0, ms);
-  throw invalidArgument(`at is ${types.isDate(at) ? String(at) : showValue(at)}; it must be a valid Date.`);
 }
 
 function encodeText(

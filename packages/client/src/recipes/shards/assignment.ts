@@ -25,7 +25,7 @@ interface WorkerInfo {
   readonly id: number;
   readonly holder: string;
   readonly session: number;
-  readonly maxPerWorker: number;
+  readonly concurrency: number;
 }
 
 /** Returns the assignment that is stored in `entry`. If the entry is missing, returns an empty assignment. */
@@ -49,7 +49,7 @@ function balance(keys: readonly string[], before: Assignment, workers: readonly 
   // shards move.
   let round = [...loads.values()].sort((a, b) => b.held - a.held || a.id - b.id);
   for (let left = keys.length; round.length > 0; left -= round.length) {
-    round = round.filter(({ room, maxPerWorker }) => room < maxPerWorker).slice(0, left);
+    round = round.filter(({ room, concurrency }) => room < concurrency).slice(0, left);
     for (const load of round) load.room += 1;
   }
   const kept = previous.map((load) => {
@@ -83,7 +83,7 @@ function substitute(
   moves: ReadonlyMap<string, Move>,
 ): number[] {
   const indexOf = new Map(before.keys.map((key, at) => [key, at]));
-  const room = new Map(workers.map(({ id, maxPerWorker }) => [id, maxPerWorker]));
+  const room = new Map(workers.map(({ id, concurrency }) => [id, concurrency]));
   const take = (id: number): unknown => room.has(id) && room.set(id, (room.get(id) as number) - 1);
   const hasRoom = (id: number): boolean => (room.get(id) ?? 0) > 0;
   for (const owner of owners) take(owner);
@@ -125,7 +125,7 @@ export class AssignmentStore {
     return assignmentIn(await this.#ports.kv.get(this.key, options));
   }
 
-  /** Returns the live workers. Each worker stores its `maxPerWorker` as its `priority` for the `workers` lease. */
+  /** Returns the live workers. Each worker stores its `concurrency` as its `priority` for the `workers` lease. */
   async workers(options: RequestOptions): Promise<readonly WorkerInfo[]> {
     const all = await this.#ports.lease.candidates(this.workersLease, {
       ...options,
@@ -137,7 +137,7 @@ export class AssignmentStore {
         id: term ?? 0,
         holder,
         session,
-        maxPerWorker: priority,
+        concurrency: priority,
       }));
   }
 

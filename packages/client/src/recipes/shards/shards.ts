@@ -24,7 +24,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     keys,
     ttlMs = ports.sessionTtlMs,
     holder = ports.holder,
-    maxPerWorker = maxShardsPerWorker,
+    concurrency = maxShardsPerWorker,
   } = checkOptions("cluster.shards", options);
   requireLeaseOptions({ holder, ttlMs });
   const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
@@ -35,7 +35,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   async function serve(worker: WorkerOptions): Promise<void> {
     const { task, health } = worker;
     const signal = task.stopping;
-    const membership = { capacity: maxLeaseCapacity, holder, ttlMs, priority: maxPerWorker, signal };
+    const membership = { capacity: maxLeaseCapacity, holder, ttlMs, priority: concurrency, signal };
     const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
     let joinedCluster: string | undefined;

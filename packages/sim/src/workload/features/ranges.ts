@@ -94,19 +94,19 @@ export class Ranges implements Feature<"ranges"> {
     const { assert, store } = this.context;
     const floor = past ?? store.revision;
     const order = isReversed ? "descending" : "ascending";
-    const { entries, count, revision } = await kv.list(range, {
-      order,
-      count: true,
-      ...(past && { revision: past }),
-    });
+    const options = past ? { revision: past } : {};
+    const { entries, revision } = await kv.list(range, { ...options, order });
     const expected = this.stateAt(past ?? revision, range);
     if (isReversed) expected.reverse();
     const seen = format(entries.map((entry) => ({ ...entry, revision: entry.modRevision })));
     assert(revision >= floor, `a list is at revision ${revision}, but ${floor} was applied before the call`);
     assert(
-      seen === format(expected) && count === expected.length,
-      `a list at revision ${revision} has ${count} keys, ${seen}, instead of ${format(expected)}`,
+      seen === format(expected),
+      `a list at revision ${revision} has ${seen} instead of ${format(expected)}`,
     );
+    const { count, revision: countedAt } = await kv.count(range, options);
+    const { length } = this.stateAt(past ?? countedAt, range);
+    assert(count === length, `a count at revision ${countedAt} is ${count} instead of ${length}`);
   }
 
   private recentRevision(random: DeterministicRandom): number | undefined {

@@ -126,7 +126,7 @@ export class LeaseClients implements LeaseLiveness {
         return;
       case "breakLease": {
         const { afterMs, force, name } = operation;
-        void this.attempt(client, () => cluster.lease.break(name, { afterMs, force }));
+        void this.attempt(client, () => cluster.lease.break(name, { delayMs: afterMs, force }));
         return;
       }
       case "requestHandover":
