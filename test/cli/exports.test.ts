@@ -93,7 +93,7 @@ export const message = await all.queue.receive();
 export const details = [
   ${[
     ..."node kv lease members sessions users roles group barrier doubleBarrier election".split(" "),
-    ..."lock readWriteLock semaphore shards queue counter schedule status metrics health snapshot".split(" "),
+    ..."lock readWriteLock semaphore shards queue schedule status metrics health snapshot".split(" "),
   ].map((name) => `{ ...results(all.${name}) }`)},
   { ...results(await all.lock.acquire()) },
   { ...results(message) },

@@ -5,6 +5,7 @@ import type { Cluster, Namespace } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { join } from "@quorate/node";
 import { expect, it } from "vitest";
+import { retrying } from "../../packages/client/src/recipes/recipe.ts";
 
 const missing = undefined as never;
 const work = (): number => 1;
@@ -89,7 +90,8 @@ it("keeps the process alive between the attempts of a recipe", async () => {
     { network, clock: systemClock(), random: systemRandom(), logger: silentLogger, hold },
     { endpoints: ["ws://a:1"], requestTimeoutMs: 5, sessionTtlMs: 5_000, session: true },
   );
-  const waiting = Promise.allSettled([cluster.barrier("b").wait()]);
+  const ports = { clock: systemClock(), random: systemRandom(), hold };
+  const waiting = Promise.allSettled([retrying(ports, undefined, () => cluster.kv.get("k"))]);
   await expect.poll(() => released, { timeout: 30_000 }).toBeGreaterThan(1);
   expect(wasIdle).toBe(false);
   await cluster.close();

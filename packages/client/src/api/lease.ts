@@ -256,8 +256,8 @@ export interface LeaseListOptions extends LimitOptions {
 
 export interface LeaseHistoryOptions extends RequestOptions {
   /**
-   * Returns only the grants that were held at this time. The call rejects with `COMPACTED` if the grants of that time have
-   * been dropped from the history.
+   * Returns only the grants that were held at this time. The call rejects with `COMPACTED` if the grants of that time
+   * have been dropped from the history.
    */
   readonly at?: Date;
 }

@@ -291,8 +291,8 @@ function grantsOf({ state }: ApplyContext, names: Acquire["names"]): ReadonlySet
 }
 
 /**
- * Preempts the holders of the leases in `names`, but only if `priority` exceeds all of theirs. Preempting only some holders
- * would not lead to a grant.
+ * Preempts the holders of the leases in `names`, but only if `priority` exceeds all of theirs. Preempting only some
+ * holders would not lead to a grant.
  */
 function preempt(context: ApplyContext, names: Acquire["names"], priority: number): void {
   const grants = [...grantsOf(context, names)];
