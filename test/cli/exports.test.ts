@@ -10,7 +10,7 @@ const clientValues = `${errors} connect defineMachine parseSequencer prometheusT
 const clientTypes = `
   AcquireOptions ActiveRun AnyMachineDefinition Barrier BarrierSetting CacheChange ChangeEvent Clock
   Cluster ClusterHealth ClusterMember ClusterMembers ClusterMetrics ClusterRoles ClusterSessions
-  ClusterStatus ClusterUsers CommandContext CompareOperator ConnectOptions Counter DeleteEvent
+  ClusterStatus ClusterUsers CommandContext CompareOperator ConnectOptions DeleteEvent
   ConnectEnvironmentOptions
   DoubleBarrier Election ElectionOptions Format GrantEnd Group GroupJoinOptions GroupMember GroupWatchOptions HealthCheck
   Json Key KeySet KeyValue KeyValueCache KeyValueStore Latency LeadOptions Leader Lease LeaseCandidate
@@ -93,7 +93,7 @@ export const message = await all.queue.receive();
 export const details = [
   ${[
     ..."node kv lease members sessions users roles group barrier doubleBarrier election".split(" "),
-    ..."lock readWriteLock semaphore shards queue counter schedule status metrics health snapshot".split(" "),
+    ..."lock readWriteLock semaphore shards queue schedule status metrics health snapshot".split(" "),
   ].map((name) => `{ ...results(all.${name}) }`)},
   { ...results(await all.lock.acquire()) },
   { ...results(message) },

@@ -181,7 +181,7 @@ describe("quorate schedule", () => {
 
 describe("quorate group", () => {
   it("lists groups and their members", async () => {
-    await using _member = await contender.group("api").join({ id: "x", metadata: { port: 80 } });
+    await using _member = await contender.group("api").join({ id: "x", data: { port: 80 } });
     expect(await finished("group", "list")).toBe("0: NAME  MEMBERS\napi   1\n");
     expect(await finished("group", "show", "api")).toMatch(/^x +\d+ +{"port":80}$/m);
   });
@@ -424,7 +424,7 @@ describe("quorate lease", () => {
   });
 
   it("shows the workers and owners of a shard set", async () => {
-    await using shards = contender.shards("parts", { keys: ["p0", "p1"], holder: "w", maxPerWorker: 1 });
+    await using shards = contender.shards("parts", { keys: ["p0", "p1"], holder: "w", concurrency: 1 });
     await new Promise((resolve, reject) => shards.run(resolve).catch(reject));
     const { ended, out } = quorate("shards", "parts");
     expect(await within("the end", ended), out()).toBe(0);

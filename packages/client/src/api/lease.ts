@@ -52,8 +52,6 @@ export interface LeaseOptions extends RequestOptions {
    * Default: 0.
    */
   readonly priority?: number;
-  /** An integer from 0 to 1,023 that is compared before `priority`. Higher values are served first. Default: 0. */
-  readonly preference?: number;
   /** Asks a lower-ranked holder to release the lease. Default: false. */
   readonly requestHandover?: boolean;
   /**
@@ -61,10 +59,6 @@ export interface LeaseOptions extends RequestOptions {
    * lease with reason `preempted`. Default: false.
    */
   readonly preempt?: boolean;
-  /** A version label that `candidates()` shows. At most 64 bytes. Default: "". */
-  readonly version?: string;
-  /** A zone label that `candidates()` shows. At most 64 bytes. Default: "". */
-  readonly zone?: string | undefined;
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
   /**
@@ -238,10 +232,7 @@ export interface LeaseCandidate {
   readonly fromMs: number | null;
   readonly holder: string;
   readonly session: number;
-  readonly preference: number;
   readonly priority: number;
-  readonly version: string;
-  readonly zone: string;
 }
 
 export interface BreakOptions extends RequestOptions {
@@ -249,7 +240,7 @@ export interface BreakOptions extends RequestOptions {
    * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
    * applies. Default: 0, which means that no further renewal extends the lease.
    */
-  readonly afterMs?: number | undefined;
+  readonly delayMs?: number | undefined;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
    * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. Without
@@ -265,10 +256,10 @@ export interface LeaseListOptions extends LimitOptions {
 
 export interface LeaseHistoryOptions extends RequestOptions {
   /**
-   * A time in Unix milliseconds. The call returns only the grants that were held at that time. Rejects with `COMPACTED`
-   * if the grants of that time have been dropped from the history.
+   * Returns only the grants that were held at this time. The call rejects with `COMPACTED` if the grants of that time
+   * have been dropped from the history.
    */
-  readonly atMs?: number;
+  readonly at?: Date;
 }
 
 export interface LeaseStore {

@@ -1,4 +1,3 @@
-import type { LeaseLostError } from "../errors.ts";
 import type { HealthCheck, Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
 import type { RequestOptions, Value } from "./types.ts";
 
@@ -10,8 +9,6 @@ export interface WorkOptions {
    * another holder may be doing the same work. Default: wait indefinitely.
    */
   readonly exitOnLossMs?: number | undefined;
-  /** For tests. Replaces `process.exit(1)`. */
-  readonly exit?: ((error: LeaseLostError) => void) | undefined;
 }
 
 /** The limits of a leader, a shard or a scheduled run. An attempt is one call of the work. */
@@ -60,21 +57,10 @@ export interface ElectionOptions {
   /** Data that any client can read while this candidate is the leader. */
   readonly data?: Value;
   /**
-   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. A candidate that
-   * outranks the leader by priority, version or zone (see `preferredZones`) asks the leader to hand over.
+   * An integer. The candidate with the highest priority leads next, and equal ones lead in order of arrival. If this
+   * option is set, the candidate also asks a leader of lower priority to hand over. Default: 0, without that request.
    */
-  readonly strategy?: "fifo" | "priority" | "oldest-version";
-  /** An integer for the `priority` strategy. The highest value wins. */
   readonly priority?: number;
-  /** The version for the `oldest-version` strategy, as `major.minor.patch`. The maximum is 1023.1023.2047. */
-  readonly version?: string;
-  /** The zone that this candidate runs in, at most 64 bytes. */
-  readonly zone?: string;
-  /**
-   * Zones in order of preference. All candidates must use the same list. Candidates are ranked by zone first,
-   * then by strategy. By default, zones are ignored.
-   */
-  readonly preferredZones?: readonly string[];
   /** Forces a lower-ranked leader to step down within `ttlMs`, with reason `preempted`. Default: false. */
   readonly preempt?: boolean;
 }
@@ -91,26 +77,10 @@ export interface LeadOptions extends JobOptions, WorkOptions {
    */
   readonly rejoin?: boolean;
   /**
-   * Called if an attempt fails, or if this candidate cannot campaign. Default: emit a rate-limited
-   * process warning.
+   * Called if an attempt fails, even after the loss of its lease, or if this candidate cannot campaign. Default: emit a
+   * rate-limited process warning.
    */
   readonly onError?: (error: unknown) => unknown;
-  /**
-   * Like `OnStoppedLeading` in client-go. Called each time the lease is lost, after the attempt has ended. The next
-   * campaign waits for the callback to finish. If the work threw an error other than the `LeaseLostError`, that error
-   * is in `error.cause`. If the callback fails, `lead` rejects with the callback's error.
-   */
-  readonly onLost?: (error: LeaseLostError) => unknown;
-  /**
-   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, including the initial
-   * leader and this candidate. The calls are in order of lease term. The callback is not called while the process is
-   * disconnected. It is also not called when a leader steps down. Use `watch()`, `leader()` or `lease.signal` to
-   * detect a step-down.
-   *
-   * If the callback is asynchronous, its calls may overlap. `lead` waits for all of them before it settles. If a call
-   * fails, `lead` rejects with that call's error after any running work has settled.
-   */
-  readonly onNewLeader?: (leader: Leader) => unknown;
 }
 
 export interface Election {
@@ -123,11 +93,9 @@ export interface Election {
    * running 10 s after a loss or a timeout. The work should call `lease.check()` before each side effect.
    *
    * `lead` stops campaigning and rejects with:
-   * - the callback's error if a callback fails
    * - the work's error after `maxAttempts` failures
    * - `ABORTED` if the signal aborts while the candidate is waiting
    * - `CLOSED` if the client is closed (`lead` first waits for any running work to settle)
-   * - an `AggregateError` if several of these occur
    */
   lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;
   /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */

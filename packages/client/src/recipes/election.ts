@@ -1,13 +1,6 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import {
-  AbortScope,
-  afterEffect,
-  invalidOptions,
-  QuorateError,
-  requireFunction,
-  unreachable,
-} from "@quorate/base";
+import { AbortScope, afterEffect, invalidOptions, QuorateError, requireFunction } from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import { HealthMonitor } from "../healthCheck.ts";
@@ -57,7 +50,7 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
         options: { ...leadOptions, ttlMs: leaseOptions.ttlMs },
       };
       const supervision: TaskOptions<string> = { recipe: "election", name, onError };
-      return cluster.supervisor.run(supervision, (task) => lead(election, { ...candidate, task }));
+      return cluster.supervisor.run(supervision, (task) => campaignLoop({ ...candidate, task }));
     },
     candidates: async (request) =>
       cluster.lease.candidates(name, checkOptions("election.candidates", request)),
@@ -80,22 +73,11 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
   return election;
 }
 
-async function lead<Result>(election: Election, candidate: Candidate<Result>): Promise<Result> {
-  const newLeaders = watchNewLeaders(candidate.task, election, candidate.options.onNewLeader);
-  const leading = campaignLoop(candidate, newLeaders.failed);
-  const [led] = await Promise.allSettled([leading]);
-  const failures = await newLeaders.end();
-  const errors = [...new Set([...(led.status === "rejected" ? [led.reason] : []), ...failures])];
-  if (errors.length > 1) throw new AggregateError(errors, aggregateMessage(election.name, errors));
-  if (failures.length > 0) throw failures[0];
-  return leading;
-}
-
-async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortSignal): Promise<Result> {
+async function campaignLoop<Result>(candidate: Candidate<Result>): Promise<Result> {
   const { ports, task, health, work, options } = candidate;
   const { signal, rejoin = true } = options;
   const log = new AttemptLog(ports, task, options);
-  using scope = new AbortScope(signal, failed, task.stopping);
+  using scope = new AbortScope(signal, task.stopping);
   const stop = scope.signal;
   let hasLed = false;
   let last: Promise<{ readonly result: Result } | undefined> | undefined;
@@ -126,7 +108,6 @@ async function campaignLoop<Result>(candidate: Candidate<Result>, failed: AbortS
     });
   const ending = await last;
   if (ending !== undefined) return ending.result;
-  if (failed.aborted) throw failed.reason;
   if (!signal?.aborted) ports.supervisor.requireOpen(hasLed ? "unknown" : "none");
   throw explain(new QuorateError("ABORTED", "The campaign was aborted.", { cause: signal?.reason }));
 }
@@ -138,13 +119,12 @@ async function conclude<Result>(
   isHandover: boolean,
   isLast: boolean,
 ): Promise<{ readonly result: Result } | undefined> {
-  const { rejoin = true, signal, onLost } = options;
+  const { rejoin = true, signal } = options;
   if (isHandover && !rejoin && (end.kind === "done" || end.kind === "stopped"))
     throw new QuorateError("ABORTED", "The work was asked to hand over.", { outcome: "unknown" });
   const isCutShort = isHandover || (task.stopping.aborted && !signal?.aborted);
   if (end.kind === "done") return isCutShort ? undefined : end;
   if (end.kind === "stopped" && (isCutShort || end.error === undefined)) return undefined;
-  if (end.kind === "lost") await onLost?.(end.error);
   const isStopped = signal?.aborted || task.stopping.aborted;
   if (!rejoin || (isLast && !(end.kind === "lost" && isStopped))) throw end.error;
   return undefined;
@@ -175,11 +155,6 @@ function notLeading(name: string): QuorateError {
   return new QuorateError("INVALID_STATE", `This candidate is not the leader of ${JSON.stringify(name)}.`);
 }
 
-function aggregateMessage(name: string, errors: readonly unknown[]): string {
-  return `Multiple errors occurred in election ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
-}
-
-const maxZones = 1_000;
 /** The `JitterFactor` of client-go. */
 const jitterFactor = 1.2;
 
@@ -198,127 +173,15 @@ function electionLease(
       `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × renewIntervalMs (${renewIntervalMs})`,
     );
   }
-  const { holder, data, zone, healthCheck, preempt = false } = options;
-  const rank = { ...rankOf(options), ...zoneRankOf(options) };
-  if (preempt && rank.requestHandover !== true)
-    throw invalidOptions('preempt requires preferredZones or a strategy other than "fifo"');
+  const { holder, data, priority, healthCheck, preempt = false } = options;
+  if (preempt && priority === undefined) throw invalidOptions("preempt requires the priority option");
   return {
     ttlMs,
     renewDeadlineMs,
     renewIntervalMs,
-    ...rank,
-    ...(preempt ? { preempt: true } : {}),
-    zone,
+    ...(priority === undefined ? {} : { priority, requestHandover: true, preempt }),
     holder,
     healthCheck,
     data,
-  };
-}
-
-type Rank = Pick<LeaseOptions, "preference" | "priority" | "requestHandover" | "version">;
-
-function zoneRankOf({ zone, preferredZones }: ElectionOptions): Rank {
-  if (preferredZones === undefined) return {};
-  if (zone === undefined) throw invalidOptions("preferredZones requires the zone option");
-  if (new Set(preferredZones).size < preferredZones.length || preferredZones.length > maxZones)
-    throw invalidOptions(`preferredZones must list at most ${maxZones} zones, without duplicates`);
-  const at = preferredZones.indexOf(zone);
-  return { preference: at < 0 ? 0 : preferredZones.length - at, requestHandover: true };
-}
-
-function rankOf(options: ElectionOptions): Rank {
-  const { strategy = "fifo", priority, version } = options;
-  switch (strategy) {
-    case "fifo":
-      if (priority === undefined && version === undefined) return {};
-      throw invalidOptions('priority and version require the strategy "priority" or "oldest-version"');
-    case "priority":
-      return { priority: priority ?? 0, requestHandover: true };
-    case "oldest-version":
-      return {
-        priority: -versionNumber(version),
-        requestHandover: true,
-        ...(version === undefined ? {} : { version }),
-      };
-    default:
-      return unreachable(strategy);
-  }
-}
-
-/** Maps a version to an integer, so that a newer version has a larger integer. */
-function versionNumber(version: string | undefined): number {
-  const parts =
-    /^(\d+)\.(\d+)\.(\d+)$/
-      .exec(version ?? "")
-      ?.slice(1)
-      .map(Number) ?? [];
-  const [major = -1, minor = -1, patch = -1] = parts;
-  if (major < 0 || major > 1_023 || minor > 1_023 || patch > 2_047) {
-    throw invalidOptions(
-      `The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`,
-    );
-  }
-  return (major * 1_024 + minor) * 2_048 + patch;
-}
-
-interface NewLeaders {
-  /** Aborts as soon as the listener fails. The abort reason is the error. */
-  readonly failed: AbortSignal;
-  /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
-  end(): Promise<readonly unknown[]>;
-}
-
-/**
- * Calls `listener` once for each new leader, in order of lease term, and keeps retrying during outages. Notifications
- * stop when the listener fails. Without a listener, no requests are sent.
- */
-function watchNewLeaders(
-  task: SupervisedTask<string>,
-  election: Pick<Election, "watch">,
-  listener: ((leader: Leader) => unknown) | undefined,
-): NewLeaders {
-  const stopped = new AbortController();
-  const failed = new AbortController();
-  const failures: unknown[] = [];
-  let allSettled: Promise<unknown> = Promise.resolve();
-  const follow = (promise: Promise<unknown>): void => {
-    const settled = promise.catch((error: unknown) => {
-      failures.push(error);
-      stopped.abort();
-      failed.abort(error);
-    });
-    allSettled = Promise.all([allSettled, settled]);
-  };
-  if (listener !== undefined) {
-    const onLeader = onlyNew((leader) => {
-      if (!stopped.signal.aborted) follow(Promise.resolve(leader).then(listener));
-    });
-    const { signal } = stopped;
-    const watch = async (recovered: () => void): Promise<void> => {
-      for await (const leader of election.watch({ signal })) {
-        recovered();
-        onLeader(leader);
-      }
-    };
-    // The campaign gets the same permanent errors, such as `CLOSED`, and `lead` rejects with them.
-    allSettled = Promise.allSettled([task.repeat(watch, signal)]);
-  }
-  return {
-    failed: failed.signal,
-    end: async () => {
-      stopped.abort();
-      await allSettled;
-      return failures;
-    },
-  };
-}
-
-function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefined) => void {
-  let last: Leader | undefined;
-  return (leader) => {
-    // A lower lease term also means a new leader, because terms restart if the cluster is bootstrapped again.
-    if (leader === undefined || (leader.term === last?.term && leader.holder === last.holder)) return;
-    last = leader;
-    listener(leader);
   };
 }
