@@ -124,7 +124,7 @@ const errorOf = (outcome: Outcome): unknown => ("error" in outcome ? outcome.err
 
 function isRefusal(outcome: Outcome): boolean {
   const error = errorOf(outcome);
-  return error instanceof QuorateError && /^INVALID_(ARGUMENT|OPTIONS)$/.test(error.code);
+  return error instanceof QuorateError && error.code === "INVALID_ARGUMENT";
 }
 
 /** Matches a `QuorateError` that only passes on an accident, or that blames the cluster for a malformed request. */

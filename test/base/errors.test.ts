@@ -1,5 +1,5 @@
 import { runInNewContext } from "node:vm";
-import { errorCode, errorText, invalidArgument, invalidOptions } from "@quorate/base";
+import { errorCode, errorText, invalidArgument } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 
 describe("reading a thrown value", () => {
@@ -22,7 +22,7 @@ describe("reading a thrown value", () => {
 
 describe("an error for invalid input", () => {
   it("has its code, and ends with one full stop", () => {
-    expect(invalidOptions("a")).toMatchObject({ code: "INVALID_OPTIONS", message: "a." });
+    expect(invalidArgument("a")).toMatchObject({ code: "INVALID_ARGUMENT", message: "a." });
     expect(invalidArgument("a.")).toMatchObject({ code: "INVALID_ARGUMENT", message: "a." });
   });
 });

@@ -37,7 +37,7 @@ describe("parseOptions", () => {
     [{ id: "a", weights: { constructor: -1 } }, "weights.constructor"],
   ])("rejects %j and names the option", (given, name) => {
     expect(() => parse(given)).toThrow(
-      expect.objectContaining({ code: "INVALID_OPTIONS", message: expect.stringContaining(name) }),
+      expect.objectContaining({ code: "INVALID_ARGUMENT", message: expect.stringContaining(name) }),
     );
   });
 

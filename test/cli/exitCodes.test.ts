@@ -34,7 +34,6 @@ describe("exit codes", () => {
     ["UNAVAILABLE", 3],
     ["NOT_LEADER", 3],
     ["OVERLOADED", 3],
-    ["INVALID_OPTIONS", 2],
     ["INVALID_ARGUMENT", 2],
     ["DATA_LOST", 70],
     ["STORAGE_FAILED", 70],

@@ -234,7 +234,7 @@ describe("a node that exits unexpectedly", () => {
 
   it.each<[string, number, string]>([
     ["a storage fault", 70, "STORAGE_FAILED"],
-    ["wrong options", 2, "INVALID_OPTIONS"],
+    ["wrong options", 2, "INVALID_ARGUMENT"],
     ["another node's directory", 1, "WRONG_DIRECTORY"],
   ])("is reported and not restarted after %s, while the others continue", async (_, exitCode, code) => {
     const world = new World();

@@ -59,6 +59,6 @@ it.each([
   [null as never, "env must be an object"],
 ])("rejects the environment %j", (env, message) => {
   expect(() => connect({ env })).toThrow(
-    expect.objectContaining({ code: "INVALID_OPTIONS", message: expect.stringContaining(message) }),
+    expect.objectContaining({ code: "INVALID_ARGUMENT", message: expect.stringContaining(message) }),
   );
 });

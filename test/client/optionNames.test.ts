@@ -54,7 +54,7 @@ describe("an unknown option", () => {
     const before = subject === "kv" ? ["key"] : method === "lead" ? [() => {}] : [];
     const name = Object.keys(options)[0];
     expect(await refusalOf(() => target[method]?.(...before, options))).toBe(
-      `INVALID_OPTIONS: Unknown option ${name} for ${call}(): ${place}.`,
+      `INVALID_ARGUMENT: Unknown option ${name} for ${call}(): ${place}.`,
     );
   });
 
@@ -83,7 +83,7 @@ describe("an unknown option", () => {
   ])("is reported as a type error if the options argument is %j", async (options, what) => {
     await using cluster = opened();
     expect(await refusalOf(() => cluster.lock("x").acquire(options as never))).toBe(
-      `INVALID_OPTIONS: The options of lock.acquire() must be an object, but got ${what}.`,
+      `INVALID_ARGUMENT: The options of lock.acquire() must be an object, but got ${what}.`,
     );
   });
 });
@@ -236,7 +236,7 @@ describe("every client call", () => {
       : "valid options are ";
     const act = (owner as Loose)[path.at(-1) as string] as Loose[string];
     expect(await refusalOf(() => act?.(...before, { strangeOption: 5 }))).toMatch(
-      `INVALID_OPTIONS: Unknown option strangeOption for ${call}(): ${hint}`,
+      `INVALID_ARGUMENT: Unknown option strangeOption for ${call}(): ${hint}`,
     );
   });
 });
@@ -282,6 +282,6 @@ describe("an unknown property of an argument", () => {
     ],
   ])("is rejected: %s", async (_what, call, message) => {
     await using cluster = opened();
-    expect(await refusalOf(() => call(cluster))).toBe(`INVALID_OPTIONS: ${message}`);
+    expect(await refusalOf(() => call(cluster))).toBe(`INVALID_ARGUMENT: ${message}`);
   });
 });

@@ -140,7 +140,7 @@ it.each([{ deadAfterMs: 0 }, { maxSpares: 8 }, { stableAfterMs: "1" }, { voters:
   "rejects the autopilot option %j",
   (options) => {
     expect(() => resolveAutopilot(options as never, true)).toThrow(
-      expect.objectContaining({ code: "INVALID_OPTIONS" }),
+      expect.objectContaining({ code: "INVALID_ARGUMENT" }),
     );
   },
 );

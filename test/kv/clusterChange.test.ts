@@ -236,6 +236,6 @@ describe("minRevision", () => {
   });
 
   it.each([-1, 0.5, Number.NaN, 9e15])("rejects %s", async (minRevision) => {
-    await expect(start({ minRevision })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+    await expect(start({ minRevision })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 });

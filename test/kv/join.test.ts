@@ -385,7 +385,7 @@ describe("invalid options", () => {
     for (const [options, message] of cases) {
       const error = await errorFrom(join(options));
       expect(error).toBeInstanceOf(QuorateError);
-      expect(error.code).toBe("INVALID_OPTIONS");
+      expect(error.code).toBe("INVALID_ARGUMENT");
       expect(error.message).toMatch(message);
     }
     const eight = Object.fromEntries([..."abcdefgh"].map((id, at) => [id, `ws://10.0.0.${at + 1}:7101`]));

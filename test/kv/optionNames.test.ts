@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 type Loose = Record<string, (...given: readonly unknown[]) => Promise<unknown>>;
 
 const refused = (message: string) => ({
-  code: "INVALID_OPTIONS",
+  code: "INVALID_ARGUMENT",
   message: expect.stringContaining(message),
 });
 const strange = { strangeOption: 5 };

@@ -164,7 +164,7 @@ it("warns while copies of old data accumulate in the data directory", async () =
 
 it("rejects a leave option that is not a boolean", async () => {
   await using cluster = await join({ id: "a" });
-  await expect(cluster.close({ leave: "true" as never })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+  await expect(cluster.close({ leave: "true" as never })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 });
 
 it("rejects an empty data directory path, instead of using the working directory", async () => {

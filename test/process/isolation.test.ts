@@ -77,7 +77,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
       await expect(failure).rejects.toMatchObject({ code, message });
     }
     expect(messages).toContain("The node started.");
-    await expect(cluster.close({ unknown: 1 } as never)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+    await expect(cluster.close({ unknown: 1 } as never)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     await cluster.lease.acquire("job");
     const url = `${cluster.node.address.replace("ws", "http")}/metrics`;
     await until("the node exports the client's lease", async () =>

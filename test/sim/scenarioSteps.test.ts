@@ -34,7 +34,7 @@ describe("a scripted scenario", () => {
     [{ durationMS: 10 }, /^Unknown option durationMS for this call: the closest match is durationMs\.$/],
   ])("rejects the options %o", async (wrong, pattern) => {
     await expect(simulate({ seed: 1, nodes: 1, durationMs: 10, ...wrong })).rejects.toMatchObject({
-      code: "INVALID_OPTIONS",
+      code: "INVALID_ARGUMENT",
       message: expect.stringMatching(pattern),
     });
   });

@@ -370,7 +370,7 @@ describe("a world", () => {
           return error instanceof QuorateError ? error.code : error;
         }
       });
-      expect(codes).toEqual(codes.map(() => "INVALID_OPTIONS"));
+      expect(codes).toEqual(codes.map(() => "INVALID_ARGUMENT"));
       world.crash("n1");
       expect(() => world.pause("n1")).toThrow(/n1 is down/);
     });

@@ -26,13 +26,13 @@ const guardedLoggers = new WeakSet<Logger>([silentLogger]);
 
 /**
  * Returns a logger that never throws or rejects. Only the first failure of `logger` causes a process warning.
- * Throws `INVALID_OPTIONS` if `logger` lacks one of the four logging methods.
+ * Throws `INVALID_ARGUMENT` if `logger` lacks one of the four logging methods.
  */
 export function guardLogger(logger: Logger = silentLogger): Logger {
   if (guardedLoggers.has(logger)) return logger;
   const missing = levels.find((level) => typeof logger?.[level] !== "function");
   if (missing !== undefined)
-    throw new QuorateError("INVALID_OPTIONS", `logger.${missing} must be a function.`);
+    throw new QuorateError("INVALID_ARGUMENT", `logger.${missing} must be a function.`);
   let hasFailed = false;
   const onError = (error: unknown): void => {
     if (!hasFailed) warn("The logger failed. Further failures are not reported.", error);

@@ -16,7 +16,6 @@ export const errorCodes = [
   "FUTURE_REVISION",
   "GRACE_PERIOD",
   "INVALID_ARGUMENT",
-  "INVALID_OPTIONS",
   "INVALID_STATE",
   "INVARIANT_VIOLATED",
   "IN_USE",
@@ -105,11 +104,6 @@ export function afterEffect(error: unknown, effect: string): unknown {
   return new QuorateError(code, `${message} ${effect}`, { outcome: "unknown", retryable, cause });
 }
 
-/** Returns an `INVALID_OPTIONS` error. Adds a full stop if `message` lacks one. */
-export function invalidOptions(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", asSentence(message));
-}
-
 /** Returns an `INVALID_ARGUMENT` error. Adds a full stop if `message` lacks one. */
 export function invalidArgument(message: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", asSentence(message));
@@ -121,13 +115,13 @@ export function requireFunction(value: unknown, name: string): void {
     throw invalidArgument(`${name} must be a function, but has type ${typeof value}.`);
 }
 
-/** Returns the `INVALID_OPTIONS` error for a file of this package that a bundler has left behind. */
+/** Returns the `INVALID_ARGUMENT` error for a file of this package that a bundler has left behind. */
 export function bundledError(what: string, cause?: unknown): QuorateError {
   const message =
     `Cannot load ${what}. If the application is bundled, quorate must stay in node_modules: ` +
     'set serverExternalPackages: ["quorate"] in Next.js, external in esbuild, externals in webpack, ' +
     "or ssr.external in Vite. Otherwise, install quorate again on this platform.";
-  return new QuorateError("INVALID_OPTIONS", message, { cause });
+  return new QuorateError("INVALID_ARGUMENT", message, { cause });
 }
 
 function asSentence(message: string): string {

@@ -3,7 +3,7 @@
  * that is built outside the call, and it does not check JavaScript code. This module ignores options that are set to
  * `undefined`.
  */
-import { invalidOptions, QuorateError } from "./errors.ts";
+import { invalidArgument, QuorateError } from "./errors.ts";
 
 export interface AcceptedOptions {
   /** Name of the call in error messages, such as `election.lead()`. */
@@ -14,7 +14,7 @@ export interface AcceptedOptions {
   readonly hintFor?: ((name: string) => string | undefined) | undefined;
 }
 
-/** Throws `INVALID_OPTIONS` for the first unknown option, with a suggestion. */
+/** Throws `INVALID_ARGUMENT` for the first unknown option, with a suggestion. */
 export function rejectUnknownOptions(
   given: unknown,
   { call, names, hintFor = () => undefined }: AcceptedOptions,
@@ -22,7 +22,7 @@ export function rejectUnknownOptions(
   if (given === undefined) return;
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
     const found = Array.isArray(given) ? "an array" : given === null ? "null" : `a ${typeof given}`;
-    throw invalidOptions(`The options of ${call} must be an object, but got ${found}`);
+    throw invalidArgument(`The options of ${call} must be an object, but got ${found}`);
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name)) continue;
@@ -30,11 +30,11 @@ export function rejectUnknownOptions(
     const near = nearestOf(name, known);
     const all = known.length === 0 ? "it accepts no options" : `valid options are ${known.join(", ")}`;
     const advice = hintFor(name) ?? (near === undefined ? all : `the closest match is ${near}`);
-    throw invalidOptions(`Unknown option ${name} for ${call}: ${advice}`);
+    throw invalidArgument(`Unknown option ${name} for ${call}: ${advice}`);
   }
 }
 
-/** Throws `INVALID_OPTIONS` if the variable is empty, as it is if a template or a shell expands it to nothing. */
+/** Throws `INVALID_ARGUMENT` if the variable is empty, as it is if a template or a shell expands it to nothing. */
 export function readVariable(
   env: Readonly<Record<string, string | undefined>>,
   name: string,
@@ -43,9 +43,9 @@ export function readVariable(
   if (value === undefined) return value;
   // A configuration library may have converted the text.
   if (!["string", "number", "boolean"].includes(typeof value))
-    throw invalidOptions(`${name} must be a string, but has type ${typeof value}`);
+    throw invalidArgument(`${name} must be a string, but has type ${typeof value}`);
   if (String(value).trim() !== "") return String(value);
-  throw new QuorateError("INVALID_OPTIONS", `${name} is set, but is empty. Give it a value, or unset it.`);
+  throw new QuorateError("INVALID_ARGUMENT", `${name} is set, but is empty. Give it a value, or unset it.`);
 }
 
 /** Returns the name that is most similar to `given`. A name qualifies only if at most a third of its letters differ. */

@@ -7,7 +7,7 @@
  */
 
 import * as v from "valibot";
-import { invalidArgument, invalidOptions, QuorateError } from "./errors.ts";
+import { invalidArgument } from "./errors.ts";
 import { type AcceptedOptions, rejectUnknownOptions } from "./optionNames.ts";
 import { isRecord, showValue } from "./pure/values.ts";
 
@@ -113,7 +113,7 @@ function isEmpty(given: Record<string, unknown>, names: object): boolean {
   return true;
 }
 
-/** Returns a frozen copy of the options, with their defaults. Throws `INVALID_OPTIONS` for the first invalid option. */
+/** Returns a frozen copy of the options, with their defaults. Throws `INVALID_ARGUMENT` if an option is invalid. */
 export function parseOptions<Result>(
   set: AnyOptionSet & { readonly parsed?: Result },
   given: unknown,
@@ -127,19 +127,10 @@ export function parseOptions<Result>(
   return result.success ? (result.output as Result) : reject(result.issues[0], [], call, hintFor);
 }
 
-/** Validates a single value, such as that of a flag. Throws `INVALID_OPTIONS`. */
+/** Validates a single value, such as an argument or a flag. Throws `INVALID_ARGUMENT`. */
 export function parseValue<Value>(schema: AnySchema<Value>, given: unknown, name: string): Value {
   const result = v.safeParse(schema, given, firstIssueOnly);
   return result.success ? result.output : reject(result.issues[0], [name], name);
-}
-
-/** Validates an argument that is not a set of options. Throws `INVALID_ARGUMENT`. */
-export function requireArgument(schema: AnySchema, given: unknown, name: string): void {
-  try {
-    parseValue(schema, given, name);
-  } catch (error) {
-    throw error instanceof QuorateError ? invalidArgument(error.message) : error;
-  }
 }
 
 const firstIssueOnly = { abortEarly: true };
@@ -159,10 +150,10 @@ function reject(
     const isTop = path.length === 0;
     rejectUnknownOptions(input, isTop ? { call, names, hintFor } : { call: `${name} of ${call}`, names });
   }
-  if (path.at(-1)?.origin === "key") throw invalidOptions(`${name} is missing. Set it in ${call}`);
+  if (path.at(-1)?.origin === "key") throw invalidArgument(`${name} is missing. Set it in ${call}`);
   // A string in place of an object may be a credential, as in `tls: pem`.
   const isHidden = message === anObject && typeof input === "string";
-  throw invalidOptions(`${name} must be ${message}, but is ${isHidden ? "a string" : showValue(input)}`);
+  throw invalidArgument(`${name} must be ${message}, but is ${isHidden ? "a string" : showValue(input)}`);
 }
 
 export function required<Given extends AnySchema>(schema: Given): Given & { readonly isPresent: true } {

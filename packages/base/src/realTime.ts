@@ -5,7 +5,7 @@
 import { performance } from "node:perf_hooks";
 import nodeTimers from "node:timers";
 import { runInNewContext } from "node:vm";
-import { invalidOptions } from "./errors.ts";
+import { invalidArgument } from "./errors.ts";
 
 type Timers = Pick<
   typeof nodeTimers,
@@ -34,10 +34,10 @@ export function microtask(fn: () => void): void {
   void Promise.resolve().then(fn);
 }
 
-/** Throws `INVALID_OPTIONS` if the timers were already fake when this module loaded. */
+/** Throws `INVALID_ARGUMENT` if the timers were already fake when this module loaded. */
 export function requireRealTimers(): void {
   if (!Object.values(timers).some(isFake)) return;
-  throw invalidOptions(
+  throw invalidArgument(
     "Fake timers were enabled before Quorate was loaded, so its calls would never finish. " +
       'Import "quorate" first, for example at the top of the setup file that enables them',
   );

@@ -63,7 +63,6 @@ const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
   DATA_LOST: exitCodes.storageFault,
   GRACE_PERIOD: exitCodes.unavailable,
   INVALID_ARGUMENT: exitCodes.usage,
-  INVALID_OPTIONS: exitCodes.usage,
   UNSUPPORTED_VERSION: exitCodes.storageFault,
   NOT_FOUND: exitCodes.notFound,
   NOT_LEADER: exitCodes.unavailable,

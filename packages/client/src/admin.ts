@@ -1,7 +1,7 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
 import { invalidArgument, QuorateError, showValue } from "@quorate/base";
-import { listOf, requireArgument, satisfying } from "@quorate/base/options";
+import { listOf, parseValue, satisfying } from "@quorate/base/options";
 import {
   encodeProposal,
   type MembershipChange,
@@ -59,7 +59,7 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     const { ifIndex = -1 } = checkOptions(`members.${name}`, options);
     if (!Number.isSafeInteger(ifIndex) || ifIndex < -1)
       throw invalidArgument(`ifIndex is ${ifIndex}; it must be the index returned by members.list().`);
-    requireArgument(listOf(withKind), actions, "actions");
+    parseValue(listOf(withKind), actions, "actions");
     for (const action of actions) {
       if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0))
         throw invalidArgument(

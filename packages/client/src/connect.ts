@@ -1,4 +1,4 @@
-import { guardLogger, invalidOptions, systemClock, systemRandom } from "@quorate/base";
+import { guardLogger, invalidArgument, systemClock, systemRandom } from "@quorate/base";
 import { websocketNetwork } from "@quorate/transport/websocket";
 import type { Cluster, ConnectEnvironmentOptions, ConnectOptions } from "./api/cluster.ts";
 import { createCluster } from "./client.ts";
@@ -12,7 +12,7 @@ import { processLifeline } from "./session/lifeline.ts";
  * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first
  * request.
  *
- * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS` if an option is invalid,
+ * Call `close()` or use `await using` to end the client's session. Throws `INVALID_ARGUMENT` if an option is invalid,
  * or if `env` has an unknown, empty or malformed `QUORATE_*` variable.
  */
 export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Cluster {
@@ -36,5 +36,5 @@ function withEnvironment(options: Partial<ConnectEnvironmentOptions>): ConnectOp
   const { env, ...given } = options;
   const { endpoints, ...rest } = withClientVariables(env, given);
   if (endpoints !== undefined) return { ...rest, endpoints };
-  throw invalidOptions("Set either the endpoints option or the QUORATE_ENDPOINTS variable");
+  throw invalidArgument("Set either the endpoints option or the QUORATE_ENDPOINTS variable");
 }

@@ -1,5 +1,5 @@
 /** Reads options from `QUORATE_*` variables, for `connect()`, `join()` and the CLI. */
-import { invalidOptions, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
 import { type AnyOptionSet, type AnySchema, commaSeparated } from "@quorate/base/options";
 import type { ConnectOptions, Environment } from "./api/cluster.ts";
 import { connectOptions } from "./options.ts";
@@ -32,11 +32,11 @@ function variableOf(path: string): string {
   return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
 }
 
-/** Converts the text of the variable or flag `source`. Throws `INVALID_OPTIONS` if the text is malformed. */
+/** Converts the text of the variable or flag `source`. Throws `INVALID_ARGUMENT` if the text is malformed. */
 export function parseText({ format }: AnySchema, text: string, source: string): unknown {
   const value = format === undefined ? text : format.parse(text);
   if (value !== undefined) return value;
-  throw invalidOptions(`${source} must be ${format?.expected}, but is "${text}"`);
+  throw invalidArgument(`${source} must be ${format?.expected}, but is "${text}"`);
 }
 
 /** Sets an option, or one field of a nested option. A field does not replace `false`, which turns its option off. */
@@ -75,7 +75,7 @@ const serviceLink =
 /** Variables of tests, of build scripts, and of Docker's link to a container named `quorate`. */
 const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
 
-/** Throws `INVALID_OPTIONS` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
+/** Throws `INVALID_ARGUMENT` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
 function checkVariableNames(env: Environment): void {
   const checked = Object.entries(env).filter(
     ([name, value]) =>
@@ -96,7 +96,7 @@ const credentials = ["tokenFile", "token", "secretFile", "secret"];
 const alternatives: readonly (readonly string[])[] = [["peers", "seeds"], credentials, ["dataDir", "memory"]];
 
 /**
- * Returns the options that are set in `env` but not in `given`. Throws `INVALID_OPTIONS` if a variable is unknown,
+ * Returns the options that are set in `env` but not in `given`. Throws `INVALID_ARGUMENT` if a variable is unknown,
  * empty or malformed.
  */
 export function readSettings(
@@ -104,7 +104,7 @@ export function readSettings(
   env: Environment,
   given: Readonly<Record<string, unknown>>,
 ): Record<string, unknown> {
-  if (!isRecord(env)) throw invalidOptions("env must be an object, such as process.env");
+  if (!isRecord(env)) throw invalidArgument("env must be an object, such as process.env");
   checkVariableNames(env);
   const options: Record<string, unknown> = {};
   for (const { path, schema, variable } of settings) {
@@ -125,12 +125,12 @@ export function endpointsIn(text: string, source: string, hasTls: boolean): read
   const isValid = (each: string): boolean => /^wss?:\/\/[^\s/?#@]+:\d+$/.test(each) && URL.canParse(each);
   if (endpoints.length > 0 && endpoints.every(isValid)) return endpoints;
   const shown = String(text).replace(/[^/,]*@/g, "…@"); // An address may contain a password.
-  throw invalidOptions(
+  throw invalidArgument(
     `${source} must be ws://host:port, wss://host:port or host:port, separated by commas, but is "${shown}"`,
   );
 }
 
-/** Adds the options of a client that `given` omits and `env` sets. Throws `INVALID_OPTIONS`. */
+/** Adds the options of a client that `given` omits and `env` sets. Throws `INVALID_ARGUMENT`. */
 export function withClientVariables(
   env: Environment,
   given: Partial<ConnectOptions>,

@@ -31,7 +31,7 @@ export class HealthMonitor {
   readonly subject: string;
   readonly #options: Required<HealthCheck>;
 
-  /** `subject` names the lease or member in log messages. Throws `INVALID_OPTIONS` if an option is invalid. */
+  /** `subject` names the lease or member in log messages. Throws `INVALID_ARGUMENT` if an option is invalid. */
   constructor(ports: HealthPorts, subject: string, options: HealthCheck) {
     const parsed = parseValue(healthOptions, options, "healthCheck") as Required<HealthCheck>;
     this.#ports = ports;

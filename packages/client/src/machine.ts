@@ -3,7 +3,6 @@
 import {
   type Clock,
   invalidArgument,
-  invalidOptions,
   type Logger,
   type Outcome,
   QuorateError,
@@ -33,7 +32,7 @@ import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { unexpected, type Writer } from "./session/writer.ts";
 
-/** Validates a definition and returns it, with inferred types. Throws `INVALID_OPTIONS`. */
+/** Validates a definition and returns it, with inferred types. Throws `INVALID_ARGUMENT`. */
 export function defineMachine<State, Command, Result, Queries = Record<never, never>>(
   definition: MachineDefinition<State, Command, Result, Queries>,
 ): MachineDefinition<State, Command, Result, Queries> {
@@ -71,18 +70,18 @@ const definitionOptions = optionSet<
   queries: withDefault(recordOf<(state: unknown, argument: never) => unknown>(synchronous), {}),
 });
 
-/** Validates a definition and applies the defaults. Throws `INVALID_OPTIONS`. */
+/** Validates a definition and applies the defaults. Throws `INVALID_ARGUMENT`. */
 export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachine {
   // An ES module that imports a CommonJS module gets the whole `exports` object as the default export.
   if (Object.hasOwn(definition ?? {}, "default"))
-    throw invalidOptions("Expected a machine definition, but got a module. Pass its default property");
+    throw invalidArgument("Expected a machine definition, but got a module. Pass its default property");
   const machine = parseOptions(definitionOptions, definition, "a machine definition");
   const { version, minVersion = version, queries } = machine;
   if (minVersion > version)
-    throw invalidOptions(`minVersion must be at most version (${version}), but is ${minVersion}`);
+    throw invalidArgument(`minVersion must be at most version (${version}), but is ${minVersion}`);
   const invalid = Object.keys(queries).find((name) => !validName.test(name));
   if (invalid !== undefined)
-    throw invalidOptions(`The name of a query must be ${nameRule}, but is ${JSON.stringify(invalid)}`);
+    throw invalidArgument(`The name of a query must be ${nameRule}, but is ${JSON.stringify(invalid)}`);
   return machine;
 }
 

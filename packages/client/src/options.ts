@@ -412,7 +412,7 @@ export const clientOptions: OptionsByCall = {
 };
 
 /**
- * Returns a frozen copy of a call's options. Throws `INVALID_OPTIONS` if an option is unknown or invalid. Without this
+ * Returns a frozen copy of a call's options. Throws `INVALID_ARGUMENT` if an option is unknown or invalid. Without this
  * check, JavaScript would treat `force: "false"` as true.
  */
 export function checkOptions<Options>(call: string, given: Options): Options {

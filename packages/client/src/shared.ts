@@ -3,7 +3,7 @@
  * copy of it, and of this package, into several bundles. Only `globalThis` is common to all of them.
  */
 
-import { errorText, invalidArgument, invalidOptions, QuorateError, whenAborted, within } from "@quorate/base";
+import { errorText, invalidArgument, QuorateError, whenAborted, within } from "@quorate/base";
 import type { Cluster } from "./api/cluster.ts";
 import type { StopOptions } from "./api/recipes.ts";
 import type { RequestOptions } from "./api/types.ts";
@@ -15,7 +15,7 @@ export interface SharedCluster<C extends Cluster = Cluster> {
    * Returns the cluster, and starts it if it is not running. Concurrent calls share one start. If the start fails or
    * the node stops on its own, the next call starts it again. Aborting `signal` ends only this call's wait.
    *
-   * Rejects with the error of the start, with `INVALID_OPTIONS` if the cluster runs with other options, with `CLOSED`
+   * Rejects with the error of the start, with `INVALID_ARGUMENT` if the cluster runs with other options, with `CLOSED`
    * after `close()`, or with `ABORTED`.
    */
   get(options?: Pick<RequestOptions, "signal">): Promise<C>;
@@ -146,7 +146,7 @@ class Slot {
     const { settings: used, cluster } = this.#started;
     const changed = Object.keys({ ...used, ...settings }).filter((name) => used[name] !== settings[name]);
     if (changed.length > 0) {
-      throw invalidOptions(
+      throw invalidArgument(
         `Cannot change ${changed.join(", ")} while ${this.subject} is running. Restart the process, or use another name`,
       );
     }

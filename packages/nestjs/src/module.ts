@@ -29,7 +29,7 @@ class QuorateWorkModule {}
 // biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
 export class QuorateModule {
   /**
-   * Import this once, in the root module. The application fails to start with `INVALID_OPTIONS` if the module is
+   * Import this once, in the root module. The application fails to start with `INVALID_ARGUMENT` if the module is
    * imported twice, or if an option or a decorator is invalid. It also fails with the errors of `join()`.
    */
   static forRoot(options: QuorateModuleOptions): DynamicModule {
@@ -67,7 +67,7 @@ export class QuorateModule {
 
   /**
    * Provides queues for `@InjectQueue()` to the importing module. Several modules may register one queue, but the
-   * application fails to start with `INVALID_OPTIONS` if their options differ.
+   * application fails to start with `INVALID_ARGUMENT` if their options differ.
    */
   static registerQueue(...queues: readonly RegisterQueueOptions[]): DynamicModule {
     const providers = queues.map((queue) => {

@@ -69,5 +69,5 @@ export function checkModuleOptions(options: QuorateModuleOptions | undefined): v
 }
 
 export function misuse(message: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", message);
+  return new QuorateError("INVALID_ARGUMENT", message);
 }

@@ -122,7 +122,7 @@ export interface NodeControl {
 /** A cluster client with an embedded node. `close()` also stops the node. */
 export interface NodeCluster extends Cluster {
   readonly node: NodeControl;
-  /** Closes the client and stops the node. Idempotent. Rejects only with `INVALID_OPTIONS`. */
+  /** Closes the client and stops the node. Idempotent. Rejects only with `INVALID_ARGUMENT`. */
   close(options?: CloseOptions): Promise<void>;
 }
 

@@ -1,5 +1,5 @@
 /** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
-import { invalidOptions, isRecord } from "@quorate/base";
+import { invalidArgument, isRecord } from "@quorate/base";
 import { type Environment, listSettings, readSettings, type Setting } from "@quorate/client/internal";
 import { type JoinOptions, joinOptions } from "./options.ts";
 
@@ -14,7 +14,7 @@ export interface EnvironmentOptions extends Partial<JoinOptions> {
 export const settings: readonly Setting[] = listSettings(joinOptions);
 
 /**
- * Returns the options that are set in `env` but not in `given`. Throws `INVALID_OPTIONS` if a variable is unknown,
+ * Returns the options that are set in `env` but not in `given`. Throws `INVALID_ARGUMENT` if a variable is unknown,
  * empty or malformed.
  */
 export function optionsFromEnvironment(
@@ -36,6 +36,6 @@ export function withEnvironment(options: JoinOptions | EnvironmentOptions): Part
   if (!isRecord(options) || options.env === undefined) return options;
   const { env, ...given } = options as EnvironmentOptions;
   const merged = { ...given, ...optionsFromEnvironment(env, given) };
-  if (merged.id === undefined) throw invalidOptions("Set either the id option or the QUORATE_ID variable");
+  if (merged.id === undefined) throw invalidArgument("Set either the id option or the QUORATE_ID variable");
   return merged;
 }

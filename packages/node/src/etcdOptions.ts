@@ -1,4 +1,4 @@
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { type OptionSet, optionSet, required, setting, text } from "@quorate/base/options";
 import type { CredentialOptions } from "@quorate/transport";
 import { type Address, isLoopback, parseAddress } from "@quorate/transport/links";
@@ -40,7 +40,7 @@ export function isWildcard({ host }: Address): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
-/** Parses the URLs of the `etcd` option. Throws `INVALID_OPTIONS` if they are invalid or unsafe. */
+/** Parses the URLs of the `etcd` option. Throws `INVALID_ARGUMENT` if they are invalid or unsafe. */
 export function resolveEtcd(
   options: EtcdOptions,
   { tls, secret, secretFile, insecure }: CredentialOptions & { readonly insecure?: boolean },
@@ -48,13 +48,13 @@ export function resolveEtcd(
   const listen = parseUrl("listen", options.listen);
   const advertise = options.advertise === undefined ? undefined : parseUrl("advertise", options.advertise);
   if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0))
-    throw invalidOptions(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
+    throw invalidArgument(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
   if (listen.secure && (tls?.cert ?? tls?.certFile) === undefined)
-    throw invalidOptions(`Listening at ${options.listen} requires a TLS certificate and key`);
+    throw invalidArgument(`Listening at ${options.listen} requires a TLS certificate and key`);
   const isMutual = listen.secure && (tls?.ca ?? tls?.caFile) !== undefined;
   if (isMutual || isLoopback(listen.host) || (secret ?? secretFile) !== undefined || insecure === true)
     return { listen, advertise };
-  throw invalidOptions(
+  throw invalidArgument(
     `${options.listen} can be reached from other machines, which could read and change the data. ` +
       "Use mutual TLS (an https:// URL and tls.ca), set a peer secret to require tokens, or set the insecure option",
   );
@@ -64,7 +64,7 @@ function parseUrl(name: string, url: string): Address {
   try {
     return parseAddress(url.startsWith("http") ? url.replace("http", "ws") : "");
   } catch {
-    throw invalidOptions(
+    throw invalidArgument(
       `etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${JSON.stringify(url)}`,
     );
   }

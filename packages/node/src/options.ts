@@ -5,7 +5,7 @@
  * `setting`, and its row in the reference from its docstring. Add the variable to `knownVariables` too.
  */
 
-import { type Clock, invalidOptions, type Logger, type Network, type Random } from "@quorate/base";
+import { type Clock, invalidArgument, type Logger, type Network, type Random } from "@quorate/base";
 import {
   abortSignal,
   boolean,
@@ -391,7 +391,7 @@ export const nodeOptions: OptionsByCall = {
   "node.transferLeadership": optionSet<TransferOptions>({ target: text, signal: abortSignal }),
 };
 
-/** Returns a frozen copy of the options, with their defaults. Throws `INVALID_OPTIONS` if an option is invalid. */
+/** Returns a frozen copy of the options, with their defaults. Throws `INVALID_ARGUMENT` if an option is invalid. */
 export function checkNodeOptions<Options>(call: string, given: Options): Options {
   return checkOptionsIn({ ...clientOptions, ...nodeOptions }, call, given);
 }
@@ -413,9 +413,9 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
   const peers = resolvePeers(options);
   const isSingleNode = peers === undefined || Object.keys(peers).every((name) => name === id);
   if (memory && dataDir !== undefined)
-    throw invalidOptions(`memory and dataDir (${dataDir}) cannot be used together`);
+    throw invalidArgument(`memory and dataDir (${dataDir}) cannot be used together`);
   if (!isSingleNode && !memory && dataDir === undefined) {
-    throw invalidOptions(
+    throw invalidArgument(
       `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
         "In tests, set memory: true instead",
     );
@@ -446,7 +446,7 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
     revisionFromClock: !options.smallRevisions,
     signal: options.signal,
   };
-  if (options.ui && listen === undefined) throw invalidOptions("ui requires a listen address");
+  if (options.ui && listen === undefined) throw invalidArgument("ui requires a listen address");
   const advertised = [peers?.[id], advertise].filter((address) => address !== undefined);
   const allowedHosts = [
     ...(options.allowedHosts ?? []),
@@ -477,7 +477,7 @@ function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
   if (local === undefined) return isolation ?? (hasPeers ? "worker" : "inline");
   if (isolation === undefined || isolation === "inline") return "inline";
   const remedy = local[0] === "machines" ? "Pass the URL of each machine's module" : "Remove it";
-  throw invalidOptions(
+  throw invalidArgument(
     `${local[0]} cannot be copied to a ${isolation}. ${remedy}, or set isolation: "inline"`,
   );
 }
@@ -493,25 +493,25 @@ function resolvePeers({
   const canJoin = autopilot !== false && names.length > 0;
   if (!names.includes(id) && !(canJoin && listen !== undefined)) {
     const advice = canJoin ? ". To join as an additional node, set listen" : "";
-    throw invalidOptions(
+    throw invalidArgument(
       `peers must include this node (${id}), but lists ${names.join(", ") || "no nodes"}${advice}`,
     );
   }
   const limit = autopilot === false ? maxVoters : maxPeers;
   if (names.length > limit)
-    throw invalidOptions(`peers lists ${names.length} nodes, but the limit is ${limit}`);
+    throw invalidArgument(`peers lists ${names.length} nodes, but the limit is ${limit}`);
   const peers: Record<string, string> = {};
   for (const [name, address] of Object.entries(given)) {
-    if (!isNodeId(name)) throw invalidOptions(`peers contains the invalid node id ${JSON.stringify(name)}`);
+    if (!isNodeId(name)) throw invalidArgument(`peers contains the invalid node id ${JSON.stringify(name)}`);
     const parsed = parseAddress(address);
     if (parsed.port === 0 && names.length > 1) {
-      throw invalidOptions(
+      throw invalidArgument(
         `The address of node ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
       );
     }
     const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
     if (duplicate !== undefined)
-      throw invalidOptions(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
+      throw invalidArgument(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
     peers[name] = formatAddress(parsed);
   }
   return Object.freeze(peers);
@@ -521,23 +521,23 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   const { id, seeds, learner, peers, listen, dataDir, memory } = options;
   if (seeds === undefined) {
     if (learner)
-      throw invalidOptions("learner requires seeds, because a learner can only join a running cluster");
+      throw invalidArgument("learner requires seeds, because a learner can only join a running cluster");
     return undefined;
   }
   if (peers !== undefined) {
-    throw invalidOptions(
+    throw invalidArgument(
       "peers and seeds cannot be used together. Use seeds if autopilot is off or learner is set. Otherwise, use peers",
     );
   }
   if (listen === undefined)
-    throw invalidOptions(`seeds requires listen, so that the other members can reach node ${id}`);
+    throw invalidArgument(`seeds requires listen, so that the other members can reach node ${id}`);
   if (parseAddress(listen).port === 0) {
-    throw invalidOptions(
+    throw invalidArgument(
       `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
     );
   }
   if (dataDir === undefined && memory !== true) {
-    throw invalidOptions(`Node ${id} requires dataDir to join a cluster`);
+    throw invalidArgument(`Node ${id} requires dataDir to join a cluster`);
   }
   const { endpoints } = resolveClientOptions({ endpoints: seeds });
   return Object.freeze({ endpoints, votes: learner !== true });
@@ -550,17 +550,17 @@ function resolveAdvertise(
   onlyJoins: boolean,
 ): string | undefined {
   if (advertise === undefined && !onlyJoins) return undefined;
-  if (listen === undefined) throw invalidOptions("advertise requires listen");
+  if (listen === undefined) throw invalidArgument("advertise requires listen");
   const address = formatAddress(parseAddress(advertise ?? listen));
   if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
-    throw invalidOptions(
+    throw invalidArgument(
       `Other members cannot connect to ${address}. Set advertise to an address that they can reach`,
     );
   }
   const [owner = id] =
     Object.entries(peers).find(([, other]) => formatAddress(parseAddress(other)) === address) ?? [];
   if (owner !== id)
-    throw invalidOptions(
+    throw invalidArgument(
       `Node ${id} cannot use ${address}, because peers gives that address to node ${owner}`,
     );
   return address;
@@ -575,7 +575,7 @@ function resolveListen(
   if (listen === undefined) return undefined;
   const { port } = parseAddress(listen);
   if (port === 0 && peers !== undefined) {
-    throw invalidOptions(
+    throw invalidArgument(
       `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id] ?? "a fixed port"}`,
     );
   }
@@ -587,13 +587,13 @@ function resolveRaft(options: JoinSettings): NodeOptions["raft"] {
   const { heartbeatMs, electionTimeoutMs, priority, diskStallMs, snapshots } = options;
   const { min, max } = electionTimeoutMs;
   if (min >= max) {
-    throw invalidOptions(
+    throw invalidArgument(
       `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` +
         "because equal timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > min) {
-    throw invalidOptions(
+    throw invalidArgument(
       `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` +
         "Otherwise one late heartbeat starts an election",
     );
@@ -615,7 +615,7 @@ function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): Node
   const { endpoints: _, ...client } = resolveClientOptions({ ...options, endpoints: ["ws://in-process:1"] });
   const minTtlMs = 4 * electionTimeoutMaxMs;
   if (client.sessionTtlMs < minTtlMs) {
-    throw invalidOptions(
+    throw invalidArgument(
       `sessionTtlMs (${client.sessionTtlMs}) must be at least ${minTtlMs}, four times electionTimeoutMs.max ` +
         `(${electionTimeoutMaxMs}), so that sessions survive a leader change`,
     );

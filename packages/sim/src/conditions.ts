@@ -1,19 +1,19 @@
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | undefined)?.then === "function";
 }
 
-/** Returns the result of a condition. Throws `INVALID_OPTIONS` for a promise, which would always count as true. */
+/** Returns the result of a condition. Throws `INVALID_ARGUMENT` for a promise, which would always count as true. */
 export function requireSynchronous<T>(result: T, subject: string, remedy: string = ""): T {
   if (!isThenable(result)) return result;
   result.then(undefined, () => {});
-  throw invalidOptions(`${subject} returned a promise, but must be synchronous. ${remedy}`.trim());
+  throw invalidArgument(`${subject} returned a promise, but must be synchronous. ${remedy}`.trim());
 }
 
-/** Returns whether a condition holds. Throws `INVALID_OPTIONS` for an array, which is truthy even if it is empty. */
+/** Returns whether a condition holds. Throws `INVALID_ARGUMENT` for an array, which is truthy even if it is empty. */
 export function holds(result: unknown, subject: string, remedy?: string): boolean {
   if (Array.isArray(result))
-    throw invalidOptions(`${subject} returned an array, but must return true or false.`);
+    throw invalidArgument(`${subject} returned an array, but must return true or false.`);
   return Boolean(requireSynchronous(result, subject, remedy));
 }

@@ -6,7 +6,7 @@
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
 
-import { invalidArgument, invalidOptions, QuorateError, showValue } from "@quorate/base";
+import { invalidArgument, QuorateError, showValue } from "@quorate/base";
 import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
@@ -42,7 +42,7 @@ export interface SimulationResult {
   readonly retries: readonly WorkloadEvent[];
 }
 
-/** Runs one simulation from a seed or a schedule. Throws `INVALID_OPTIONS` if an option is invalid. */
+/** Runs one simulation from a seed or a schedule. Throws `INVALID_ARGUMENT` if an option is invalid. */
 export async function simulate(options: SimulationOptions | ReplayOptions): Promise<SimulationResult> {
   requireSimulationOptions(options);
   const given = "schedule" in options ? options.schedule : undefined;
@@ -110,7 +110,7 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
   const { seed, nodes, layer, profile, durationMs, checksLiveness = true, operations } = schedule;
   if (rest.machine !== undefined && operations === undefined) throw withoutCommands();
   if (rest.machine === undefined && operations?.some(({ operation }) => operation.kind === "command")) {
-    throw invalidOptions(
+    throw invalidArgument(
       "The schedule contains commands for a custom state machine. Pass { schedule, machine }.",
     );
   }
@@ -119,7 +119,7 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
 
 /** Returns the error for a custom state machine that has no commands. Such a run would test nothing. */
 function withoutCommands(): QuorateError {
-  return invalidOptions(
+  return invalidArgument(
     "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " +
       "or use checkSafety from @quorate/sim/property.",
   );

@@ -1,4 +1,4 @@
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { machineNodeFactory, raftNodeFactory } from "./cluster/nodeFactory.ts";
 import { resolveProfile, settingsOf } from "./faults/profile.ts";
 import { underTest } from "./machine/definitionUnderTest.ts";
@@ -22,7 +22,7 @@ export function openSimulation(options: WorldOptions): Simulation {
   const profile = resolveProfile(seed, settingsOf(options.profile), layer === "store");
   if (machine !== undefined) {
     if (layer === "store") {
-      throw invalidOptions(
+      throw invalidArgument(
         `A custom state machine requires the layer "raft", not "${layer}". Omit layer, or set it to "raft".`,
       );
     }

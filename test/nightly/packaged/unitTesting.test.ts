@@ -81,6 +81,6 @@ describe.for(["node20", "node24", "node26"])("on %s", { timeout: 120_000 }, (nam
       ];
       for (const call of calls) call().catch((error) => console.log(error.code, error.message));`;
     const output = await run(runtime(name, skip), ["-e", program], project);
-    expect(output.match(/^INVALID_OPTIONS Fake timers were enabled before/gm)).toHaveLength(3);
+    expect(output.match(/^INVALID_ARGUMENT Fake timers were enabled before/gm)).toHaveLength(3);
   });
 });

@@ -41,7 +41,7 @@ describe("work under a lease", () => {
         () => a.lock("x").run(() => 1, { exitOnLossMs }),
       ];
       for (const work of works) {
-        await expect(work()).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+        await expect(work()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
       }
       expect(await a.lease.get("x")).toMatchObject({ transitions: 0 });
     }),

@@ -200,7 +200,7 @@ describe("checkSafety", () => {
 
   it("fails if no command succeeded", async () => {
     const search = checkSafety({ ...correct, runs: 3, maxCommands: 0 });
-    await expect(search).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+    await expect(search).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
   it.each([
@@ -218,7 +218,7 @@ describe("checkSafety", () => {
   ])("rejects invalid options: %o", async (wrong, message) => {
     const search = checkSafety({ ...correct, ...wrong });
     await expect(search).rejects.toMatchObject({
-      code: "INVALID_OPTIONS",
+      code: "INVALID_ARGUMENT",
       message: expect.stringMatching(message),
     });
   });

@@ -38,13 +38,13 @@ describe("a custom state machine", () => {
 
   it("cannot run on the store layer", async () => {
     await expect(simulate({ seed: 1, nodes: 3, layer: "store", machine })).rejects.toMatchObject({
-      code: "INVALID_OPTIONS",
+      code: "INVALID_ARGUMENT",
     });
   });
 
   it("cannot run without commands", async () => {
     await expect(simulate({ seed: 1, nodes: 3, machine })).rejects.toMatchObject({
-      code: "INVALID_OPTIONS",
+      code: "INVALID_ARGUMENT",
       message: expect.stringMatching(
         /^simulate cannot generate commands for a custom state machine\. Pass a schedule/,
       ),
@@ -80,7 +80,7 @@ describe("a custom state machine", () => {
   });
 
   it("is required for a schedule with commands", async () => {
-    await expect(simulate({ schedule })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+    await expect(simulate({ schedule })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     const { stats, violations } = await simulate({ schedule, machine });
     expect(stats.acknowledged).toBe(1);
     expect(violations).toEqual([]);

@@ -125,7 +125,7 @@ describe("a group", () => {
         [{ id: "x#y" }, "INVALID_ARGUMENT"],
         [{ signal: AbortSignal.abort() }, "ABORTED"],
         [{ data: "x".repeat(70_000) }, "TOO_LARGE"],
-        [{ healthCheck: { check: () => true, failures: 0 } }, "INVALID_OPTIONS"],
+        [{ healthCheck: { check: () => true, failures: 0 } }, "INVALID_ARGUMENT"],
       ] as const) {
         await expect(group.join(options)).rejects.toMatchObject({ code });
       }

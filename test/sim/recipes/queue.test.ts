@@ -274,7 +274,7 @@ scenario("rejects invalid input and changes nothing", async (cluster, world) => 
   const unknown = { delay: 1 } as never;
   await Promise.all(
     [message.ack(unknown), message.nack(unknown), message.extend(500, unknown)].map((call) =>
-      failsWith(call, "INVALID_OPTIONS"),
+      failsWith(call, "INVALID_ARGUMENT"),
     ),
   );
   message.check();

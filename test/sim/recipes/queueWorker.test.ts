@@ -261,7 +261,7 @@ scenario("rejects invalid arguments at the call", async ({ cluster }) => {
   ];
   for (const options of invalid)
     expect(() => queue.process(never, options as never)).toThrow(
-      expect.objectContaining({ code: "INVALID_OPTIONS" }),
+      expect.objectContaining({ code: "INVALID_ARGUMENT" }),
     );
   expect(() => queue.process({} as never)).toThrow("must be a function");
   expect(await queue.stats()).toMatchObject({ ready: 1, waiting: 0 });

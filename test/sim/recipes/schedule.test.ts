@@ -257,7 +257,7 @@ describe("a schedule", () => {
         { maxDelayMs: Number.NaN },
       ]) {
         expect(() => a.schedule("job", everySecond, nothing, options as never)).toThrow(
-          expect.objectContaining({ code: "INVALID_OPTIONS" }),
+          expect.objectContaining({ code: "INVALID_ARGUMENT" }),
         );
       }
       expect(() => a.schedule("a#b", everySecond, nothing)).toThrow('must not contain "#"');

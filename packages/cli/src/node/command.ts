@@ -40,7 +40,7 @@ export async function runNode(given: ParsedOptions): Promise<number> {
     return await runUntilStopped(options, stop, link);
   } catch (error) {
     // Rethrow, so that usage errors are printed as they are for other commands.
-    await link?.send({ kind: "failed", code: "INVALID_OPTIONS", message: errorMessage(error) });
+    await link?.send({ kind: "failed", code: "INVALID_ARGUMENT", message: errorMessage(error) });
     throw error;
   }
 }

@@ -11,7 +11,7 @@ const flagged = settings.flatMap(({ path, schema }) => {
 
 export const nodeFlags: Flags = Object.fromEntries(flagged.map((flag) => [flag.name, flag]));
 
-/** Sets the option of each given flag in `options`. Throws `INVALID_OPTIONS` if a flag's value is invalid. */
+/** Sets the option of each given flag in `options`. Throws `INVALID_ARGUMENT` if a flag's value is invalid. */
 export function applyFlags(
   options: Record<string, unknown>,
   given: Readonly<Record<string, string | true>>,

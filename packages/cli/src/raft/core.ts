@@ -40,7 +40,7 @@ const member = satisfying<MemberId>(
   (value) => typeof value === "string" && isMemberId(value),
 );
 
-/** Creates a Raft core, which reads no clock and performs no I/O. Throws `INVALID_OPTIONS`. */
+/** Creates a Raft core, which reads no clock and performs no I/O. Throws `INVALID_ARGUMENT`. */
 export function createCore(options: RaftCoreOptions, restored: RestoredState, nowMs: number): RaftCore {
   const { self, seed, ...rest } = { ...options };
   const resolved = coreOptions(

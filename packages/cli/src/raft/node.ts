@@ -1,5 +1,5 @@
 /** Connects a Raft node to WebSockets, LevelDB and the system's clock. */
-import { guardLogger, invalidOptions, type Logger, systemClock, systemRandom } from "@quorate/base";
+import { guardLogger, invalidArgument, type Logger, systemClock, systemRandom } from "@quorate/base";
 import {
   boolean,
   optionSet,
@@ -76,7 +76,7 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
 
 /**
  * Starts a Raft node that replicates `machine`. Resolves once the node listens, even if its peers do not. Rejects with
- * `INVALID_OPTIONS`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `DATA_LOST` or `STORAGE_FAILED`.
+ * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `DATA_LOST` or `STORAGE_FAILED`.
  */
 export async function startNode<Result>(options: RaftNodeOptions<Result>): Promise<RaftNode<Result>> {
   const parsed = parseOptions(nodeOptions, options, "startNode()") as RaftNodeOptions<Result>;
@@ -92,9 +92,9 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     tls,
     insecure,
   } = parsed;
-  if (memory === (dataDir !== undefined)) throw invalidOptions("Set either dataDir or memory");
+  if (memory === (dataDir !== undefined)) throw invalidArgument("Set either dataDir or memory");
   const address = peers[nodeId];
-  if (typeof address !== "string") throw invalidOptions(`peers must include this node (${nodeId})`);
+  if (typeof address !== "string") throw invalidArgument(`peers must include this node (${nodeId})`);
   for (const each of Object.values(peers)) parseAddress(each);
   const { listen = address } = parsed;
   checkListenAddress(listen, parsed);

@@ -223,7 +223,7 @@ export interface Namespace {
    * includes seconds. The completion of each occurrence is recorded only once. If a replica dies during a run, another
    * replica resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
    *
-   * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS` for an invalid option.
+   * Throws `INVALID_ARGUMENT` for an invalid name, expression or option.
    */
   schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
   /** Inspects or triggers a schedule without running its job in this process. */
@@ -232,12 +232,12 @@ export interface Namespace {
   group<Data extends Json = Json>(name: string): Group<Data>;
   barrier(name: string): Barrier;
   doubleBarrier(name: string, options: DoubleBarrierOptions): DoubleBarrier;
-  /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS` if an option is invalid. */
+  /** Returns a candidate in the named leader election. Throws `INVALID_ARGUMENT` if an option is invalid. */
   election(name: string, options?: ElectionOptions): Election;
   lock(name: string): Lock;
   /** Returns a lock for many readers or one writer. Its write lock is the same lease as `lock(name)`. */
   readWriteLock(name: string): ReadWriteLock;
-  /** Returns a lock for up to `capacity` holders. Throws `INVALID_OPTIONS` if an option is invalid. */
+  /** Returns a lock for up to `capacity` holders. Throws `INVALID_ARGUMENT` if an option is invalid. */
   semaphore(name: string, options: SemaphoreOptions): Semaphore;
   /** Returns a set of shards that workers divide among themselves. Throws if the name or an option is invalid. */
   shards(name: string, options?: ShardsOptions): Shards;
@@ -267,7 +267,7 @@ export interface Cluster extends Namespace, AsyncDisposable {
   readonly users: ClusterUsers;
   readonly roles: ClusterRoles;
   /**
-   * Returns a client of a state machine that the nodes host through `join({ machines })`. Throws `INVALID_OPTIONS` if
+   * Returns a client of a state machine that the nodes host through `join({ machines })`. Throws `INVALID_ARGUMENT` if
    * the definition is invalid.
    */
   machine<State, Command, Result, Queries>(
@@ -316,7 +316,7 @@ export interface Cluster extends Namespace, AsyncDisposable {
   /**
    * Drains all jobs, and then closes the sessions and all connections. Runs and messages may finish, while leaders and
    * shards are asked to stop at once. The lease of work that does not stop expires instead of being released. Pending
-   * calls then reject with `CLOSED`. Idempotent. Rejects only with `INVALID_OPTIONS`.
+   * calls then reject with `CLOSED`. Idempotent. Rejects only with `INVALID_ARGUMENT`.
    */
   close(options?: StopOptions): Promise<void>;
 }

@@ -16,7 +16,7 @@ import {
   integer,
   optionSet,
   parseOptions,
-  requireArgument,
+  parseValue,
   required,
   satisfying,
   unchecked,
@@ -78,7 +78,7 @@ export class FencedResource {
     this.#announced = highest;
   }
 
-  /** Loads the highest term from the store. Rejects with `INVALID_OPTIONS`, `INVALID_ARGUMENT` or the store's error. */
+  /** Loads the highest term from the store. Rejects with `INVALID_ARGUMENT` or the store's error. */
   static async open(options: FencedResourceOptions): Promise<FencedResource> {
     const { resource, store, maxWaiting } = parseOptions(optionsOfOpen, options, "FencedResource.open()");
     requireResource(resource);
@@ -192,7 +192,7 @@ const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
  * term again.
  */
 export function fileTermStore(path: string): TermStore {
-  requireArgument(filePath, path, "path");
+  parseValue(filePath, path, "path");
   const file = resolve(path);
   return {
     async read() {

@@ -1,7 +1,7 @@
 /** The transaction builder behind `kv.txn()`. */
 
 import { invalidArgument, isRecord, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
-import { boolean, parseValue, requireArgument } from "@quorate/base/options";
+import { boolean, parseValue } from "@quorate/base/options";
 import {
   type CommandResult,
   type Compare,
@@ -187,7 +187,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   const names = "holds" in compare ? holdsNames : compareNames;
   rejectUnknownOptions(compare, { call: "a compare", names });
   if ("holds" in compare) {
-    requireArgument(fence, compare.holds, "holds");
+    parseValue(fence, compare.holds, "holds");
     const { name, term } = compare.holds;
     return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
   }

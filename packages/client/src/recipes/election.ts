@@ -1,6 +1,6 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { AbortScope, afterEffect, invalidOptions, QuorateError, requireFunction } from "@quorate/base";
+import { AbortScope, afterEffect, invalidArgument, QuorateError, requireFunction } from "@quorate/base";
 import type { Lease, LeaseInfo, LeaseOptions } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import { HealthMonitor } from "../healthCheck.ts";
@@ -158,7 +158,7 @@ function notLeading(name: string): QuorateError {
 /** The `JitterFactor` of client-go. */
 const jitterFactor = 1.2;
 
-/** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_OPTIONS`. */
+/** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_ARGUMENT`. */
 function electionLease(
   given: ElectionOptions,
   sessionTtlMs: number,
@@ -167,14 +167,14 @@ function electionLease(
   const { ttlMs = sessionTtlMs, renewDeadlineMs = Math.floor((2 * ttlMs) / 3) } = options;
   const { renewIntervalMs = Math.ceil(renewDeadlineMs / 5) } = options;
   if (ttlMs <= renewDeadlineMs)
-    throw invalidOptions(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
+    throw invalidArgument(`ttlMs (${ttlMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`);
   if (renewDeadlineMs <= jitterFactor * renewIntervalMs) {
-    throw invalidOptions(
+    throw invalidArgument(
       `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × renewIntervalMs (${renewIntervalMs})`,
     );
   }
   const { holder, data, priority, healthCheck, preempt = false } = options;
-  if (preempt && priority === undefined) throw invalidOptions("preempt requires the priority option");
+  if (preempt && priority === undefined) throw invalidArgument("preempt requires the priority option");
   return {
     ttlMs,
     renewDeadlineMs,

@@ -5,7 +5,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { QuorateError, requireFunction } from "@quorate/base";
-import { requireArgument, text } from "@quorate/base/options";
+import { parseValue, text } from "@quorate/base/options";
 import { maxLeaseCapacity } from "@quorate/protocol";
 import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
@@ -27,12 +27,12 @@ const enclosing = new AsyncLocalStorage<readonly { readonly store: LeaseStore; r
 let activeRuns = 0;
 
 export function createLock(ports: RecipePorts, name: string): Lock {
-  requireArgument(text, name, "The name");
+  parseValue(text, name, "The name");
   return lockOf(ports, { kind: "lock", name });
 }
 
 export function createReadWriteLock(ports: RecipePorts, name: string): ReadWriteLock {
-  requireArgument(text, name, "The name");
+  parseValue(text, name, "The name");
   const sharing = { capacity: maxLeaseCapacity };
   return {
     name,
@@ -42,7 +42,7 @@ export function createReadWriteLock(ports: RecipePorts, name: string): ReadWrite
 }
 
 export function createSemaphore(ports: RecipePorts, name: string, options: SemaphoreOptions): Semaphore {
-  requireArgument(text, name, "The name");
+  parseValue(text, name, "The name");
   const { capacity } = checkOptions("cluster.semaphore", options);
   const meter = ports.meters.of("semaphore", name);
   return { ...lockOf(ports, { kind: "semaphore", name, sharing: { capacity }, meter }), capacity };

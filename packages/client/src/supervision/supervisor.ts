@@ -59,7 +59,7 @@ const transientCodes: readonly unknown[] = [
   "TIMED_OUT",
 ];
 /** Only a change of the application's code can fix these. */
-const permanentCodes: readonly unknown[] = ["CLOSED", "INVALID_ARGUMENT", "INVALID_OPTIONS", "TOO_LARGE"];
+const permanentCodes: readonly unknown[] = ["CLOSED", "INVALID_ARGUMENT", "TOO_LARGE"];
 
 export interface SupervisorPorts {
   readonly clock: Clock;

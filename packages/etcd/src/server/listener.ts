@@ -91,7 +91,7 @@ export class EtcdListener {
     });
   }
 
-  /** Returns the bound port. Rejects with `IN_USE`, `UNAVAILABLE` or `INVALID_OPTIONS`. */
+  /** Returns the bound port. Rejects with `IN_USE`, `UNAVAILABLE` or `INVALID_ARGUMENT`. */
   async listen(): Promise<number> {
     const { address, credentials, logger } = this.#options;
     const server = this.#server.listen({ host: address.host, port: address.port, exclusive: true });

@@ -2,7 +2,7 @@
 
 import { types } from "node:util";
 import { crc32 } from "node:zlib";
-import { type Clock, invalidOptions, isUrl, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, invalidArgument, isUrl, type Logger, QuorateError } from "@quorate/base";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
   decodeMachineValue,
@@ -60,15 +60,15 @@ function encodeResult(result: unknown, maxBytes: number): Uint8Array {
   return encodeMachineValue(result, "result", maxBytes);
 }
 
-/** Imports and validates the `machines` option. Rejects with `INVALID_OPTIONS`. */
+/** Imports and validates the `machines` option. Rejects with `INVALID_ARGUMENT`. */
 export async function loadMachines(
   sources: readonly MachineSource[],
   logger: Logger,
   clock: Pick<Clock, "nowMs">,
 ): Promise<ReadonlyMap<string, MachineCode>> {
-  if (!Array.isArray(sources)) throw invalidOptions("machines must be an array.");
+  if (!Array.isArray(sources)) throw invalidArgument("machines must be an array.");
   if (sources.length > maxFeatures)
-    throw invalidOptions(`machines has ${sources.length} items, but the limit is ${maxFeatures}.`);
+    throw invalidArgument(`machines has ${sources.length} items, but the limit is ${maxFeatures}.`);
   const machines = new Map<string, MachineCode>();
   for (const [at, source] of sources.entries()) {
     try {
@@ -88,7 +88,7 @@ export async function loadMachines(
         warnings: () => supervisor.warnings(),
       });
     } catch (cause) {
-      throw new QuorateError("INVALID_OPTIONS", `Cannot load machines[${at}]: ${messageOf(cause)}`, {
+      throw new QuorateError("INVALID_ARGUMENT", `Cannot load machines[${at}]: ${messageOf(cause)}`, {
         cause,
       });
     }

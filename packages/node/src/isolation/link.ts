@@ -9,7 +9,7 @@ import {
   type ChannelHandlers,
   type CloseCause,
   ConnectionRefusedError,
-  invalidOptions,
+  invalidArgument,
   isError,
   microtask,
   onAbort,
@@ -82,7 +82,7 @@ export class Link<Remote extends Methods> {
     const signal = (args[0] as { signal?: AbortSignal } | undefined)?.signal;
     const hasSignal = typeof signal?.addEventListener === "function";
     if (hasSignal) args[0] = { ...(args[0] as object), signal: undefined };
-    if (!isCloneable(args)) throw invalidOptions(`The options of ${method}() must be plain data.`);
+    if (!isCloneable(args)) throw invalidArgument(`The options of ${method}() must be plain data.`);
     const id = ++this.#lastId;
     const result = new Promise<never>((resolve, reject) => this.#outgoingCalls.set(id, { resolve, reject }));
     this.#send({ kind: "call", id, method, args, hasSignal });

@@ -11,7 +11,7 @@ import {
   deferred,
   guardLogger,
   Histogram,
-  invalidOptions,
+  invalidArgument,
   invariant,
   type Latencies,
   type Logger,
@@ -134,7 +134,7 @@ export interface StartOptions<Result> {
 }
 
 /**
- * Starts a node. Throws `INVALID_OPTIONS` or `WRONG_DIRECTORY`.
+ * Starts a node. Throws `INVALID_ARGUMENT` or `WRONG_DIRECTORY`.
  *
  * If the log store or the state machine fails later, or if an invariant is violated, the node stops and `closed`
  * rejects. The node never exits the process.
@@ -171,19 +171,19 @@ function resolvePeers({
   const names = Object.keys(peers).sort();
   for (const name of [nodeId, ...names]) {
     if (!isNodeId(name)) {
-      throw invalidOptions(
+      throw invalidArgument(
         `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` +
           "starting with a letter or digit.",
       );
     }
   }
   if (!names.includes(nodeId) && autoJoin?.bootstrapDelayMs !== Number.POSITIVE_INFINITY) {
-    throw invalidOptions(
+    throw invalidArgument(
       `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
     );
   }
   if (names.length > maxVoters && autoJoin === undefined) {
-    throw invalidOptions(
+    throw invalidArgument(
       `The peers option lists ${names.length} nodes, but a cluster can have at most ${maxVoters} voters.`,
     );
   }

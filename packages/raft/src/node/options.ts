@@ -1,4 +1,4 @@
-import { invalidArgument, invalidOptions, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import { integer, type OptionSet, optionSet, parseOptions, withDefault } from "@quorate/base/options";
 import type { CoreOptions } from "../core/contract.ts";
 import type { StateMachine } from "../ports/index.ts";
@@ -103,7 +103,7 @@ export const raftOptions: OptionSet<
   priority: withDefault(integer(1, maxPriority), 1),
 });
 
-/** Applies the defaults and returns a frozen object. Throws `INVALID_OPTIONS` for invalid or conflicting values. */
+/** Applies the defaults and returns a frozen object. Throws `INVALID_ARGUMENT` for invalid or conflicting values. */
 export function resolveRaftOptions(options?: RaftOptions): ResolvedRaftOptions {
   const parsed = parseOptions(raftOptions, options, "a Raft node");
   const resolved = { compactionTailBytes: Math.min(maxDefaultTailBytes, parsed.maxCachedBytes), ...parsed };
@@ -114,20 +114,20 @@ export function resolveRaftOptions(options?: RaftOptions): ResolvedRaftOptions {
 function validateCombinations(resolved: ResolvedRaftOptions): void {
   const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs } = resolved;
   if (electionTimeoutMinMs >= electionTimeoutMaxMs) {
-    throw invalidOptions(
+    throw invalidArgument(
       `electionTimeoutMinMs (${electionTimeoutMinMs}) must be below electionTimeoutMaxMs (${electionTimeoutMaxMs}), ` +
         "because identical timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > electionTimeoutMinMs) {
-    throw invalidOptions(
+    throw invalidArgument(
       `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMinMs (${electionTimeoutMinMs}): ` +
         "otherwise one late heartbeat deposes a healthy leader",
     );
   }
   const { compactionTailBytes, maxCachedBytes } = resolved;
   if (compactionTailBytes > maxCachedBytes) {
-    throw invalidOptions(
+    throw invalidArgument(
       `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}), ` +
         "because only the sizes of cached entries are known",
     );

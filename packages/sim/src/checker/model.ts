@@ -1,4 +1,4 @@
-import { requireArgument, withMethods } from "@quorate/base/options";
+import { parseValue, withMethods } from "@quorate/base/options";
 
 /** The value that a model receives as the output of an operation whose outcome is unknown. */
 export const noResponse: unique symbol = Symbol("unanswered");
@@ -45,5 +45,5 @@ export function perKey<S, I, O>(model: Model<S, I, O>): Model<S, I & { readonly 
 }
 
 export function requireModel(model: unknown): void {
-  requireArgument(withMethods("step", "key"), model, "The model");
+  parseValue(withMethods("step", "key"), model, "The model");
 }

@@ -1,5 +1,5 @@
 import { invalidArgument, isRecord, requireFunction } from "@quorate/base";
-import { listOf, requireArgument, satisfying } from "@quorate/base/options";
+import { listOf, parseValue, satisfying } from "@quorate/base/options";
 
 /**
  * How an operation ended. Classify outcomes strictly: recording an unknown outcome as a failure or as a
@@ -29,7 +29,7 @@ const anOperation = satisfying("an object with client, input, calledAt and end",
 );
 
 export function requireOperations(operations: unknown): void {
-  requireArgument(listOf(anOperation), operations, "operations");
+  parseValue(listOf(anOperation), operations, "operations");
 }
 
 export function validateTimes(operation: Operation<unknown, unknown>): void {

@@ -3,7 +3,7 @@
  * `NodeFactory`. A process exit is a violation unless an injected fault explains it.
  */
 
-import { invalidOptions, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import type { MembershipChange } from "@quorate/client";
 import type { AutopilotOptions } from "@quorate/node/internal";
 import { type LogStore, type MemberChange, type MemberId, maxVoters } from "@quorate/raft";
@@ -127,7 +127,9 @@ export class SimulatedCluster {
   host(name: string): SimulatedHost {
     const found = this.hosts.find((host) => host.name === name);
     if (found === undefined)
-      throw invalidOptions(`Unknown node ${name}. Nodes: ${this.hosts.map((host) => host.name).join(", ")}.`);
+      throw invalidArgument(
+        `Unknown node ${name}. Nodes: ${this.hosts.map((host) => host.name).join(", ")}.`,
+      );
     return found;
   }
 

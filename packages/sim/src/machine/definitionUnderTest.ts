@@ -1,5 +1,5 @@
 /** Tests a `MachineDefinition` with the runner that real nodes use. */
-import { errorText, invalidOptions, QuorateError } from "@quorate/base";
+import { errorText, invalidArgument, QuorateError } from "@quorate/base";
 import { callback, parseValue } from "@quorate/base/options";
 import type { MachineDefinition } from "@quorate/client";
 import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
@@ -27,7 +27,7 @@ export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest)
   if (typeof subject?.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
   if (subject.invariant !== undefined) parseValue(callback, subject.invariant, "invariant");
   if (Reflect.get(subject, "encode") !== undefined)
-    throw invalidOptions("Omit encode, because the commands of a machine definition are JSON");
+    throw invalidArgument("Omit encode, because the commands of a machine definition are JSON");
   const { definition } = runnerOf(subject.machine);
   return {
     ...subject,
@@ -43,7 +43,9 @@ function runnerOf(definition: AnyDefinitionUnderTest["machine"]): MachineRunner 
     return new MachineRunner(definition);
   } catch (cause) {
     if (cause instanceof QuorateError) throw cause;
-    throw new QuorateError("INVALID_OPTIONS", `The initial state is invalid: ${errorText(cause)}`, { cause });
+    throw new QuorateError("INVALID_ARGUMENT", `The initial state is invalid: ${errorText(cause)}`, {
+      cause,
+    });
   }
 }
 

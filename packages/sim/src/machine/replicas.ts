@@ -4,7 +4,7 @@
  */
 
 import { inspect } from "node:util";
-import { invalidOptions, isError } from "@quorate/base";
+import { invalidArgument, isError } from "@quorate/base";
 import type { Entry, StateMachine } from "@quorate/raft";
 import { withoutPrototypes } from "../checker/verdict.ts";
 import { requireSynchronous } from "../conditions.ts";
@@ -271,7 +271,9 @@ const notACommand = "which is not a command; apply must handle entries of every 
 
 function requireFunction(name: string, value: unknown): void {
   if (typeof value === "function") return;
-  throw invalidOptions(`machine.${name} must be a function, but is ${inspect(value)}. See MachineUnderTest.`);
+  throw invalidArgument(
+    `machine.${name} must be a function, but is ${inspect(value)}. See MachineUnderTest.`,
+  );
 }
 
 function keyOf({ buffer, byteLength, byteOffset }: Uint8Array): string {

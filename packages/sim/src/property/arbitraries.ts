@@ -11,7 +11,7 @@ import {
   oneOf,
   optionSet,
   parseOptions,
-  requireArgument,
+  parseValue,
   type Schema,
   satisfying,
 } from "@quorate/base/options";
@@ -120,7 +120,7 @@ export function commandWorkloads(
   commands: Arbitrary<unknown>,
   constraints: WorkloadConstraints = {},
 ): Arbitrary<ScheduledOperation[]> {
-  requireArgument(arbitrary, commands, "commands");
+  parseValue(arbitrary, commands, "commands");
   const { durationMs = 2_000, maxOperations = 20 } = parseOptions(
     workloadOptions,
     constraints,

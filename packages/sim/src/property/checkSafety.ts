@@ -7,7 +7,7 @@
  * gives the same counterexample on every computer.
  */
 
-import { invalidOptions, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import {
   abortSignal,
   callback,
@@ -53,7 +53,7 @@ export interface SafetyReport {
 /**
  * Runs a state machine under random faults and commands, and checks all invariants after each event.
  *
- * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_OPTIONS` if an option is
+ * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_ARGUMENT` if an option is
  * invalid or no command ever succeeded. Errors from `encode` and `model` are rethrown.
  */
 export function checkSafety<State, Command, Result>(
@@ -112,7 +112,7 @@ async function shrunk(
   if (path === undefined) return fc.check(property, { seed, numRuns: runs });
   const lost = (cause?: unknown): QuorateError =>
     new QuorateError(
-      "INVALID_OPTIONS",
+      "INVALID_ARGUMENT",
       `The path ${path} matches no run. Use it with the seed and options that produced it.`,
       { cause },
     );
@@ -216,7 +216,7 @@ class Search {
   report(): SafetyReport {
     const { acknowledged, events, runsUntilFound } = this;
     if (acknowledged === 0 && runsUntilFound > 1) {
-      throw invalidOptions(
+      throw invalidArgument(
         `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` +
           "Raise maxCommands or durationMs, or lower maxFaults.",
       );
@@ -293,7 +293,7 @@ const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, De
   signal: abortSignal,
 });
 
-/** Applies defaults. Throws `INVALID_OPTIONS` if an option is invalid. */
+/** Applies defaults. Throws `INVALID_ARGUMENT` if an option is invalid. */
 function resolveSafetyOptions(options: object): ResolvedSafetyOptions {
   const parsed = parseOptions(safetyOptions, options, "this call");
   const {

@@ -1,6 +1,6 @@
 /** Property testing for an application's own code. */
 import { types } from "node:util";
-import { invalidOptions, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import fc from "fast-check";
 import { RunRecorder } from "../recording/recorder.ts";
 import { counted, duration, formatSteps } from "../runtime/story.ts";
@@ -34,7 +34,7 @@ const causes =
  *
  * Rejects with `INVARIANT_VIOLATED` if a condition fails, or with the error of a failed assertion. The message tells
  * the story of the smallest failing run, and the error's `replay` property repeats that run. Rejects with
- * `INVALID_OPTIONS` if an option is invalid, if the replicas do nothing, or if one seed gives two different runs.
+ * `INVALID_ARGUMENT` if an option is invalid, if the replicas do nothing, or if one seed gives two different runs.
  */
 export async function checkService<State = undefined>(
   options: ServiceOptions<State>,
@@ -109,7 +109,7 @@ class Search {
     const result = this.#count(await this.#run(parseScenario(text)));
     if (result.failure !== undefined) return result;
     if (result.injected.size === result.scenario.faults.length) return undefined;
-    throw invalidOptions("The code no longer reaches a fault of the replay. Remove replay to search again.");
+    throw invalidArgument("The code no longer reaches a fault of the replay. Remove replay to search again.");
   }
 
   /** Shrinking is limited by runs instead of time, so that a seed gives the same result on every computer. */
@@ -178,7 +178,7 @@ class Search {
     const [, other] = await observe();
     const at = one.findIndex((line, index) => line !== other[index]);
     if (at < 0) return first;
-    throw invalidOptions(
+    throw invalidArgument(
       `Seed ${scenario.seed} gave two different runs. The first difference is:\n\n  ${one[at]?.trim()}\n  ${other[at]?.trim()}\n\n${causes}`,
     );
   }
@@ -198,5 +198,5 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
   const message =
     `${problem} in ${duration(scenario.durationMs)} without faults. Add load, or set startsAt to a minute before ` +
     "the job is due. If this is intended, state in a sometimes condition what must happen.";
-  throw invalidOptions([message, ...run.story.summary(true)].join("\n"));
+  throw invalidArgument([message, ...run.story.summary(true)].join("\n"));
 }

@@ -3,7 +3,7 @@
  * faults are aimed at a point in the application's code. Each call site is tried
  * equally often, so that a line that runs once at start-up is tested as well as a hot loop.
  */
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import fc, { type Arbitrary } from "fast-check";
 import type { Point } from "../runtime/run.ts";
 
@@ -67,7 +67,7 @@ export function parseScenario(text: string): Scenario {
   const fault = `/(${serviceFaultKinds.join("|")}):(\\d{1,9}):([\\w.-]+):(\\d{1,9})`;
   const [, seed, durationMs] = new RegExp(`^(\\d+)/(\\d{1,9})(?:${fault})*$`).exec(text) ?? [];
   if (seed === undefined)
-    throw invalidOptions(
+    throw invalidArgument(
       `replay must be the value from the message of a failure, but is ${JSON.stringify(text)}.`,
     );
   const faults = [...text.matchAll(new RegExp(fault, "g"))].map(([, kind, forMs, target = "", at]) => ({
@@ -199,7 +199,7 @@ export class FaultPlanner {
         return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
     }
     if (faults.length === 0 && drawn.length > 0 && kinds.length > 0)
-      throw invalidOptions(`The replicas make no call that these faults can affect: ${kinds.join(", ")}.`);
+      throw invalidArgument(`The replicas make no call that these faults can affect: ${kinds.join(", ")}.`);
     return { seed, durationMs, faults };
   }
 

@@ -1,4 +1,4 @@
-import { invalidOptions, isRecord } from "@quorate/base";
+import { invalidArgument, isRecord } from "@quorate/base";
 import {
   abortSignal,
   boolean,
@@ -142,6 +142,6 @@ export function resolveServiceOptions(
   const parsed = parseOptions(serviceOptions, options, "checkService()");
   parseOptions(clientOptions, parsed.client, "client");
   if (parsed.embedded && options.replicas !== undefined)
-    throw invalidOptions("With embedded, each node is a replica. Set nodes instead of replicas.");
+    throw invalidArgument("With embedded, each node is a replica. Set nodes instead of replicas.");
   return Object.freeze(parsed);
 }

@@ -1,4 +1,4 @@
-import { invalidOptions, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError } from "@quorate/base";
 import { boolean, number, optionSet, parseOptions } from "@quorate/base/options";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
@@ -86,7 +86,7 @@ export class RunRecorder {
   /** Attaches the recorder to a run. Call this method once, before the first event. @internal */
   attach(run: Recordable): void {
     if (this.run !== undefined)
-      throw invalidOptions("A recorder can record only one run. Create another one.");
+      throw invalidArgument("A recorder can record only one run. Create another one.");
     this.run = run;
     this.nodes = run.cluster.hosts.map((host) => host.name);
     this.spares = run.cluster.hosts.filter((host) => host.isSpare).length;

@@ -1,5 +1,5 @@
 /** Runs code that may use real I/O. Virtual time stops meanwhile, so the speed of the I/O cannot change the run. */
-import { type Cancel, type Clock, invalidOptions, QuorateError, timers } from "@quorate/base";
+import { type Cancel, type Clock, invalidArgument, QuorateError, timers } from "@quorate/base";
 import { callerFiles, callSite, originOf } from "./callSites.ts";
 import { type Context, contexts, inRealTime } from "./context.ts";
 import type { Run } from "./run.ts";
@@ -122,7 +122,7 @@ export function runOutside<T>(caller: Context, fn: () => T | Promise<T>): Promis
       if (Reflect.get(timer, "_destroyed") || !timer.hasRef()) continue;
       timers.clearTimeout(timer);
       const remedy = "Clear it, or start the application with world.process(name, main).";
-      run.fail(invalidOptions(`The real timer at ${place} outlasts world.outside(). ${remedy}`));
+      run.fail(invalidArgument(`The real timer at ${place} outlasts world.outside(). ${remedy}`));
     }
   };
   run.setHold(context, true);

@@ -1,4 +1,4 @@
-import { deferred, invalidOptions, type QuorateError } from "@quorate/base";
+import { deferred, invalidArgument, type QuorateError } from "@quorate/base";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world.ts";
 import { type CallSite, callSite } from "./callSites.ts";
@@ -68,7 +68,7 @@ export class Run {
 
   /** Fails the run, because code did something that cannot be simulated. */
   refuse(what: string, remedy: string, { place }: CallSite = callSite(100)): QuorateError {
-    const error = invalidOptions(`${what}${place && ` at ${place}`}. ${remedy}`);
+    const error = invalidArgument(`${what}${place && ` at ${place}`}. ${remedy}`);
     this.fail(error);
     return error;
   }
@@ -79,9 +79,7 @@ export class Run {
    */
   failIfBug(error: unknown): void {
     const { name, code } = Object(error);
-    const isMistake =
-      ["TypeError", "ReferenceError"].includes(name) ||
-      ["INVALID_ARGUMENT", "INVALID_OPTIONS"].includes(code);
+    const isMistake = ["TypeError", "ReferenceError"].includes(name) || code === "INVALID_ARGUMENT";
     if (isAssertion(error) || (isMistake && this.isSearch && this.story.faults === 0)) this.fail(error);
   }
 

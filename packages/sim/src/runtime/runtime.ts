@@ -1,5 +1,5 @@
 import { EventEmitter } from "node:events";
-import { type Cancel, type Clock, invalidOptions, sleep } from "@quorate/base";
+import { type Cancel, type Clock, invalidArgument, sleep } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import type { SimulatedProcess } from "../world/process.ts";
 import { type CallSite, callSite, placeOf } from "./callSites.ts";
@@ -105,7 +105,7 @@ export class Runtime implements Context {
         return new Promise((resolve) => this.dispatch(() => resolve(undefined))).then(() => callback(value));
       if (run.world.isIdle && !run.isHeld)
         run.fail(
-          invalidOptions(
+          invalidArgument(
             `${name} waited for something outside the simulation, such as import(). ${ioRemedy}`,
           ),
         );

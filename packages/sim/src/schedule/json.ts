@@ -3,7 +3,7 @@
  * error says which field is invalid. This module does no file I/O.
  */
 
-import { errorText, invalidArgument, invalidOptions, isRecord, QuorateError, showValue } from "@quorate/base";
+import { errorText, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
 import {
   type AnySchema,
   boolean,
@@ -16,8 +16,8 @@ import {
   oneOf,
   optionSet,
   parseOptions,
+  parseValue,
   recordOf,
-  requireArgument,
   required,
   type Schema,
   text,
@@ -69,8 +69,8 @@ function listText(events: readonly unknown[]): string {
  * which says where `json` came from. In a file, `profile` may also be the name of a profile.
  */
 export function readSchedule(json: string, where: string = "the schedule"): Schedule {
-  requireArgument(text, json, "The text of a schedule");
-  requireArgument(text, where, "where");
+  parseValue(text, json, "The text of a schedule");
+  parseValue(text, where, "where");
   let value: unknown;
   try {
     value = JSON.parse(json);
@@ -78,7 +78,7 @@ export function readSchedule(json: string, where: string = "the schedule"): Sche
     throw invalidArgument(`${where} is not valid JSON (${errorText(error)})`);
   }
   if (isRecord(value) && typeof value.profile === "string") {
-    requireArgument(oneOf(profileNames), value.profile, `${where}: profile`);
+    parseValue(oneOf(profileNames), value.profile, `${where}: profile`);
     value = { ...value, profile: settingsOf(value.profile as ProfileName) };
   }
   requireSchedule(value, where);
@@ -104,7 +104,9 @@ export function requireSchedule(value: unknown, where: string = "the schedule"):
     parseOptions(lists, { faults, operations }, "a schedule");
     const late = [...faults, ...(operations ?? [])].find(({ atMs }) => atMs > durationMs);
     if (late)
-      throw invalidOptions(`An event at ${late.atMs} ms would not run, because durationMs is ${durationMs}.`);
+      throw invalidArgument(
+        `An event at ${late.atMs} ms would not run, because durationMs is ${durationMs}.`,
+      );
   } catch (error) {
     throw error instanceof QuorateError ? invalidArgument(`${where}: ${error.message}`) : error;
   }
@@ -149,7 +151,7 @@ export function faultSchema(nodes: readonly string[], clients: readonly string[]
   const host = oneOf([...nodes, ...clients]);
   const groups = converted(listOf(listOf(host, 1), 1), (given) => {
     const repeated = given.flat().find((name, at, all) => all.indexOf(name) !== at);
-    if (repeated !== undefined) throw invalidOptions(`${repeated} is in two groups of a partition.`);
+    if (repeated !== undefined) throw invalidArgument(`${repeated} is in two groups of a partition.`);
     return given;
   });
   const kinds = faultFields(nodes, host);

@@ -6,7 +6,7 @@
 import { types } from "node:util";
 import {
   errorText,
-  invalidOptions,
+  invalidArgument,
   QuorateError,
   requireFunction,
   requireRealTimers,
@@ -107,7 +107,7 @@ const startWithinMs = 20_000;
  *
  * Rejects with the error from `main`, or with one of these codes:
  * - `TIMED_OUT` if `main` takes longer than `withinMs`. The message lists the pending calls.
- * - `INVALID_OPTIONS` if code uses real I/O outside `world.outside` and remote calls.
+ * - `INVALID_ARGUMENT` if code uses real I/O outside `world.outside` and remote calls.
  * - `INVARIANT_VIOLATED` if a Quorate invariant or a `world.always` condition fails.
  *
  * The message ends with the seed, the faults and calls that led to the failure, and the path of the timeline.
@@ -260,7 +260,7 @@ function profileOf(options: VirtualClusterOptions & { seed: number; heartbeatMs:
   const { seed, heartbeatMs, profile } = options;
   const given = settingsOf(profile ?? { ...healthyProfile, noSnapshotShare: 1 });
   if (given.replacements?.length)
-    throw invalidOptions(
+    throw invalidArgument(
       "virtualCluster cannot replace the whole cluster. Choose a profile without replacements.",
     );
   const base = profile === "swarm" ? resolveProfile(seed, { noSnapshotShare: 1 }, true) : healthyProfile;

@@ -2,7 +2,6 @@ import {
   type Cancel,
   type Clock,
   invalidArgument,
-  invalidOptions,
   isRecord,
   QuorateError,
   requireFunction,
@@ -150,23 +149,23 @@ export class VirtualWorld {
    * embeds that node. Otherwise it has a client with the given options.
    *
    * The process continues when `main` returns. An uncaught error or `process.exit()` ends only this process. Throws
-   * `INVALID_OPTIONS` for an invalid name or option, or if the process is up and already has a main function.
+   * `INVALID_ARGUMENT` for an invalid name or option, or if the process is up and already has a main function.
    */
   process(name: string, main: (context: ProcessContext) => unknown, options?: VirtualClientOptions): void {
     this.#requireOpen();
     requireFunction(main, "The main function");
     const isNode = this.#hostNames.includes(name);
     if (isNode && options !== undefined)
-      throw invalidOptions(`${name} is a node, so it takes no client options.`);
+      throw invalidArgument(`${name} is a node, so it takes no client options.`);
     const connect = isNode ? () => this.node(name) : this.#connector(name, options ?? {});
     if (this.processes.programs.has(name) && this.stateOf(name) !== "down")
-      throw invalidOptions(`${name} is already running. Stop it first.`);
+      throw invalidArgument(`${name} is already running. Stop it first.`);
     this.processes.install(name, { main, connect });
   }
 
   /**
    * Connects a new client in the process `name`, and starts that process if necessary. The client's callbacks run in
-   * that process. Throws `INVALID_OPTIONS` for an invalid name or option.
+   * that process. Throws `INVALID_ARGUMENT` for an invalid name or option.
    */
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
@@ -201,11 +200,11 @@ export class VirtualWorld {
     );
   }
 
-  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_OPTIONS` if the node is down. */
+  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_ARGUMENT` if the node is down. */
   node(name: string): NodeCluster {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
-    if (store === undefined) throw invalidOptions(`${name} is down: start it, and wait until it is up.`);
+    if (store === undefined) throw invalidArgument(`${name} is down: start it, and wait until it is up.`);
     return this.processes.addClient(this.#process(name), () => store);
   }
 
@@ -235,7 +234,7 @@ export class VirtualWorld {
   /**
    * Checks `condition` after every later event. If `condition` returns false, the run rejects with an
    * `INVARIANT_VIOLATED` error that includes `message`. If `condition` throws, the run rejects with that error.
-   * If it returns a promise, the run rejects with `INVALID_OPTIONS`.
+   * If it returns a promise, the run rejects with `INVALID_ARGUMENT`.
    */
   always(message: string, condition: () => boolean): void {
     this.#requireOpen();
@@ -329,7 +328,7 @@ export class VirtualWorld {
   /** Starts a process that is down, with its node and its main function, if it has them. */
   start(name: string): void {
     this.#requireOpen();
-    if (this.stateOf(name) !== "down") throw invalidOptions(`${name} is already running.`);
+    if (this.stateOf(name) !== "down") throw invalidArgument(`${name} is already running.`);
     this.processes.start(name);
   }
 
@@ -350,7 +349,7 @@ export class VirtualWorld {
 
   /**
    * Injects a fault of any kind that a schedule can hold. It ends after `forMs`, or when the returned object is passed
-   * to `heal`. Throws `INVALID_OPTIONS` if the fault is invalid, or if it needs autopilot and the run has no profile.
+   * to `heal`. Throws `INVALID_ARGUMENT` if the fault is invalid, or if it needs autopilot and the run has no profile.
    */
   inject(fault: ScriptedFault): Fault {
     this.#requireOpen();
@@ -361,7 +360,7 @@ export class VirtualWorld {
     const schema = faultSchema(this.#hostNames, [...this.processes.clients.keys()]);
     parseValue(schema, isOpenEnded ? { ...fault, forMs: 0 } : fault, "fault");
     if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot)
-      throw invalidOptions(
+      throw invalidArgument(
         `The fault ${fault.kind} needs autopilot. Pass a profile that runs it, such as {}.`,
       );
     const injected = { ...fault, forMs: fault.forMs ?? Infinity };
@@ -498,7 +497,7 @@ export class VirtualWorld {
   #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
     if (forMs !== undefined) parseValue(number(0, 1e9), forMs, "forMs");
     const process = this.#process(name);
-    if (process.isPaused) throw invalidOptions(`${name} is already paused.`);
+    if (process.isPaused) throw invalidArgument(`${name} is already paused.`);
     const fault = { kind: isSuspended ? "suspend" : "pause", node: name, forMs: forMs ?? Infinity } as const;
     const isNode = this.#hostNames.includes(name);
     const length = forMs === undefined ? "" : ` for ${duration(forMs)}`;
@@ -527,7 +526,7 @@ export class VirtualWorld {
     this.#requireOpen();
     this.#requireName(name);
     const process = this.processes.processOf(name);
-    if (process?.isAlive !== true) throw invalidOptions(`${name} is down.`);
+    if (process?.isAlive !== true) throw invalidArgument(`${name} is down.`);
     return process;
   }
 
@@ -535,7 +534,7 @@ export class VirtualWorld {
     parseValue(text, name, "The name");
     const host = this.processes.hostOf(name);
     if (host === undefined)
-      throw invalidOptions(`Unknown node ${name}. Nodes: ${this.#hostNames.join(", ")}.`);
+      throw invalidArgument(`Unknown node ${name}. Nodes: ${this.#hostNames.join(", ")}.`);
     return host;
   }
 
@@ -543,7 +542,7 @@ export class VirtualWorld {
     parseValue(text, name, "The name");
     if (this.#hostNames.includes(name) || this.processes.clients.has(name)) return;
     const names = [...this.#hostNames, ...this.processes.clients.keys()];
-    throw invalidOptions(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
+    throw invalidArgument(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
   }
 
   #requireOpen(): void {

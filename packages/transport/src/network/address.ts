@@ -64,7 +64,7 @@ export function listenError(address: string, error: NodeJS.ErrnoException): Quor
   }
   const retryable = transientListenErrors.has(error.code);
   return new QuorateError(
-    retryable ? "UNAVAILABLE" : "INVALID_OPTIONS",
+    retryable ? "UNAVAILABLE" : "INVALID_ARGUMENT",
     `Cannot listen at ${address}: ${error.message}.`,
     { retryable, cause: error },
   );

@@ -1,5 +1,5 @@
 /** The options that secure a network. This file does no I/O, so the simulator can check a node's options too. */
-import { invalidOptions } from "@quorate/base";
+import { invalidArgument } from "@quorate/base";
 import { listOf, type OptionSet, optionSet, type Schema, satisfying, unchecked } from "@quorate/base/options";
 import { isLoopback, parseAddress } from "./address.ts";
 
@@ -79,17 +79,17 @@ function isIPv6Literal(host: string): boolean {
 }
 
 /**
- * Throws `INVALID_OPTIONS` if `options` lacks the credentials that are needed to listen at `address`. A non-loopback
+ * Throws `INVALID_ARGUMENT` if `options` lacks the credentials that are needed to listen at `address`. A non-loopback
  * address needs a peer secret, mutual TLS or the `insecure` option. A `wss://` address needs a certificate and key.
  */
 export function checkListenAddress(address: string, options: CredentialSettings): void {
   const { secure, host } = parseAddress(address);
   const { tls, secret, secretFile, insecure } = options;
   if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined))
-    throw invalidOptions(`Listening at ${address} requires a TLS certificate and key.`);
+    throw invalidArgument(`Listening at ${address} requires a TLS certificate and key.`);
   const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
   if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
-  throw invalidOptions(
+  throw invalidArgument(
     `${address} can be reached from other machines, which could read and change the data. ` +
       "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
   );

@@ -4,7 +4,7 @@ import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
-import { type Cancel, errorText, invalidOptions, type Logger, timers } from "@quorate/base";
+import { type Cancel, errorText, invalidArgument, type Logger, timers } from "@quorate/base";
 import { parseOptions } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
 import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
@@ -76,7 +76,7 @@ export class CredentialStore {
   #reloadError: string | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  /** Throws `INVALID_OPTIONS` if a setting is invalid or a file cannot be read. */
+  /** Throws `INVALID_ARGUMENT` if a setting is invalid or a file cannot be read. */
   constructor(settings: CredentialSettings, logger: Logger) {
     const { secretFile, tokenFile, nodeId, insecure } = settings;
     const tls = parseOptions(tlsOptions, settings.tls, "tls");
@@ -166,7 +166,7 @@ function joinSecrets(secret: CredentialOptions["secret"]): string | undefined {
   if (secret === undefined) return undefined;
   const secrets = [secret].flat();
   if (secrets.every((each) => typeof each === "string")) return secrets.join("\n");
-  throw invalidOptions("secret must be a string or an array of strings.");
+  throw invalidArgument("secret must be a string or an array of strings.");
 }
 
 /** Returns a function that returns the current text of an option. */
@@ -178,11 +178,11 @@ function source(
   if (file === undefined) {
     // Copy the value, because the caller may clear its key buffer.
     const text = ArrayBuffer.isView(value) ? Buffer.from(value).toString() : value;
-    if (text !== undefined && typeof text !== "string") throw invalidOptions(`${name} must be a string.`);
+    if (text !== undefined && typeof text !== "string") throw invalidArgument(`${name} must be a string.`);
     return () => text;
   }
-  if (value !== undefined) throw invalidOptions(`${name} and ${name}File cannot be used together.`);
-  if (typeof file !== "string") throw invalidOptions(`${name}File must be a path.`);
+  if (value !== undefined) throw invalidArgument(`${name} and ${name}File cannot be used together.`);
+  if (typeof file !== "string") throw invalidArgument(`${name}File must be a path.`);
   const path = resolve(file);
   let piped: string | undefined;
   return () => {
@@ -194,7 +194,7 @@ function source(
       if (!stats.isFile()) piped = text; // A pipe can be read only once.
       return text;
     } catch (error) {
-      throw invalidOptions(`Cannot read ${name}File ${path}: ${errorText(error)}.`);
+      throw invalidArgument(`Cannot read ${name}File ${path}: ${errorText(error)}.`);
     }
   };
 }
@@ -203,13 +203,13 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
   const secrets = texts.secret === undefined ? [] : parseSecrets(texts.secret);
   const token = texts.token?.trim();
   if (token !== undefined && secrets.length > 0)
-    throw invalidOptions("A token and a secret cannot be used together.");
+    throw invalidArgument("A token and a secret cannot be used together.");
   if (token !== undefined && !/^[!-~]{1,512}$/.test(token))
-    throw invalidOptions("A token must have 1 to 512 printable ASCII characters and no spaces.");
+    throw invalidArgument("A token must have 1 to 512 printable ASCII characters and no spaces.");
   const { cert, key, ca } = texts;
   if ((cert === undefined) !== (key === undefined))
-    throw invalidOptions("tls.cert and tls.key must be set together.");
-  if (key === "") throw invalidOptions("tls.key is empty.");
+    throw invalidArgument("tls.cert and tls.key must be set together.");
+  if (key === "") throw invalidArgument("tls.key is empty.");
   const pem = { cert, key, ca, secureOptions };
   const [certificate] = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
   const authorities = ca === undefined ? [] : checked("tls.ca", () => parseCertificates(ca));
@@ -232,10 +232,10 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
 function parseSecrets(text: string): readonly string[] {
   const secrets = text.split(/\r?\n/).filter((line) => line.trim() !== "");
   if (secrets.length > maxSecrets)
-    throw invalidOptions(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
+    throw invalidArgument(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
   const length = secrets.length === 0 ? 0 : Math.min(...secrets.map((secret) => secret.length));
   if (length >= minSecretLength) return secrets;
-  throw invalidOptions(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
+  throw invalidArgument(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
 }
 
 function checkCertificate(
@@ -244,15 +244,15 @@ function checkCertificate(
   isIdRequired: boolean,
 ): void {
   if (Date.parse(certificate.validTo) < Date.now())
-    throw invalidOptions(`The TLS certificate expired on ${certificate.validTo}.`);
+    throw invalidArgument(`The TLS certificate expired on ${certificate.validTo}.`);
   const ids = nodeIdsOf(certificate.subjectAltName);
   if (nodeId === undefined || ids.includes(nodeId)) return;
   if (ids.length > 0)
-    throw invalidOptions(
+    throw invalidArgument(
       `The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`,
     );
   if (!isIdRequired) return;
-  throw invalidOptions(
+  throw invalidArgument(
     `Mutual TLS requires the URI ${nodeUri(nodeId)} among the alternative names of the certificate. ` +
       "Create such a certificate with `quorate cert node`, or set a peer secret.",
   );
@@ -262,6 +262,6 @@ function checked<T>(name: string, load: () => T): T {
   try {
     return load();
   } catch (error) {
-    throw invalidOptions(`${name} is invalid: ${errorText(error)}.`);
+    throw invalidArgument(`${name} is invalid: ${errorText(error)}.`);
   }
 }

@@ -14,7 +14,7 @@ import {
   type Cancel,
   type Channel,
   type Hello,
-  invalidOptions,
+  invalidArgument,
   type Listener,
   type Refusal,
 } from "@quorate/base";
@@ -285,7 +285,7 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
   };
   if (!secure) return createServer(common);
   if (certificate === undefined)
-    throw invalidOptions("Listening at a wss:// address requires a TLS certificate and key.");
+    throw invalidArgument("Listening at a wss:// address requires a TLS certificate and key.");
   return createSecureServer({
     ...common,
     handshakeTimeout: handshakeTimeoutMs,

@@ -19,7 +19,7 @@ export interface WebSocketNetwork extends Network {
  * arrives, only the connection that delivered it is closed. A connection fails if nothing arrives for three ping
  * intervals (6 s).
  *
- * Throws `INVALID_OPTIONS` if the options are invalid or contradictory.
+ * Throws `INVALID_ARGUMENT` if the options are invalid or contradictory.
  */
 export function websocketNetwork(options: WebSocketNetworkOptions = {}): WebSocketNetwork {
   webSocketClass(); // Rejects an unsupported runtime before the first dial.

@@ -130,7 +130,7 @@ test("printing is not real I/O", () =>
   }));
 
 test("real I/O is reported with its line", () =>
-  assert.rejects(inProcess(app.load), { code: "INVALID_OPTIONS", message: placeOf("readFile(") }));
+  assert.rejects(inProcess(app.load), { code: "INVALID_ARGUMENT", message: placeOf("readFile(") }));
 
 test("runs work under fake timers, and fake and real timers work afterwards", async () => {
   fakeTimers.enable();

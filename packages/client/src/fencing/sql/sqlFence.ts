@@ -93,7 +93,7 @@ const fenceOptions = optionSet<SqlFenceOptions, keyof SqlFenceOptions>({
   idleTimeoutMs: withDefault(integer(1, 3_600_000), 10_000),
 });
 
-/** Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid dialect or table name, and `INVALID_OPTIONS`. */
+/** Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid dialect, table name or option. */
 export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): SqlFence {
   if (!sqlDialects.includes(dialect)) return unknownDialect(dialect as never);
   const { table: tableName, ...timeouts } = parseOptions(fenceOptions, options, "sqlFence()");

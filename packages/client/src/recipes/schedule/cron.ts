@@ -106,7 +106,7 @@ function zoneOf(timeZone: string): OffsetAt {
     return offsetAt;
   } catch (cause) {
     const message = `Unknown time zone ${showValue(timeZone)}. Use an IANA name such as "Europe/Berlin".`;
-    throw new QuorateError("INVALID_OPTIONS", message, { cause });
+    throw new QuorateError("INVALID_ARGUMENT", message, { cause });
   }
 }
 
