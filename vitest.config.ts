@@ -33,7 +33,7 @@ const slow = [
 /** Process tests that assert a duration, a stable term or a short lease, or that load the machine. They run alone. */
 const timed = [
   "test/process/{foreignConnections,isolation,leases,lockCommand,partition,pausedLeader}.test.ts",
-  "test/process/{sharedLimits,slowLinks,supervisor,transferCommand}.test.ts",
+  "test/process/{nextRelease,sharedLimits,slowLinks,supervisor,transferCommand}.test.ts",
 ];
 
 export default defineConfig({

@@ -1,6 +1,6 @@
 /** Releases all packages at one version. See "Releasing" in CONTRIBUTING.md. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { parseArgs } from "node:util";
 
@@ -48,6 +48,9 @@ function prepare(version, url) {
 }
 
 function blockers(version) {
+  const [, clusterVersion] = /machineVersion: number = (\d+)/.exec(
+    read("packages/protocol/src/commands/table.ts"),
+  );
   const named = (problem, test) => {
     const names = packages.filter(test).map(({ manifest }) => manifest.name);
     return names.length > 0 && `${problem}: ${names.join(", ")}.`;
@@ -55,6 +58,8 @@ function blockers(version) {
   return [
     execFileSync("git", ["status", "--porcelain"]).length > 0 && "There are uncommitted changes.",
     !read("CHANGELOG.md").includes(`\n## ${version}, 2`) && `CHANGELOG.md has no date for ${version}.`,
+    !existsSync(`test/golden/frozen/${clusterVersion}`) &&
+      `Cluster version ${clusterVersion} is not frozen. Run pnpm freeze.`,
     named(`The version is not ${version}`, ({ manifest }) => manifest.version !== version),
     // The registry does not serve the pages in a tarball, so a README must link to the repository.
     named("The repository is not set", ({ manifest }) => manifest.repository === undefined),

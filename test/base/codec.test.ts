@@ -40,7 +40,7 @@ describe("a table", () => {
 
   it("estimates its size from its values and their lengths", () => {
     const field = struct({ id: positive, names: listOf(text(1_000), 2) });
-    expect(estimateBytes(field, { id: 1, names: ["a".repeat(1_000), "b"] })).toBe(4 * 9 + 1_001);
+    expect(estimateBytes(field, { id: 1, names: ["a".repeat(1_000), "b"] })).toBe(5 * 9 + 1_001);
   });
 
   it("spends one bit on each optional property, and omits an absent one when it decodes", () => {

@@ -51,7 +51,11 @@ class RandomSource implements Source {
 
   varint(name: string): number {
     // An arbitrary small integer is an arbitrary set of optional properties.
-    if (name === "flags") return this.#draw(2 ** (1 + this.#draw(8)));
+    if (name === "flags") {
+      // Most structs have none, so half of the sets are empty.
+      const drawn = this.#draw(4_096);
+      return drawn < 2_048 ? 0 : drawn % 2 ** ((drawn >> 8) - 7);
+    }
     return integers[this.#draw(integers.length)] as number;
   }
 

@@ -148,11 +148,11 @@ describe("status", () => {
 
   it("prints a table followed by warnings", () => {
     expect(statusLines(status)).toEqual([
-      "cluster c1, leader a, term 4, revision 12",
+      "cluster c1, leader a, term 4, revision 12, version 1",
       "",
-      "NODE  ROLE         READY  TERM  COMMIT  APPLIED  PID  ENDPOINT",
-      "a     leader       yes    4     15      15       10   ws://127.0.0.1:7101",
-      "b     unreachable  no     -     -       -        -    ws://127.0.0.1:7102",
+      "NODE  ROLE         READY  TERM  COMMIT  APPLIED  PID  RELEASE  SUPPORTS  ENDPOINT",
+      "a     leader       yes    4     15      15       10   1.2.3    2         ws://127.0.0.1:7101",
+      "b     unreachable  no     -     -       -        -    -        -         ws://127.0.0.1:7102",
       "",
       "b: It does not answer.",
     ]);

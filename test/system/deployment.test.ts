@@ -42,7 +42,7 @@ it("Docker and systemd install the tarball, and run a node from it", async ({ on
 
   const start = /^ExecStart=(.*)/m.exec(read("deploy/systemd/quorate.service"))?.[1] ?? "";
   const [quorate = "", ...args] = start.replace("/usr/local", host).split(" ");
-  expect(await runIn(quorate, ["version"], host)).toBe(`${release}\n`);
+  expect(await runIn(quorate, ["--version"], host)).toBe(`${release}\n`);
   const address = `ws://127.0.0.1:${await freePortBlock(1)}`;
   const node = promisify(execFile)(quorate, args, {
     env: { ...env, QUORATE_ID: "a", QUORATE_PEERS: `a=${address}`, QUORATE_DATA_DIR: `${host}/data` },

@@ -124,13 +124,13 @@ describe("a frame", () => {
     );
   });
 
-  it("with a heartbeat has at most 21 bytes after a million writes", () => {
+  it("with a heartbeat has at most 22 bytes after a million writes", () => {
     const message: PeerMessage = {
       ...(heartbeat(900_000) as object),
       commitIndex: 1_000_000,
       term: 200,
     } as never;
-    expect(encodeFrame(1_000_000, [message]).length).toBeLessThanOrEqual(21);
+    expect(encodeFrame(1_000_000, [message]).length).toBeLessThanOrEqual(22);
   });
 
   it("does not alias the receive buffer", () => {
@@ -287,10 +287,10 @@ describe("decoding", () => {
   });
 
   const bad: Record<string, unknown> = {
-    "a negative term": request.with(1, -1),
-    "a fraction": request.with(1, 1.5),
-    "an index beyond the safe integers": request.with(2, 2 ** 53),
-    "a vote that is not a boolean": vote.with(2, 2),
+    "a negative term": request.with(2, -1),
+    "a fraction": request.with(2, 1.5),
+    "an index beyond the safe integers": request.with(3, 2 ** 53),
+    "a vote that is not a boolean": vote.with(3, 2),
     "an unknown tag": beat.with(0, 99),
     "a tag that is a string": beat.with(0, "heartbeat"),
     "a message that is not an array": 7,
@@ -312,7 +312,7 @@ describe("decoding", () => {
     "a cluster id of another length": commit(["a"], "0".repeat(31)),
     "more nodes than a message may list": prepare(nodes(65)),
     "an address of 256 characters": prepare(["a"], "x".repeat(256)),
-    "a reason with a line break": reject.with(1, "a\nb"),
+    "a reason with a line break": reject.with(2, "a\nb"),
     "a chunk that ends after its snapshot": chunk({ bytes: 8 }),
     "a chunk above the size limit": chunk({ bytes: 2 ** 30 }, { data: new Uint8Array(2 ** 20 + 1) }),
     "a snapshot of a later term than its leader's": chunk({}, { term: 6 }),

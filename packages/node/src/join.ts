@@ -10,6 +10,7 @@ import {
   systemRandom,
 } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
+import { machineVersion } from "@quorate/protocol";
 import { incarnationOf, type LogStore, type MemberId } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory, openStorage } from "@quorate/storage";
@@ -102,7 +103,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       transient: "IN_USE",
       timeoutMs: options.directoryWaitMs,
       signal: options.signal,
-      attempt: () => openStorage(dataDir, { nodeId, random, logger }),
+      attempt: () => openStorage(dataDir, { nodeId, random, logger, supportedVersion: machineVersion }),
     },
   );
   const lifelines = new HostLifelines(logger);

@@ -655,7 +655,7 @@ export interface NodeOptions {
   readonly revisionFromClock?: boolean | undefined;
   /** True if the node has no data directory. Default false. */
   readonly isVolatile?: boolean | undefined;
-  /** Overrides the newest supported state machine version, for upgrade tests. */
+  /** Overrides the newest supported cluster version, for upgrade tests. */
   readonly machineVersion?: number | undefined;
   readonly thresholds?: StoreThresholds;
   /** See `StartOptions.turnBudgetMs`. */

@@ -138,7 +138,7 @@ export function clientHello(versions: VersionRange = clientVersions): Hello {
   return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };
 }
 
-/** Returns the highest state machine version that the client supports, or 1 if the hello has no valid version. */
+/** Returns the highest cluster version that the client supports, or 1 if the hello has no valid version. */
 export function machineOf({ machine = "" }: Hello): number {
   return /^[1-9][0-9]{0,5}$/.test(machine) ? Number(machine) : 1;
 }

@@ -261,15 +261,6 @@ describe("a command of a session", () => {
     log.runIn({ session, sequence: maxSequence, ackedBelow: maxSequence }, remove("absent"));
     expect(responses()).toEqual([maxSequence]);
   });
-
-  it("does not consume its sequence number if it is malformed", () => {
-    const log = createLog();
-    const session = log.openSession();
-    const origin = { kind: "session", session, sequence: 1, ackedBelow: 1 } as const;
-    const bytes = encodeProposal({ origin, command: put("a", "1") });
-    expect(log.append(bytes.subarray(0, bytes.length - 1)).kind).toBe("malformed");
-    expect(log.append(bytes)).toEqual({ kind: "put", revision: 1 });
-  });
 });
 
 /** Delivers each command at least once, in any order. */

@@ -43,7 +43,7 @@ describe("a mass expiry", () => {
     expect(host.store.sessions.size).toBe(0);
     expect(fixture.expiries()).toHaveLength(100);
     const largest = Math.max(...node.proposed.map((data) => data.length));
-    expect(largest).toBeLessThan(4 + batchSize * 5);
+    expect(largest).toBeLessThan(6 + batchSize * 6);
     expect(sessionExpirer.tracked).toBe(0);
   });
 

@@ -133,7 +133,7 @@ describe("a join request", () => {
     await expect(handle(node, request, older)).rejects.toMatchObject({
       code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: false,
-      message: expect.stringContaining("supports state machine version 1"),
+      message: expect.stringContaining("supports cluster version 1"),
     });
     expect(node.calls).toEqual([]);
   });

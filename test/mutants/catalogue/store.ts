@@ -33,7 +33,7 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "early-version-raise",
-    name: "the state machine version is raised before all members support it",
+    name: "the cluster version is raised before all members support it",
     source: "etcd's cluster version",
     file: "packages/kv/src/server/tasks/upgrade.ts",
     find: "const version = Math.min(known, ...members.map((one) => one.version ?? 0));",

@@ -174,12 +174,12 @@ export function decodeProposal(bytes: Uint8Array): Decoded | Malformed {
   const version = reader.byte("version");
   if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
   const kind = byOpcode.get(reader.byte("command"));
-  const { origin, timeMs } = header.read(reader, "header");
   if (kind === undefined) {
     failAsUnknown(reader, "its opcode is unknown");
     return malformed(reader);
   }
   reader.version = Math.max(reader.version, commandSpecs[kind].since);
+  const { origin, timeMs } = header.read(reader, "header");
   const fields: { kind?: CommandKind } = codecOf(kind).read(reader, kind);
   reader.end();
   if (reader.problem !== undefined) return malformed(reader);

@@ -115,7 +115,7 @@ export class PeerRegistry {
   }
 
   /**
-   * Returns true if no messages may be exchanged with the peer, because it lacks the required state machine version.
+   * Returns true if no messages may be exchanged with the peer, because it lacks the required cluster version.
    * Also returns true if a version above 1 is required and the peer has not sent a hello. That case causes no warning,
    * because the peer may just be offline.
    */
@@ -129,7 +129,7 @@ export class PeerRegistry {
     return true;
   }
 
-  /** Returns the peer's highest supported state machine version, or undefined if it has not sent a hello. */
+  /** Returns the peer's highest supported cluster version, or undefined if it has not sent a hello. */
   machineOf(peer: MemberId): number | undefined {
     return this.#hellos.get(peer)?.machine;
   }

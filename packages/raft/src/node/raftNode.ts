@@ -57,7 +57,7 @@ export interface PeerStatus {
   readonly address: string;
   /** Whether the outgoing connection to the peer is open. */
   readonly connected: boolean;
-  /** The peer's highest supported state machine version. Undefined until the peer has sent a hello. */
+  /** The peer's highest supported cluster version. Undefined until the peer has sent a hello. */
   readonly machine: number | undefined;
   /** The peer's boot count. Undefined until the peer has sent a hello. */
   readonly bootCount?: number | undefined;

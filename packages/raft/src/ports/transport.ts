@@ -37,7 +37,7 @@ export interface PeerHello {
   readonly address: string;
   /** See `RaftOptions.priority`. */
   readonly priority: number;
-  /** The peer's highest supported state machine version. See `MachineVersions`. */
+  /** The peer's highest supported cluster version. See `MachineVersions`. */
   readonly machine: number;
   /** True if the peer has no disk, and therefore loses its data when it stops. */
   readonly isVolatile?: boolean | undefined;

@@ -94,7 +94,7 @@ export class SimulatedHost {
   application:
     | { start(process: SimulatedProcess): void; idle(process: SimulatedProcess): Promise<void> }
     | undefined;
-  /** Overrides the newest state machine version that the node supports. Takes effect when the node next starts. */
+  /** Overrides the newest cluster version that the node supports. Takes effect when the node next starts. */
   machineVersion: number | undefined;
   /** Opens storage that the node uses instead of `directory`. Disk faults do not affect it. */
   mount: (() => DiskPorts) | undefined;

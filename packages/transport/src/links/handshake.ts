@@ -6,7 +6,7 @@
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
- * `machine` is the latest state machine version that the node supports. `priority` and `machine` default to 1.
+ * `machine` is the latest cluster version that the node supports. `priority` and `machine` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
 import type { Hello } from "@quorate/base";

@@ -46,7 +46,7 @@ export interface ConnectionPorts {
   readonly scheduler: Scheduler;
   readonly handler: RequestHandler;
   readonly guard: Guard;
-  /** The newest version of the state machine that the client knows. */
+  /** The newest cluster version that the client knows. */
   readonly machine: number;
   readonly watches: WatchService;
   readonly limits: ServerLimits;

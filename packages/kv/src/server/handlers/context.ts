@@ -10,7 +10,7 @@ export type Respond = (body: ResponseBody) => void;
 export interface RequestContext {
   /** The caller's guard, which has already authorized the request. */
   readonly guard: Guard;
-  /** The newest state machine version that the client supports. */
+  /** The newest cluster version that the client supports. */
   readonly machine: number;
   readonly timeoutMs: number;
   /** The queue for keep-alives. Its tasks run even if the client has disconnected or is not reading responses. */

@@ -7,7 +7,7 @@ export type MemberRequest = Extract<
   { readonly kind: "listMembers" | "changeMembers" | "joinCluster" }
 >;
 
-/** The state machine version that a joining node supports, and the version that the cluster requires. */
+/** The cluster version that a joining node supports, and the version that the cluster requires. */
 export interface KnownVersions {
   readonly supported: number;
   readonly required: () => number;

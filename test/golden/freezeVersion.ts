@@ -1,0 +1,115 @@
+/** Records the fixtures of the current cluster version, before its first release. */
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { type AppliedEntry, applyEntry, createStore } from "@quorate/kv/machine";
+import { encodeBatch, encodeProposal, machineVersion, peekCommandKind } from "@quorate/protocol";
+import { simulate } from "@quorate/sim";
+import fc from "fast-check";
+import { hashMachineState, saveState } from "../../packages/node/src/hosting/plainState.ts";
+import { saveStoreSnapshot } from "../../packages/node/src/restore/index.ts";
+import { ReferenceStore } from "../../packages/sim/src/workload/referenceStore.ts";
+import { longHistories } from "../kv/machine/harness/histories.ts";
+import { longLeaseHistories } from "../kv/machine/harness/leaseHistories.ts";
+import { anonymous, createLog, put, remove } from "../kv/machine/harness/log.ts";
+import { everyKind, readData, startApplication, writeData } from "./application.ts";
+import { commandExamples } from "./examples.ts";
+import {
+  bytesOf,
+  type FrozenLog,
+  frozenFolder,
+  grammarOf,
+  hexOf,
+  linesOf,
+  outcomeOf,
+  recordFiles,
+  replicatedLimits,
+  snapshotOf,
+} from "./frozen.ts";
+
+type Log = readonly AppliedEntry[];
+
+export async function freezeVersion(): Promise<void> {
+  const folder = join(frozenFolder, String(machineVersion));
+  if (existsSync(folder))
+    throw new Error(`Version ${machineVersion} is frozen. If it was never released, delete ${folder} first.`);
+  mkdirSync(folder, { recursive: true });
+  for (const file of recordFiles) cpSync(join(frozenFolder, "../testdata", file), join(folder, file));
+  const expected = {
+    ...(await freezeApplication(folder)),
+    machine: { saved: hexOf([saveState(everyKind())]), hash: hashMachineState(everyKind()).hash },
+    limits: replicatedLimits(),
+    grammar: linesOf(folder, "commands.txt").map((line) => grammarOf(bytesOf(line), machineVersion)),
+  };
+  writeFileSync(join(folder, "expected.json"), `${JSON.stringify(expected, undefined, 2)}\n`);
+  const sampled = [longHistories, longLeaseHistories].flatMap((each) =>
+    fc.sample(each, { seed: 1, numRuns: 40 }),
+  );
+  const logs = [
+    exampleLog(),
+    ...sampled.map(({ entries }) => entries),
+    ...withNewResults(await simulatedLogs()),
+  ];
+  writeFileSync(join(folder, "logs.json.gz"), gzipSync(JSON.stringify(logs.map(freezeLog)), { level: 9 }));
+  console.log(`Froze version ${machineVersion} with ${logs.flat().length} entries in ${logs.length} logs.`);
+}
+
+async function freezeApplication(folder: string): Promise<object> {
+  const directory = join(folder, "directory");
+  const writer = await startApplication(directory);
+  const records = await writeData(writer).finally(() => writer.close());
+  const reader = await startApplication(directory);
+  const data = await readData(reader);
+  await saveStoreSnapshot(await reader.snapshot(), join(folder, "backup"));
+  await reader.close();
+  for (const name of [".lifelines", "log/LOCK", "log/LOG", "log/LOG.old"])
+    rmSync(join(directory, name), { force: true });
+  return { records, data };
+}
+
+/** Has every kind of command, with and without a session. */
+function exampleLog(): Log {
+  const log = createLog();
+  log.run({ kind: "raiseVersion", leaderTerm: 1, version: machineVersion, release: "1.2.3" });
+  log.append(
+    encodeBatch(
+      [put("k", "v"), remove("k")].map((command) => encodeProposal({ origin: anonymous, command })),
+    ),
+  );
+  for (const command of commandExamples) {
+    log.runIn({ session: log.openSession(), sequence: 1, ackedBelow: 1 }, command);
+    log.run(command);
+  }
+  return log.entries;
+}
+
+async function simulatedLogs(): Promise<Log[]> {
+  const logs = new Map<ReferenceStore, AppliedEntry[]>();
+  const { apply } = ReferenceStore.prototype;
+  ReferenceStore.prototype.apply = function (entry, result) {
+    if (!logs.has(this)) logs.set(this, []);
+    if (entry.kind === "command") logs.get(this)?.push(entry);
+    return apply.call(this, entry, result);
+  };
+  for (let seed = 1; seed <= 30; seed += 1)
+    await simulate({ seed, nodes: 3, layer: "store", durationMs: 4_000 });
+  return [...logs.values()];
+}
+
+/** Keeps the logs in which a command has a kind of result that it has in no earlier log. */
+function withNewResults(logs: readonly Log[]): Log[] {
+  const seen = new Set<string>();
+  return logs.filter((log) => {
+    const [state, before] = [createStore(), seen.size];
+    for (const entry of log) seen.add(`${peekCommandKind(entry.data)} ${applyEntry(state, entry).kind}`);
+    return seen.size > before;
+  });
+}
+
+function freezeLog(log: Log): FrozenLog {
+  const state = createStore();
+  return {
+    entries: log.map((entry) => [entry.index, entry.term, hexOf([entry.data]), ...outcomeOf(state, entry)]),
+    snapshot: snapshotOf(state),
+  };
+}

@@ -1,0 +1,172 @@
+/** Builds the two releases of an upgrade test. */
+import { execFile } from "node:child_process";
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join, resolve } from "node:path";
+import { promisify } from "node:util";
+import { release } from "@quorate/base";
+import { machineVersion } from "@quorate/protocol";
+import type { Cluster, connect, PutOptions } from "quorate";
+import { root } from "../../tidy/repoFiles.ts";
+
+export interface Release {
+  /** The script of the command. */
+  readonly bin: string;
+  readonly connect: typeof connect;
+}
+
+/** The API that the patch adds. */
+export type NextCluster = Cluster & { setBanner(text: string): Promise<void>; banner(): Promise<string> };
+export const announce = { announce: true } as PutOptions;
+
+export const nextVersion: number = machineVersion + 1;
+export const nextRelease = "999.0.0";
+
+/** In a replacement, `$&` stands for the text that was found. */
+type Edit = readonly [file: string, find: string | RegExp, replacement: string];
+
+const importSince = 'import { since } from "@quorate/base/pure";\n$&';
+const endOfTable = (name: string): RegExp => new RegExp(`const ${name} = union[^]*?\\n(?=}\\);)`);
+
+/** Follows "Adding a cluster version" in CONTRIBUTING.md, and the sections after it. */
+const patch: readonly Edit[] = [
+  ["base/src/release.ts", release, nextRelease],
+  ["protocol/src/commands/table.ts", /(?<=machineVersion: number = )\d+/, String(nextVersion)],
+
+  // New state.
+  ["kv/src/machine/state.ts", "  release: string;", "$& banner: string;"],
+  ["kv/src/machine/state.ts", 'release: "",', '$& banner: "",'],
+  ["kv/src/machine/state.ts", "release: state.release,", "$& banner: state.banner,"],
+  ["kv/src/machine/snapshot/sections.ts", "type PartlyHere =", '$& "banner" |'],
+  [
+    "kv/src/machine/snapshot/sections.ts",
+    "  machineCommands,",
+    `$& banner: section({
+      tag: 250,
+      record: keyField,
+      list: (view) => (view.banner === "" ? [] : [view.banner]),
+      restore: each((state, banner) => { state.banner = banner; }),
+    }),`,
+  ],
+  [
+    "kv/src/machine/snapshot/hashState.ts",
+    "state.etcdUrls.size,",
+    `$& ...(state.version >= ${nextVersion} ? [state.banner.length] : []),`,
+  ],
+
+  // A new command.
+  [
+    "protocol/src/commands/kv.ts",
+    "export const kvCommands = {",
+    `$& setBanner: command({ opcode: 120, since: ${nextVersion}, access: "admin", fields: { text: keyField } }),`,
+  ],
+  [
+    "kv/src/machine/apply.ts",
+    "  ...kvHandlers,",
+    "$& setBanner: ({ state }, { text }) => { state.banner = text; return nothing; },",
+  ],
+
+  // A new field of a command.
+  ["protocol/src/commands/kv.ts", /^import/m, importSince],
+  ["protocol/src/commands/kv.ts", "const put = {", `$& announce: since(${nextVersion}, flag),`],
+  [
+    "kv/src/machine/kv.ts",
+    '  return refusal ?? { kind: "put"',
+    "if (command.announce && !refusal) state.banner = key; $&",
+  ],
+  ["client/src/api/kv.ts", /interface PutOptions[^{]*{/, "$& readonly announce?: boolean;"],
+  ["client/src/options.ts", "const expiring = {", "$& announce: boolean,"],
+  ["client/src/kv/store.ts", "...keyTtl(options.ttlMs),", "$& ...(options.announce && { announce: true }),"],
+
+  // A new field in a list inside the response that every client needs first.
+  ["protocol/src/rpc/admin.ts", /^import/m, 'import { optional, since } from "@quorate/base/pure";\n$&'],
+  [
+    "protocol/src/rpc/admin.ts",
+    "const reportedMember = struct({",
+    `$& rack: since(${nextVersion}, optional(idField)),`,
+  ],
+  ["kv/src/server/handlers/dispatch.ts", "id: nodeIdOf(each.id),", '$& rack: "r1",'],
+
+  // A new request.
+  ["protocol/src/rpc/requests.ts", endOfTable("requestBody"), "$& getBanner: {},"],
+  ["protocol/src/rpc/responses.ts", endOfTable("responseBody"), "$& banner: { text: idField },"],
+  ["protocol/src/rpc/accessRules.ts", '  status: "user",', '$& getBanner: "user",'],
+  ["protocol/src/requestCounts.ts", 'case "status":', '$& case "getBanner":'],
+  [
+    "kv/src/server/handlers/dispatch.ts",
+    'case "listAccess":',
+    `case "getBanner": {
+      const read = () => respond({ kind: "banner", text: this.#ports.host.store.banner });
+      return this.#reads.add(read, (error) => respond(this.failed(error)));
+    } $&`,
+  ],
+
+  // The client's methods.
+  [
+    "client/src/api/cluster.ts",
+    "  upgrade(",
+    "setBanner(text: string): Promise<void>; banner(): Promise<string>; $&",
+  ],
+  [
+    "client/src/admin.ts",
+    "const snapshotPolicy",
+    `type BannerMethods = Pick<import("./api/cluster.ts").Cluster, "setBanner" | "banner">;
+    export function bannerMethods(ports: RequestPorts): BannerMethods {
+      const call = (body: RequestBody, policy: CallPolicy) =>
+        runCall(ports, {}, (context) => ports.retrier.call(body, policy, context));
+      return {
+        async setBanner(text: string) {
+          const proposal = encodeProposal({ origin: { kind: "anonymous" }, command: { kind: "setBanner", text } });
+          await call({ kind: "execute", proposal }, closing);
+        },
+        async banner() {
+          const { body } = await call({ kind: "getBanner" }, reading);
+          return body.kind === "banner" ? body.text : body.kind;
+        },
+      };
+    } $&`,
+  ],
+  ["client/src/client.ts", /^import/m, 'import { bannerMethods } from "./admin.ts";\n$&'],
+  ["client/src/client.ts", "    upgrade:", "...bannerMethods(requestPorts), $&"],
+];
+
+/** Resolves with the standard output. */
+export function run(command: string, args: readonly string[], cwd?: string): Promise<string> {
+  return promisify(execFile)(command, args, { cwd }).then(
+    ({ stdout }) => stdout,
+    (cause) => Promise.reject(new Error(`${cause.message}${cause.stdout}`, { cause })),
+  );
+}
+
+function releaseIn(folder: string): Release {
+  return { bin: join(folder, "dist/bin.js"), connect: createRequire(import.meta.url)(folder).connect };
+}
+
+/** Installs the tarball that `QUORATE_TEST_PREVIOUS` names. Without that variable, returns the build of this checkout. */
+export async function previousRelease(directory: string): Promise<Release> {
+  const tarball = process.env.QUORATE_TEST_PREVIOUS;
+  if (tarball === undefined) return releaseIn(join(root, "packages/cli/dist/package"));
+  await run("npm", ["install", "--prefix", directory, resolve(tarball)]);
+  return releaseIn(join(directory, "node_modules/quorate"));
+}
+
+/** Patches a copy of the sources, and compiles and bundles it. */
+export async function buildNextRelease(directory: string): Promise<Release> {
+  for (const name of ["packages", "scripts", "package.json", "tsconfig.base.json"])
+    cpSync(join(root, name), join(directory, name), {
+      recursive: true,
+      verbatimSymlinks: true,
+      preserveTimestamps: true,
+    });
+  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+  for (const [file, find, replacement] of patch) {
+    const path = join(directory, "packages", file);
+    const text = readFileSync(path, "utf8");
+    const patched = text.replace(find, replacement);
+    if (patched === text) throw new Error(`The patch is out of date: ${file} does not contain ${find}.`);
+    writeFileSync(path, patched);
+  }
+  await run(join(root, "node_modules/.bin/tsc"), ["-b", "packages/cli"], directory);
+  await run(process.execPath, ["packages/cli/makeBundle.js"], directory);
+  return releaseIn(join(directory, "packages/cli/dist/package"));
+}
