@@ -55,3 +55,28 @@ describe("startNode of quorate/raft", () => {
     });
   });
 });
+
+it("rejects invalid commands and changes, and keeps running", async () => {
+  const machine = { apply: ({ data }: { readonly data: Uint8Array }) => [...data] };
+  await using node = await startNode({
+    id: "a",
+    peers: { a: "ws://127.0.0.1:1" },
+    listen: "ws://127.0.0.1:0",
+    memory: true,
+    machine,
+  });
+  await expect.poll(() => node.status().role, { timeout: 20_000 }).toBe("leader");
+  const invalid = { code: "INVALID_ARGUMENT" };
+  for (const data of ["text", Uint16Array.of(300), {}, undefined])
+    await expect(node.propose(data as never)).rejects.toMatchObject(invalid);
+  const member = { id: "b.0123456789abcdef", address: "ws://b:1" };
+  const additions = [{ id: "b" }, { address: undefined }, { address: `ws://${"b".repeat(3_000)}:1` }].map(
+    (wrong) => ({ kind: "add", member: { ...member, ...wrong }, promotes: false }),
+  );
+  for (const change of [...additions, { kind: "add", member }, { kind: "setDirectives" }, undefined])
+    await expect(node.changeMembers([change as never])).rejects.toMatchObject(invalid);
+  const data = Uint8Array.of(1);
+  const proposed = node.propose(data);
+  data.fill(2);
+  expect((await proposed).result).toEqual([1]);
+});

@@ -411,7 +411,7 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.get("n")));
     expect(error.message).toMatch(/7-9/);
-    expect(error.message).toMatch(/2-2/);
+    expect(error.message).toMatch(/3-3/);
   });
 
   it("recovers from a malformed response", async () => {

@@ -12,7 +12,7 @@ export function everyKind(): object {
     sparse: Object.assign(new Array(3), { 1: "x", name: "y" }),
     keys: JSON.parse('{"__proto__":1,"constructor":2,"7":3}'),
     dates: [new Date(5), new Date(Number.NaN)],
-    arrays: [bytes, bytes.subarray(1, 3), Float64Array.of(0.5), BigInt64Array.of(-1n)],
+    arrays: [bytes, bytes.subarray(1, 3), Float64Array.of(0.5), BigInt64Array.of(-1n), new Int8Array(0)],
     map: new Map<unknown, unknown>([[bytes, new Set([1, "1"])]]),
   };
   values.map.set("cycle", values);

@@ -42,9 +42,10 @@ export async function freezeVersion(): Promise<void> {
     grammar: linesOf(folder, "commands.txt").map((line) => grammarOf(bytesOf(line), machineVersion)),
   };
   writeFileSync(join(folder, "expected.json"), `${JSON.stringify(expected, undefined, 2)}\n`);
-  const sampled = [longHistories, longLeaseHistories].flatMap((each) =>
-    fc.sample(each, { seed: 1, numRuns: 40 }),
-  );
+  const sampled = [
+    ...fc.sample(longHistories, { seed: 1, numRuns: 40 }),
+    ...fc.sample(longLeaseHistories, { seed: 1, numRuns: 150 }),
+  ];
   const logs = [
     exampleLog(),
     ...sampled.map(({ entries }) => entries),

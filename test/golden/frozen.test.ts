@@ -1,4 +1,5 @@
 /** Checks that this code reads and applies the data of every released cluster version as its first release did. */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
@@ -11,6 +12,7 @@ import { hashMachineState, saveState } from "../../packages/node/src/hosting/pla
 import { loadState } from "../../packages/node/src/hosting/savedState.ts";
 import { restoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/frame.ts";
+import { within } from "../process/harness/waiting.ts";
 import { copyOf, temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { everyKind, readData, startApplication, textOf, writeData } from "./application.ts";
 import {
@@ -36,7 +38,7 @@ const versions = readdirSync(frozenFolder).map(Number);
 function frozen(title: string, test: () => unknown): void {
   it(title, async () => {
     try {
-      await test();
+      await within("the check", (async () => test())(), 60_000);
     } catch (error) {
       (error as Error).message += `\n\n${advice}`;
       throw error;
@@ -80,7 +82,10 @@ describe.each(versions)("cluster version %i", (version) => {
 
   frozen("has gained no field, kind or value in a command", () => {
     for (const [at, command] of linesOf(folder, "commands.txt").map(bytesOf).entries())
-      expect(grammarOf(command, version), `line ${at + 1} of commands.txt`).toBe(expected.grammar[at]);
+      expect(
+        grammarOf(command, version),
+        `the fields of ${peekCommandKind(command)}, or the set of commands`,
+      ).toBe(expected.grammar[at]);
   });
 
   frozen("has the same limits", () => expect(replicatedLimits()).toMatchObject(expected.limits));

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { toBytes } from "@quorate/base/pure";
+import { ByteWriter, toBytes } from "@quorate/base/pure";
 import {
   type AppliedEntry,
   applyEntry,
@@ -12,7 +12,7 @@ import {
   writeContent,
 } from "@quorate/kv/machine";
 import * as protocol from "@quorate/protocol";
-import { comparableResult } from "../../packages/kv/src/machine/snapshot/sections.ts";
+import { comparableResult, sections } from "../../packages/kv/src/machine/snapshot/sections.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
 
 export const frozenFolder: string = join(root, "test/golden/frozen");
@@ -35,14 +35,19 @@ export const linesOf = (...path: string[]): string[] =>
     .trim()
     .split("\n");
 
-/** Applies an entry, and returns its results and the digest that the members would compare. */
+/** Applies an entry, and returns its results, and a checksum of the digest and the state. */
 export function outcomeOf(state: StoreState, entry: AppliedEntry): [results: string, digest: number] {
   const result = applyEntry(state, entry);
   const results = (result.batched ?? [result]).map((each) =>
     toBytes(protocol.resultField, comparableResult(each)),
   );
-  const [first, second] = comparableDigest(state);
-  return [hexOf(results), (first ^ second) >>> 0];
+  const out = new ByteWriter(1_024);
+  for (const word of comparableDigest(state)) out.varint(word);
+  // The digest covers the keys, but only counts the other records.
+  const { pairs, history, ...others } = sections;
+  for (const { record, list, hashed = list } of Object.values(others))
+    for (const item of hashed(state)) record.write(out, item);
+  return [hexOf(results), crc32(out.bytes.subarray(0, out.length))];
 }
 
 /**

@@ -62,7 +62,7 @@ function refusal(address: string, headers: Record<string, string>): Promise<Refu
 
 /** Opens a valid client connection. */
 function connection(address: string): Promise<WebSocket> {
-  const headers = { "x-quorate-role": "client", "x-quorate-protocol": "2-2" };
+  const headers = { "x-quorate-role": "client", "x-quorate-protocol": "3-3" };
   const socket = new WebSocket(address, { headers, perMessageDeflate: false });
   return new Promise((resolve, reject) => {
     socket.once("open", () => resolve(socket));

@@ -23,7 +23,8 @@ import {
 } from "./harness/releases.ts";
 import { until } from "./harness/waiting.ts";
 
-const pending = { code: "UPGRADE_PENDING", outcome: "none" };
+/** The outcome may be `unknown`, if the leader changed and the call was retried together with writes of the load. */
+const pending = { code: "UPGRADE_PENDING" };
 
 function start(node: NodeProcess, { bin }: Release): void {
   node.start({ wrap: (args) => args.with(1, bin), environment: { QUORATE_SNAPSHOTS_EVERY_ENTRIES: "200" } });
@@ -68,10 +69,9 @@ async function startLoad(client: Cluster, name: string): Promise<() => Promise<v
       await client.lock("shared").run(() => {});
     }
   })();
-  const ended = Promise.allSettled([load]);
+  load.catch((error) => console.error(`The load of the ${name} client failed in round ${rounds}.`, error));
   return async () => {
     isRunning = false;
-    await ended;
     await load;
     expect(rounds).toBeGreaterThan(100);
     expect(await client.kv.count({ prefix: `${name}/` })).toMatchObject({ count: rounds });
@@ -119,7 +119,7 @@ it("rolls forward, back and forward again, until something new is used", { timeo
   await expect(newClient.banner()).rejects.toMatchObject(pending);
   await deploy([a], next);
   await until("a leads", async () => (await oldClient.transferLeadership({ target: "a" })).leader === "a");
-  await expectRefusals(/supports only version|does not know this request/);
+  await expectRefusals(/Cannot raise the cluster version|does not know this request/);
   await expect(oldClient.upgrade()).rejects.toMatchObject(pending);
   await expectSameDigests(cluster);
   await deploy([b, c], next);
@@ -151,6 +151,7 @@ it("rolls forward, back and forward again, until something new is used", { timeo
   start(c, previous);
   expect((await c.ended()).code).toBe(70);
   expect(c.log).toContain(`${refusal} Nothing was changed.`);
+  await expect(quorate(previous, "doctor", c.spec.dataDir)).rejects.toThrow(refusal);
   expect(fingerprint(c.spec.dataDir) === files, "no file has changed").toBe(true);
   start(c, next);
   await untilReady(c);

@@ -36,6 +36,10 @@ describe("the command table", () => {
 
   it("has no command that needs an unsupported version", () => {
     for (const { since } of Object.values(commandSpecs)) expect(since).toBeLessThanOrEqual(machineVersion);
+    for (const command of commandExamples)
+      expect(decodeProposal(encodeProposal({ origin: anonymous, command })).version).toBeLessThanOrEqual(
+        machineVersion,
+      );
   });
 
   it.each(commandExamples)("round-trips $kind", (command) => {

@@ -4,6 +4,7 @@
  */
 export * from "./callbacks.ts";
 export * from "./cancellation.ts";
+export * from "./checksum.ts";
 export * from "./errors.ts";
 export * from "./inFlightMap.ts";
 export * from "./network.ts";

@@ -8,8 +8,9 @@ import {
   encodeProposal,
   machineVersion,
   type RequestBody,
+  requestsToWire,
 } from "@quorate/protocol";
-import { clientHello, requestFrames } from "@quorate/transport/links";
+import { clientHello, pack, requestFrames } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
@@ -54,6 +55,23 @@ function put(key: string, bytes = 1): RequestBody {
 }
 
 const get: RequestBody = { kind: "get", key: "key", consistency: "linearizable" };
+
+it.each([1, 20_000])(
+  "fails an unknown or invalid request alone, next to %i bytes of other data",
+  async (bytes) => {
+    const wire = connected();
+    const [known] = requestsToWire([{ id: 4, timeoutMs: 5_000, body: put("key", bytes) }]);
+    const [unknownKind, unknownField, emptyKey] = [
+      [1, 5_000, 99, 0],
+      [2, 5_000, 1, 64, "key", 0, "new"],
+      [3, 5_000, 1, 0, "", 0],
+    ];
+    wire.raw(pack([unknownKind, unknownField, emptyKey, known]));
+    await settle();
+    expect(wire.codes()).toEqual(["UPGRADE_PENDING", "UPGRADE_PENDING", "INVALID_ARGUMENT", "executed"]);
+    expect(wire.closeReason).toBeUndefined();
+  },
+);
 
 describe("a hello", () => {
   it("with an unsupported version is rejected with both version ranges", () => {

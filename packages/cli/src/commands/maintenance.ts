@@ -2,6 +2,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
 import type { OnProgress, SnapshotSummary } from "@quorate/node/restore";
+import { machineVersion } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import { exitCodes, UsageError } from "../errors.ts";
@@ -157,7 +158,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
 
 async function dismissRollback(directory: string, given: ParsedOptions): Promise<number> {
   const { inspectDirectory, openDirectory } = await import("@quorate/storage");
-  const { identity, startupOutcome, verdict } = await inspectDirectory(directory);
+  const { identity, startupOutcome, verdict } = await inspectDirectory(directory, machineVersion);
   if (identity === undefined || startupOutcome !== "suspended") {
     throw new UsageError(`${directory} has no report of a rollback. Nothing was changed.`);
   }
@@ -182,7 +183,7 @@ export async function runDoctor(positionals: readonly string[], options: ParsedO
   const directories = nodeDirectories(dir);
   const { inspectDirectory } = await import("@quorate/storage");
   const reports: Report[] = [];
-  for (const directory of directories) reports.push(await inspectDirectory(directory));
+  for (const directory of directories) reports.push(await inspectDirectory(directory, machineVersion));
   const lines = reports.flatMap((report) => (options.json ? [JSON.stringify(report)] : reportLines(report)));
   process.stdout.write(`${lines.join("\n")}\n`);
   return reports.every(isHealthy) ? exitCodes.done : exitCodes.failed;

@@ -1,9 +1,18 @@
 /** Connects a Raft node to WebSockets, LevelDB and the system's clock. */
-import { guardLogger, invalidArgument, type Logger, systemClock, systemRandom } from "@quorate/base";
+import {
+  guardLogger,
+  invalidArgument,
+  isBytes,
+  type Logger,
+  showValue,
+  systemClock,
+  systemRandom,
+} from "@quorate/base";
 import {
   boolean,
   optionSet,
   parseOptions,
+  parseValue,
   recordOf,
   required,
   satisfying,
@@ -12,8 +21,12 @@ import {
   withMethods,
 } from "@quorate/base/options";
 import {
+  isMemberId,
   isNodeId,
   type LogStore,
+  type Member,
+  type MemberChange,
+  type MemberId,
   type NodeId,
   type RaftOptions,
   type RaftRequests,
@@ -65,7 +78,10 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
   dataDir: satisfying("a path", (value) => typeof value === "string" && value !== ""),
   memory: boolean,
   listen: text,
-  joins: text,
+  joins: satisfying(
+    "the id of a cluster",
+    (value) => typeof value === "string" && /^[\da-f]{32}$/.test(value),
+  ),
   secret: unchecked,
   secretFile: text,
   tls: tlsOptions,
@@ -118,9 +134,9 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     const close = (): Promise<void> => node.close().finally(() => ended);
     return {
       member: node.member,
-      propose: (data, given) => node.propose(data, given),
+      propose: async (data, given) => node.propose(copyOfCommand(data), given),
       readIndex: (given) => node.readIndex(given),
-      changeMembers: (changes, given) => node.changeMembers(changes, given),
+      changeMembers: async (changes, given) => node.changeMembers(copyOfChanges(changes), given),
       transferLeadership: (given) => node.transferLeadership(given),
       status: () => node.status(),
       observe: (onEvent) => node.observe(onEvent),
@@ -132,4 +148,52 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     await Promise.all([listener.close(), log?.close()]);
     throw error;
   }
+}
+
+/** The log keeps the bytes, so the caller must not be able to change them. */
+function copyOfCommand(data: Uint8Array): Uint8Array {
+  if (!isBytes(data)) throw invalidArgument(`A command must be a Uint8Array, but is ${showValue(data)}`);
+  return new Uint8Array(data);
+}
+
+/** An invalid change would make a configuration entry that no node can decode. */
+function copyOfChanges(changes: readonly MemberChange[]): MemberChange[] {
+  if (!Array.isArray(changes))
+    throw invalidArgument(`The changes must be an array, but are ${showValue(changes)}`);
+  return Array.from(changes, (change: MemberChange): MemberChange => {
+    switch (change?.kind) {
+      case "add":
+        return {
+          kind: "add",
+          member: memberOf(change.member),
+          promotes: parseValue(boolean, change.promotes, "promotes"),
+        };
+      case "promote":
+      case "demote":
+      case "remove":
+        return { kind: change.kind, id: idOf(change.id) };
+      case "replace":
+        return { kind: "replace", id: idOf(change.id), by: memberOf(change.by) };
+      case "swap":
+        return { kind: "swap", id: idOf(change.id), by: idOf(change.by) };
+      case "move":
+        return { kind: "move", ...memberOf(change) };
+      default:
+        // Only autopilot reads the directives.
+        throw invalidArgument(
+          "The kind of a change must be add, promote, demote, remove, replace, swap or move",
+        );
+    }
+  });
+}
+
+function idOf(id: unknown): MemberId {
+  if (typeof id === "string" && isMemberId(id)) return id;
+  throw invalidArgument(`${showValue(id)} is not a member id. Use the member property of the node`);
+}
+
+function memberOf(member: Member | undefined): Member {
+  const address = parseValue(text, member?.address, "address") as string;
+  parseAddress(address);
+  return { id: idOf(member?.id), address };
 }

@@ -1,7 +1,7 @@
 /** Saves, loads and protects the state of an application-defined machine. */
 
 import { isDeepStrictEqual, types } from "node:util";
-import { crc32 } from "node:zlib";
+import { extendChecksum } from "@quorate/base";
 import { encodeObjects, typedArrays } from "./savedState.ts";
 
 /**
@@ -20,11 +20,11 @@ export function hashMachineState(state: unknown): { readonly hash: number; reado
   let [hash, values, text] = [0, 0, ""];
   survey(state, (token) => {
     values += 1;
-    if (ArrayBuffer.isView(token)) hash = crc32(token as Uint8Array, hash);
+    if (ArrayBuffer.isView(token)) hash = extendChecksum(hash, token as Uint8Array);
     else text += Object.is(token, -0) ? "-0," : `${typeof token}${token},`;
-    if (text.length > 16_384) [hash, text] = [crc32(text, hash), ""];
+    if (text.length > 16_384) [hash, text] = [extendChecksum(hash, text), ""];
   });
-  return { hash: crc32(text, hash) || 1, values };
+  return { hash: extendChecksum(hash, text) || 1, values };
 }
 
 /** Checks and numbers the objects of the state, breadth first. Passes `emit` a sequence that identifies the state. */

@@ -2,7 +2,7 @@
 
 import { types } from "node:util";
 import { crc32 } from "node:zlib";
-import { type Clock, invalidArgument, isUrl, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, extendChecksum, invalidArgument, isUrl, type Logger, QuorateError } from "@quorate/base";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
   decodeMachineValue,
@@ -161,7 +161,7 @@ class GuardedMachine implements MachineInstance {
     this.#hash = undefined;
     try {
       const data = this.#runner.apply(command.data, { index, version }, reservedBytes);
-      this.#results = crc32(data, crc32("result", this.#results));
+      this.#results = extendChecksum(crc32("result", this.#results), data);
       return { kind: "machineResult", failed: false, data, reservedBytes };
     } catch (err) {
       if (isExhaustion(err)) throw err;

@@ -34,16 +34,12 @@ export interface DirectoryStore {
  * unable to start as a cluster member.
  */
 export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {
-  const report = await inspectDirectory(directory);
+  const report = await inspectDirectory(directory, machineVersion);
   const { identity, startupOutcome, verdict } = report;
   if (identity === undefined || !["voter", "recovering"].includes(startupOutcome)) {
     throw new QuorateError("DATA_LOST", `Cannot read a store from ${directory}. ${verdict}`);
   }
-  const log = await openDirectory(directory, {
-    nodeId: identity.nodeId,
-    random: systemRandom(),
-    supportedVersion: machineVersion,
-  });
+  const log = await openDirectory(directory, { nodeId: identity.nodeId, random: systemRandom() });
   try {
     const { lifecycle } = log;
     if (lifecycle.kind !== "initialized")

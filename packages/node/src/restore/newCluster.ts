@@ -9,8 +9,7 @@
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
 
-import { crc32 } from "node:zlib";
-import { invalidArgument, QuorateError, type Random, randomHex } from "@quorate/base";
+import { extendChecksum, invalidArgument, QuorateError, type Random, randomHex } from "@quorate/base";
 import { firstRevision, withVersionCheck } from "@quorate/kv";
 import {
   applyEntry,
@@ -256,7 +255,7 @@ export function checksumOf(pieces: Iterable<Uint8Array> = []): Checksum {
     },
     add(piece) {
       bytes += piece.length;
-      value = crc32(piece, value);
+      value = extendChecksum(value, piece);
     },
   };
   for (const piece of pieces) sum.add(piece);

@@ -196,9 +196,9 @@ const copyAttempts = 5;
  * the copied database, which would look like a lost batch.
  *
  * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if the directory's
- * format is unsupported or a restore was interrupted.
+ * format is unsupported or a restore was interrupted. For `supportedVersion`, see `openDirectory`.
  */
-export async function inspectDirectory(directory: string): Promise<Report> {
+export async function inspectDirectory(directory: string, supportedVersion?: number): Promise<Report> {
   const layout = layoutOf(resolve(directory));
   const names = await filesIn(layout.directory);
   if (hasStagedData(names)) {
@@ -211,7 +211,7 @@ export async function inspectDirectory(directory: string): Promise<Report> {
   await assertCurrentLayout(layout);
   if (!names.some(isData)) throw invalidArgument(`${layout.directory} is empty or does not exist.`);
   const pid = await holderOf(layout);
-  const identity = await readIdentity(layout.identity);
+  const identity = await readIdentity(layout.identity, supportedVersion);
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await inspectCopy(layout, pid, identity);

@@ -10,8 +10,7 @@
  * are append-only, so the header must be stored after the content.
  */
 
-import { crc32 } from "node:zlib";
-import { isRecord } from "@quorate/base";
+import { extendChecksum, isRecord } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -171,7 +170,7 @@ export async function isIntact(files: SnapshotFiles, { header, name }: StoredSna
     const wanted = Math.min(readChunkBytes, header.bytes - offset);
     const piece = await files.read(name, preamble.length + offset, wanted);
     if (piece.length !== wanted) return false;
-    sum = crc32(piece, sum);
+    sum = extendChecksum(sum, piece);
     offset += wanted;
   }
   return sum === header.checksum;

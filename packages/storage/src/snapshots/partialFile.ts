@@ -2,7 +2,7 @@
  * A snapshot file that is being written under a temporary name. `commit` appends the trailer, syncs the file, renames
  * it and syncs the directory. If the file is never committed, the node removes it at the next startup.
  */
-import { crc32 } from "node:zlib";
+import { extendChecksum } from "@quorate/base";
 import type { SnapshotFiles } from "@quorate/raft";
 import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./format.ts";
 
@@ -50,7 +50,7 @@ export class PartialFile {
     await this.guard(async () => {
       await this.files.append(this.name, chunk);
       this.length += chunk.length;
-      this.sum = crc32(chunk, this.sum);
+      this.sum = extendChecksum(this.sum, chunk);
       this.unsynced += chunk.length;
       if (this.unsynced < syncBytes) return;
       await this.files.sync(this.name);
