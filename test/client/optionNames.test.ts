@@ -198,6 +198,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "cluster.status": [],
   "cluster.health": [],
   "cluster.snapshot": [],
+  "cluster.upgrade": [],
   "cluster.transferLeadership": [],
 };
 

@@ -414,7 +414,7 @@ describe("a client", () => {
     expect(error.message).toMatch(/3-3/);
   });
 
-  it("recovers from a malformed response", async () => {
+  it("fails only the call whose response it cannot read", async () => {
     nodes = await FakeCluster.start(2);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
@@ -424,6 +424,11 @@ describe("a client", () => {
       isBroken = false;
       return { kind: "executed", result: { kind: "put", revision: -1 } };
     };
+    const calls = Promise.allSettled([cluster.kv.get("n"), cluster.kv.get("n")]);
+    expect(await advance(nodes.clock, 1_000, calls)).toMatchObject([
+      { reason: { code: "PROTOCOL_MISMATCH", outcome: "none" } },
+      { value: { value: 1 } },
+    ]);
     expect(await advance(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
   });
 });

@@ -1,4 +1,4 @@
-/** What the frozen fixtures record about the state machine. `pnpm freeze` writes it, and `frozen.test.ts` compares it. */
+/** What the frozen fixtures record. `pnpm freeze` writes it, and `frozen.test.ts` compares it. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";

@@ -66,7 +66,8 @@ async function startLoad(client: Cluster, name: string): Promise<() => Promise<v
       await client.kv.put(`${name}/${rounds}`, rounds, { fence });
       await client.kv.increment(name, { fence });
       await client.queue(name).send(rounds);
-      await client.lock("shared").run(() => {});
+      // The data makes the log grow faster than the store, which a snapshot waits for.
+      await client.lock("shared").run(() => {}, { data: "x".repeat(8_192) });
     }
   })();
   load.catch((error) => console.error(`The load of the ${name} client failed in round ${rounds}.`, error));

@@ -2,13 +2,14 @@
  * Corrupts real data directories. The node must start with all acknowledged data, start in recovery, or
  * refuse to start. `inspectDirectory` must predict the outcome without changing anything.
  */
+
 import { copyFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { crc32 } from "node:zlib";
 import { QuorateError } from "@quorate/base";
 import type { LogStore, RestoredState } from "@quorate/raft";
 import { inspectDirectory, openDirectory, type StartupOutcome } from "@quorate/storage";
 import { beforeAll, describe, expect, it } from "vitest";
+import { encodeChecked } from "../../packages/storage/src/bytes.ts";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 import { copyOf, filesEnding, fingerprint, flipByte, temporaryDirectory } from "./temporaryDirectory.ts";
@@ -294,9 +295,9 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [9, /format 9; this version reads up to format 8/],
+    [10, /format 10; this version reads up to format 9/],
     [1, /written by a pre-release build/],
-    [3, /written by a pre-release build/],
+    [8, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "superblock");
@@ -304,8 +305,8 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      json.write(json.toString("utf8").replace('"format":8', `"format":${format}`), "utf8");
-      superblock.writeUInt32BE(crc32(superblock.subarray(copy + 4, copy + 8 + length)), copy);
+      const changed = json.toString("utf8").replace('"format":9', `"format":${format}`);
+      superblock.set(encodeChecked([Buffer.from(changed)]), copy);
     }
     writeFileSync(path, superblock);
     const before = fingerprint(directory);

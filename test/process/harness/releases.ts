@@ -142,7 +142,7 @@ function releaseIn(folder: string): Release {
   return { bin: join(folder, "dist/bin.js"), connect: createRequire(import.meta.url)(folder).connect };
 }
 
-/** Installs the tarball that `QUORATE_TEST_PREVIOUS` names. Without that variable, returns the build of this checkout. */
+/** Installs the tarball that `QUORATE_TEST_PREVIOUS` names. Otherwise returns the build of this checkout. */
 export async function previousRelease(directory: string): Promise<Release> {
   const tarball = process.env.QUORATE_TEST_PREVIOUS;
   if (tarball === undefined) return releaseIn(join(root, "packages/cli/dist/package"));

@@ -87,7 +87,7 @@ describe("a peer", () => {
     ]);
     expect(peers.isOutdated(b)).toBe(false);
     required = 2;
-    const message = "b supports only version 1 of the state machine";
+    const message = "b supports only cluster version 1";
     expect(peers.validate(older)).toMatchObject({
       code: "oldMachine",
       reason: expect.stringContaining(message),

@@ -1,5 +1,5 @@
 /**
- * The saved form of a machine's state: the length of a table (4 bytes), the table as JSON, and the content of all buffers.
+ * The saved form of a machine's state: the length of a table (4 bytes), the table as JSON, and all buffers.
  *
  * The table has one row for each object, and the first row is the state itself. It is flat, so any depth and any cycle
  * can be loaded. V8's serializer is not an option, because an earlier Node.js cannot read what a later one writes.

@@ -2,7 +2,7 @@
  * The requests of the client protocol. A frame is an array of requests, and a request is one flat array:
  * `[id, timeoutMs, kind, ...fields]`.
  *
- * Input is untrusted. The decoder checks the type and range of every field. A request with an unknown field is rejected,
+ * Input is untrusted. The decoder checks the type and range of every field. A request with an unknown field fails,
  * because ignoring the field could change what the request means.
  */
 

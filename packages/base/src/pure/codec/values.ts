@@ -10,7 +10,7 @@ import { isBytes, localBytes } from "../values.ts";
 import { type Field, failAsUnknown, isByteString, type Sink, type Source } from "./field.ts";
 
 /**
- * A `tolerant` message also holds the length of each struct, so that its reader can skip the properties that it does not
+ * A `tolerant` message also holds the length of each struct, so that its reader can skip properties that it does not
  * know. The reader of a `strict` message rejects them.
  */
 type Strictness = "strict" | "tolerant";
