@@ -124,7 +124,15 @@ describe("the basic commands", () => {
     const { code, stdout } = await quorate("status", "--json");
     expect(code).toBe(0);
     const status = JSON.parse(stdout) as Record<string, unknown>;
-    expect(Object.keys(status)).toEqual(["clusterId", "leader", "term", "revision", "nodes", "alarms"]);
+    expect(Object.keys(status)).toEqual([
+      "clusterId",
+      "leader",
+      "term",
+      "revision",
+      "version",
+      "nodes",
+      "alarms",
+    ]);
     expect(status.nodes).toEqual([
       {
         id: "a",
@@ -137,6 +145,8 @@ describe("the basic commands", () => {
         ready: true,
         clusterId: status.clusterId,
         warnings: [],
+        release: expect.stringMatching(/^\d+\.\d+\.\d+/),
+        supportedVersion: expect.any(Number),
       },
     ]);
   });

@@ -159,7 +159,7 @@ describe("the cluster is unaffected by", () => {
       expect(status).toBeGreaterThanOrEqual(400);
       expect(message).toMatch(/77/);
       expect(message).toMatch(/99/);
-      expect(message).toMatch(/\b2\b/);
+      expect(message).toMatch(/\b3\b/);
       await expectUndisturbed();
     },
   );

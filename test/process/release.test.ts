@@ -14,6 +14,10 @@ it("the release script publishes only a prepared commit that passes CI", () => {
     "bin/npm": '#!/bin/sh\necho "npm $*"\n[ "$1" != view ] || [ "$2" = quorate@0.2.0-rc.1 ]\n',
     ".ci/run": "#!/bin/sh\nexit $CI_STATUS\n",
     "CHANGELOG.md": "# Changelog\n\n## 0.1.0, unreleased\n",
+    "packages/protocol/README.md": "",
+    "packages/protocol/package.json": '{ "name": "protocol", "version": "0.1.0", "private": true }',
+    "packages/protocol/src/commands/table.ts": "export const machineVersion: number = 1;",
+    "test/golden/frozen/1/expected.json": "{}",
     "packages/a/README.md": "",
     "packages/a/package.json": '{ "name": "a", "version": "0.1.0", "private": true }',
   };

@@ -85,6 +85,7 @@ describe("the supervisor", () => {
       "nodes",
       "revision",
       "term",
+      "version",
     ]);
     expect(status.nodes.map((node: SupervisedNode) => node.pid).sort()).toEqual(
       nodes.map((node) => node.pid).sort(),
