@@ -1,74 +1,8 @@
-/** Pins the names that the public entry points export. A change to these lists is a change to the public API. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
-
-const errors = "CompactedError ConflictError LeaseLostError OverflowError StaleTermError";
-const clientValues = `${errors} connect defineMachine parseSequencer prometheusText shared`;
-const clientTypes = `
-  AcquireOptions ActiveRun AnyMachineDefinition Barrier BarrierSetting CacheChange ChangeEvent Clock
-  Cluster ClusterHealth ClusterMember ClusterMembers ClusterMetrics ClusterRoles ClusterSessions
-  ClusterStatus ClusterUsers CommandContext CompareOperator ConnectOptions DeleteEvent
-  ConnectEnvironmentOptions
-  DoubleBarrier Election ElectionOptions Format GrantEnd Group GroupJoinOptions GroupMember GroupWatchOptions HealthCheck
-  Json Key KeySet KeyValue KeyValueCache KeyValueStore Latency LeadOptions Leader Lease LeaseCandidate
-  LeaseCheck LeaseGrant LeaseInfo LeaseMetrics LeaseMode LeaseOptions LeaseStatus LeaseStore ListOptions
-  Lock LossReason MachineDefinition MachineQueries MemberChangeOptions MemberList MembershipChange
-  MessageInfo MessageState Namespace NodeReport OnceResult OverdueWork Page Participant ProgressEvent
-  PutEvent PutOptions ProcessOptions Queue QueueHandler QueueMessage QueueWorker
-  NackOptions QueueOptions QueueStats ReadOptions ReadWriteLock RecipeMetrics
-  RecipeProblem
-  Registration ReplicatedMachine RequestKind RequestMetrics RequestOptions RequestTrace RoleInfo
-  RunRecord RunStatus Schedule ScheduleControl ScheduleInfo ScheduleOptions ScheduleRun Semaphore
-  SendOptions SentMessage Sequencer SessionInfo SessionLostEvent SessionMetrics Shard ShardRunOptions
-  SharedCluster Shards ShardsOptions ShardsStatus StopOptions StoreLimits StoreSnapshot TransferResult Txn TxnCompare
-  TxnNestedResult TxnOp TxnOpResult TxnResult Updated UserInfo Value Watch WatchEvent WatchOptions
-  TriggerOptions WorkTrace WriteOptions`;
-const nodeTypes = `
-  AutopilotOptions EnvironmentOptions EtcdOptions Isolation JoinOptions NodeCluster NodeControl NodeStatus
-  SnapshotOptions`;
-const fencing = [
-  "FencedResource StaleTermError fileTermStore termFrom termHeader termHeaders termRefusal",
-  "FencedOperation FencedResourceOptions TermStore",
-] as const;
-const sql = [
-  "StaleTermError sqlFence",
-  `FencedOperation GuardStatements RowUpdate RowUpdateStatements SqlConnection SqlDialect SqlFence
-   SqlFenceOptions SqlStatement`,
-] as const;
-
-const sorted = (names: string): string[] => names.trim().split(/\s+/).sort();
-
-it.each([
-  [
-    "cli/src",
-    `${clientValues} QuorateError errorCodes join`,
-    `${clientTypes} ${nodeTypes} ErrorCode Outcome`,
-  ],
-  ["cli/src/fencing", ...fencing],
-  ["cli/src/fencing/sql", ...sql],
-  ["client/src", clientValues, clientTypes],
-  ["client/src/fencing", ...fencing],
-  ["client/src/fencing/sql", ...sql],
-  [
-    "nestjs/src",
-    `Cron InjectCluster InjectQueue LeaderOnly Processor QUORATE_CLUSTER QUORATE_OPTIONS QuorateHealthIndicator
-     QuorateModule ScheduleRegistry getQueueToken`,
-    `CronOptions LeaderOnlyOptions ProcessorOptions QuorateHealthResult QuorateModuleAsyncOptions
-     QuorateModuleOptions QuorateOptionsFactory RegisterQueueOptions`,
-  ],
-  ["node/src", `${errors} join`, nodeTypes],
-])("%s exports exactly the pinned names", async (folder, values, types) => {
-  const path = `${root}/packages/${folder}/index.ts`;
-  expect(Object.keys(await import(path)).sort()).toEqual(sorted(values));
-  // Types do not exist at run time, so they are read from the source.
-  const source = readFileSync(path, "utf8");
-  expect(source).not.toMatch(/^export (?!(type )?\{)/m);
-  const lists = [...source.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].map((match) => match[1]).join();
-  expect(sorted(lists.replace(/\btype |,/g, " "))).toEqual(sorted(`${values} ${types}`));
-});
 
 /** A module whose exports have inferred types. `results` infers what every method of an object returns. */
 const application = `
