@@ -50,7 +50,13 @@ import {
   type TransferOptions,
   type Transport,
 } from "@quorate/raft";
-import { createTransport, memoryNetwork, onBehalfOf, peerRole } from "@quorate/transport/links";
+import {
+  createTransport,
+  linkSettingsFor,
+  memoryNetwork,
+  onBehalfOf,
+  peerRole,
+} from "@quorate/transport/links";
 import { membershipService } from "./autopilot/requests.ts";
 import { AlarmScan } from "./jobs/jobAlarms.ts";
 import { NodeLifecycle, type Replica } from "./lifecycle.ts";
@@ -238,8 +244,7 @@ function startReplica(
   const peers = options.peers ?? { [id]: address };
   const host = createHost(ports, options);
   const mayBootstrap = options.seeds === undefined && Object.hasOwn(peers, id);
-  // A handshake takes up to five round trips, each of which can approach the election timeout.
-  const linkSettings = { dialTimeoutMs: Math.max(2_000, 5 * raftOptions.electionTimeoutMaxMs) };
+  const linkSettings = linkSettingsFor(raftOptions);
   const transport = createTransport({ network, clock, random, logger, linkSettings });
   const raft = startNode({
     nodeId: id,

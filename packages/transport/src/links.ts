@@ -5,10 +5,11 @@
 
 export * from "./clientWire.ts";
 export { addChecksum, verifyChecksum } from "./codec/checksum.ts";
+export { isClusterId } from "./codec/fields.ts";
 export { peerRole } from "./codec/hello.ts";
 export { pack } from "./codec/msgpack.ts";
 export * from "./limits.ts";
-export { defaultLinkSettings, type LinkSettings } from "./links/context.ts";
+export { defaultLinkSettings, type LinkSettings, linkSettingsFor } from "./links/context.ts";
 export { createTransport, type PeerTransport, type TransportOptions } from "./links/transport.ts";
 export { type Address, formatAddress, isLoopback, parseAddress } from "./network/address.ts";
 export { allowedHosts, checkListenAddress, tlsOptions } from "./network/credentialOptions.ts";

@@ -37,7 +37,13 @@ import {
 import { resolveRaftOptions } from "@quorate/raft/internal";
 import { openStorage } from "@quorate/storage";
 import { type CredentialOptions, createTransport, websocketNetwork } from "@quorate/transport";
-import { checkListenAddress, parseAddress, tlsOptions } from "@quorate/transport/links";
+import {
+  checkListenAddress,
+  isClusterId,
+  linkSettingsFor,
+  parseAddress,
+  tlsOptions,
+} from "@quorate/transport/links";
 
 export interface RaftNodeOptions<Result> extends CredentialOptions {
   /** The node's name, which must stay the same across restarts. It has 1 to 63 letters, digits, `-` or `_`. */
@@ -78,10 +84,7 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
   dataDir: satisfying("a path", (value) => typeof value === "string" && value !== ""),
   memory: boolean,
   listen: text,
-  joins: satisfying(
-    "the id of a cluster",
-    (value) => typeof value === "string" && /^[\da-f]{32}$/.test(value),
-  ),
+  joins: satisfying("the id of a cluster", isClusterId),
   secret: unchecked,
   secretFile: text,
   tls: tlsOptions,
@@ -119,9 +122,7 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
   const [clock, random, logger] = [systemClock(), systemRandom(), guardLogger(parsed.logger)];
   const allowedHosts = [parseAddress(address).host];
   const network = websocketNetwork({ nodeId, secret, secretFile, tls, insecure, allowedHosts, logger });
-  // A handshake takes up to five round trips, each of which can approach the election timeout.
-  const linkSettings = { dialTimeoutMs: Math.max(2_000, 5 * raft.electionTimeoutMaxMs) };
-  const transport = createTransport({ network, clock, random, logger, linkSettings });
+  const transport = createTransport({ network, clock, random, logger, linkSettings: linkSettingsFor(raft) });
   const listener = await network.listen(listen, (hello) => transport.accept(hello));
   let log: LogStore | undefined;
   try {

@@ -668,10 +668,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   #fail(error: unknown): void {
     if (this.#closing !== undefined) return;
     const reason = asStopReason(error);
-    this.#options.logger.error(
-      { code: reason.code, ...(reason.cause === undefined ? {} : { cause: String(reason.cause) }) },
-      `Stopping the node: ${reason.message}`,
-    );
+    const cause = reason.cause === undefined ? {} : { cause: String(reason.cause) };
+    this.#options.logger.error({ code: reason.code, ...cause }, `Stopping the node: ${reason.message}`);
     void this.#end(reason);
   }
 

@@ -56,6 +56,11 @@ export const defaultLinkSettings: LinkSettings = {
   closeTimeoutMs: 2_000,
 };
 
+/** A handshake takes up to five round trips, each of which can approach the election timeout. */
+export function linkSettingsFor(raft: { readonly electionTimeoutMaxMs: number }): Partial<LinkSettings> {
+  return { dialTimeoutMs: Math.max(defaultLinkSettings.dialTimeoutMs, 5 * raft.electionTimeoutMaxMs) };
+}
+
 /** Returns the retry delay for a peer that refused the connection: 75 to 125 % of `linkSettings.refusedRetryMs`. */
 export function refusedRetryMs(linkSettings: LinkSettings, random: Random): number {
   return linkSettings.refusedRetryMs * (0.75 + random.uint32() / 2 ** 33);
