@@ -27,9 +27,10 @@ describe("the autopilot profile", () => {
   }
 });
 
+const timing = { deadAfterMs: 1_500, replaceAfterMs: 300, stableAfterMs: 300 };
+
 /** Injects one fault after 4 s into five nodes, of which three are listed. */
 async function suffer(fault: Fault, changes: Partial<AutopilotProfile> = {}): Promise<SimulationResult> {
-  const timing = { deadAfterMs: 1_500, replaceAfterMs: 300, stableAfterMs: 300 };
   const autopilot = { listed: 3, aloneForMs: 0, maxSpares: 2, ...timing, ...changes };
   const result = await simulate({
     schedule: {
@@ -45,6 +46,28 @@ async function suffer(fault: Fault, changes: Partial<AutopilotProfile> = {}): Pr
   expect(result.violations).toEqual([]);
   return result;
 }
+
+it.each([3, 4, 10])(
+  "expects no stable leader while the voters wait for a spare before they stop (seed %d)",
+  async (seed) => {
+    const autopilot = { listed: 3, aloneForMs: 0, maxSpares: 2, ...timing };
+    const { violations } = await simulate({
+      schedule: {
+        version: scheduleVersion,
+        seed,
+        nodes: 4,
+        layer: "store",
+        profile: { ...healthyProfile, meanOperationGapMs: 200, smallRevisions: false, autopilot },
+        durationMs: 4_200,
+        faults: [
+          { atMs: 4_000, fault: { kind: "hangingDisk", node: "n4", forMs: 60_000 } },
+          { atMs: 4_000, fault: { kind: "scaleDown", nodes: ["n1", "n2", "n3"], gapMs: 0, forMs: 100 } },
+        ],
+      },
+    });
+    expect(violations).toEqual([]);
+  },
+);
 
 const replacement = { silent: false, unreachableMs: 0, isolatedMs: 0, forMs: 1_000 };
 

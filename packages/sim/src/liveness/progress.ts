@@ -39,7 +39,7 @@ function mustRejoin({ cluster }: Simulation, host: SimulatedHost): boolean {
 
 /**
  * Returns true if the membership is stable: the leader is a voter, no membership change is pending, and no host is
- * waiting to join or to be promoted.
+ * waiting to join, to be promoted or to stop.
  */
 export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: Hosts }): boolean {
   const { cluster } = simulation;
@@ -47,6 +47,8 @@ export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: H
   if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host)))
     return false;
   if (cluster.isChangeRequested(hosts)) return false;
+  // A stopping voter may wait several seconds for a spare to take its vote.
+  if ([...hosts, cluster.leader()].some((host) => host?.stopping !== undefined)) return false;
   const { index, configuration } = newestConfiguration(state.log);
   if (index > state.commitIndex || isJoint(configuration)) return false;
   if (!isVoter(configuration, state.options.self)) return false;
