@@ -22,15 +22,19 @@ const parts = {
   jepsen: `.ci/install cc etcd libfaketime && ${vitest} --config vitest.system.config.ts jepsen.test`,
   repetitions: `QUORATE_TEST_LEASE_TRIALS=100 QUORATE_TEST_LEASE_ROUNDS=5 ${vitest} \
     leases/mutualExclusion process/leases process/failover mutants/fewSeeds mutants/shrink`,
-  volume: `QUORATE_QUEUE_KILLS=10000 QUORATE_QUEUE_RETENTION=100000 QUORATE_SCHEDULE_RUNS=100000 \
+  volume: `QUORATE_TEST_QUEUE_KILLS=10000 QUORATE_TEST_QUEUE_RETENTION=100000 QUORATE_TEST_SCHEDULE_RUNS=100000 \
     QUORATE_TEST_ALL_ZONES=1 QUORATE_TEST_SNAPSHOT_MB=20 ${vitest} \
     process/slowLinks recipes/queueLoad recipes/schedule client/cron`,
   properties: `QUORATE_TEST_PROPERTY_SEED=random ${vitest} \
     test/client test/etcd test/kv test/protocol test/raft test/sim/checker test/transport`,
   services: `${vitest} service/applications`,
-  explorer: `QUORATE_DEEP=1 ${vitest} test/explorer`,
+  explorer: `QUORATE_TEST_DEEP=1 ${vitest} test/explorer`,
   ...split("mutants", 3, (part) => `node test/mutants/mutants.js --shard=${part}/3`),
-  ...split("recipes", 10, (part) => `QUORATE_RECIPE_SEEDS=${range(part, 50)} ${vitest} test/sim/recipes`),
+  ...split(
+    "recipes",
+    10,
+    (part) => `QUORATE_TEST_RECIPE_SEEDS=${range(part, 50)} ${vitest} test/sim/recipes`,
+  ),
   ...split("autopilot", 2, (part) => `quorate sim --profile autopilot --nodes 5 --seeds ${range(part, 500)}`),
   ...split(
     "seeds",

@@ -25,7 +25,7 @@ describe("every reachable state of three nodes is safe", () => {
     expect(holds(bound).isComplete).toBe(true);
   });
 
-  if (process.env.QUORATE_DEEP !== undefined) {
+  if (process.env.QUORATE_TEST_DEEP !== undefined) {
     it.each(deepBounds)("within $name", { timeout: 7_200_000 }, (bound) => {
       holds(bound);
     });

@@ -29,7 +29,7 @@ describe("two clients never hold a lease at once, and no session expires before 
     expect(holds(bound).isComplete).toBe(true);
   });
 
-  if (process.env.QUORATE_DEEP !== undefined) {
+  if (process.env.QUORATE_TEST_DEEP !== undefined) {
     it.each(deepLeaseBounds)("within $name", { timeout: 7_200_000 }, (bound) => {
       holds(bound);
     });

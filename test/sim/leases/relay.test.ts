@@ -1,4 +1,4 @@
-/** Clients that can reach only one node. QUORATE_RELAY_SEEDS sets the number of runs under faults. */
+/** Clients that can reach only one node. QUORATE_TEST_RELAY_SEEDS sets the number of runs under faults. */
 import type { Cluster, Lease } from "@quorate/client";
 import { LeaseLostError } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
@@ -17,7 +17,7 @@ function behind(world: VirtualWorld, node: string, name: string, knowsAll = fals
 
 const followerOf = (world: VirtualWorld): string =>
   world.nodes.find((node) => node !== world.leader) as string;
-const seeds = Array.from({ length: Number(process.env.QUORATE_RELAY_SEEDS ?? 2) }, (_, at) => at + 1);
+const seeds = Array.from({ length: Number(process.env.QUORATE_TEST_RELAY_SEEDS ?? 2) }, (_, at) => at + 1);
 
 describe("a client that reaches only a follower", () => {
   it.each([false, true])("writes, holds a lease and administers (all nodes listed: %s)", async (knowsAll) => {

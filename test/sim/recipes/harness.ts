@@ -13,7 +13,7 @@ import { it } from "vitest";
 
 export const sessionTtlMs = 1_500;
 /** A test stops after this many seeds have failed. */
-const maxFailures = Number(process.env.QUORATE_RECIPE_FAILURES ?? 1);
+const maxFailures = Number(process.env.QUORATE_TEST_RECIPE_FAILURES ?? 1);
 
 /** One incarnation of a client process. */
 export interface RecipeClient {
@@ -59,7 +59,7 @@ export interface RecipeRunOptions {
   readonly clients?: number;
   /** How long faults are injected. Default: 8,000 ms. */
   readonly faultsMs?: number;
-  /** The number of seeds, unless QUORATE_RECIPE_SEEDS gives a count or a range such as 17..17. Default: 6. */
+  /** The number of seeds, unless QUORATE_TEST_RECIPE_SEEDS gives a count or a range such as 17..17. Default: 6. */
   readonly seeds?: number;
   /** The options of `virtualCluster`. */
   readonly cluster?: (seed: number) => VirtualClusterOptions;
@@ -69,20 +69,21 @@ export interface RecipeRunOptions {
 
 type Setup = (run: RecipeRun) => RecipeWorkload | Promise<RecipeWorkload>;
 
-/** Defines a test that runs the workload once for each seed. QUORATE_RECIPE_TRACE=1 prints the trace. */
+/** Defines a test that runs the workload once for each seed. QUORATE_TEST_RECIPE_TRACE=1 prints the trace. */
 export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOptions = {}): void {
-  const range = (process.env.QUORATE_RECIPE_SEEDS ?? String(options.seeds ?? 6)).split("..").map(Number);
+  const range = (process.env.QUORATE_TEST_RECIPE_SEEDS ?? String(options.seeds ?? 6)).split("..").map(Number);
   const [firstSeed = 1, lastSeed = 1] = range.length === 1 ? [1, ...range] : range;
   const onLine = (line: string): void => void process.stdout.write(`${line}\n`);
-  const trace = process.env.QUORATE_RECIPE_TRACE ? { onLine } : {};
+  const trace = process.env.QUORATE_TEST_RECIPE_TRACE ? { onLine } : {};
   it(title, { timeout: 180_000 + 5_000 * (lastSeed - firstSeed) }, async ({ task }) => {
-    if (!(firstSeed <= lastSeed)) throw new Error("QUORATE_RECIPE_SEEDS must be a count or a range A..B.");
+    if (!(firstSeed <= lastSeed))
+      throw new Error("QUORATE_TEST_RECIPE_SEEDS must be a count or a range A..B.");
     const failures: Error[] = [];
     for (let seed = firstSeed; seed <= lastSeed && failures.length < maxFailures; seed += 1) {
       await virtualCluster({ profile: "swarm", ...options.cluster?.(seed), ...trace, seed }, (world) =>
         runSeed(world, seed, setup, options),
       ).catch((cause) => {
-        const replay = `QUORATE_RECIPE_SEEDS=${seed}..${seed} npx vitest run ${task.file.name} -t "${title}"`;
+        const replay = `QUORATE_TEST_RECIPE_SEEDS=${seed}..${seed} npx vitest run ${task.file.name} -t "${title}"`;
         failures.push(new Error(`Seed ${seed}: ${cause}\nReplay: ${replay}`, { cause }));
       });
     }

@@ -3,7 +3,7 @@ import { describe, it } from "vitest";
 import { recipes } from "./userCode/recipes.ts";
 import { lastingFaults, randomFaults } from "./userCode/scenario.ts";
 
-const range = (process.env.QUORATE_RECIPE_SEEDS ?? "3").split("..").map(Number);
+const range = (process.env.QUORATE_TEST_RECIPE_SEEDS ?? "3").split("..").map(Number);
 const [seed = 1, lastSeed = 1] = range.length === 1 ? [1, ...range] : range;
 const runs = lastSeed - seed + 1;
 
