@@ -286,7 +286,7 @@ describe("a schedule", () => {
       world.setWallClock("a", startMs - 86_400_000);
       await world.sleep(5_000);
       expect(warn.mock.calls).toEqual([
-        [expect.stringContaining("2030-06-01T00:00:02"), { code: "QUORATE_TEST_RECIPE_FAILING" }],
+        [expect.stringContaining("2030-06-01T00:00:02"), { code: "QUORATE_RECIPE_FAILING" }],
       ]);
       expect(a.metrics().blockedRecipes).toMatchObject([{ recipe: "schedule", name: "job" }]);
       world.setWallClock("a", startMs + 7_000);
