@@ -36,12 +36,19 @@ function mayBeQuorum(cluster: CheckedHosts, has: (host: SimulatedHost) => boolea
   return quorums(cluster, has).some((isOne) => isOne);
 }
 
-/** Returns true if the hosts that satisfy `has` could form a quorum after pending joins and promotions. */
-export function mayBecomeQuorum(cluster: CheckedHosts, has: (host: SimulatedHost) => boolean): boolean {
+/**
+ * Returns true if the hosts that satisfy `has` could form a quorum after pending joins and promotions, or after the
+ * promotion of any of `spares`.
+ */
+export function mayBecomeQuorum(
+  cluster: CheckedHosts,
+  has: (host: SimulatedHost) => boolean,
+  spares: readonly SimulatedHost[] = [],
+): boolean {
   if (mayBeQuorum(cluster, has)) return true;
   const coming = joiningHosts(cluster);
   return decidingConfigurations(cluster).some(({ voters }) => {
-    const hosts = new Set([...coming, ...voters.map(({ id }) => hostOf(cluster, id))]);
+    const hosts = new Set([...coming, ...spares, ...voters.map(({ id }) => hostOf(cluster, id))]);
     return [...hosts].filter((host) => host !== undefined && has(host)).length >= majorityOf(voters);
   });
 }

@@ -18,11 +18,11 @@ export interface DiskProfile {
   meanLatencyMs: number;
   /** The writes that wait for a hanging disk, or undefined if the disk does not hang. See `setHanging`. */
   hungWrites: (() => void)[] | undefined;
-  /** If true, the next write and all later writes of the process fail with EIO. */
+  /** If true, writes fail with EIO. After a failure of the log, all later writes of the process fail too. */
   failsNext: boolean;
   /** If true, writes fail with ENOSPC. After the first failure, all later writes of the process fail too. */
   isFull: boolean;
-  /** True if a write of this process has failed. The node will stop even if the disk recovers first. */
+  /** True if a log write of this process has failed. The node will stop even if the disk recovers first. */
   hasFailed: boolean;
   /** The mean additional read latency. */
   meanReadMs: number;
@@ -75,6 +75,11 @@ export class DiskError extends Error {
   }
 }
 
+function currentError({ isFull, failsNext }: DiskProfile, needsSpace: boolean): DiskErrorCode | undefined {
+  if (isFull && needsSpace) return "ENOSPC";
+  return failsNext ? "EIO" : undefined;
+}
+
 /** Opens the directory for `process`. Unsynced data may be lost when the process dies. */
 export function openDirectory(
   world: DiskWorld,
@@ -94,8 +99,7 @@ export function openDirectory(
   let failed: DiskErrorCode | undefined;
   const failure = (needsSpace: boolean): DiskErrorCode | undefined => {
     if (failed !== undefined) return failed;
-    if (diskProfile.isFull && needsSpace) failed = "ENOSPC";
-    else if (diskProfile.failsNext) failed = "EIO";
+    failed = currentError(diskProfile, needsSpace);
     diskProfile.failsNext = false;
     if (failed !== undefined) {
       diskProfile.hasFailed = true;
@@ -121,7 +125,7 @@ export function openDirectory(
       write,
       readMs,
       failure: (needsSpace) => {
-        const code = diskProfile.isFull && needsSpace ? "ENOSPC" : failure(false);
+        const code = currentError(diskProfile, needsSpace) ?? failed;
         return code && new DiskError(code, "a snapshot file");
       },
     }),
@@ -251,9 +255,8 @@ function simulatedSlots(
 }
 
 /**
- * The latency and failures of snapshot files. If the disk is full, a write to a snapshot file fails, but that failure
- * does not make later writes fail. The node can therefore abandon the snapshot and retry. Deleting a file needs no
- * space.
+ * The latency and failures of snapshot files. A failed write to a snapshot file does not make later writes fail. The
+ * node can therefore abandon the snapshot and retry. Deleting a file needs no space.
  */
 interface FileBehaviour extends Omit<Behaviour, "failure"> {
   /** Returns the error for this write, if it fails. */

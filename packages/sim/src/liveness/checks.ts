@@ -238,7 +238,7 @@ export function namesOf({ hosts }: HealthySet): string {
 /**
  * Checks that no further leader is elected and that no Raft term keeps rising. One extra election is allowed
  * if a leader outside the healthy set has a broken disk or is too starved of CPU to send heartbeats on time. One is
- * also allowed if the leader lacks the code of a machine, because it hands over once a node outside the set can lead.
+ * also allowed if the leader lacks the code of a machine, because it hands over once a node with the code can lead.
  */
 class StabilityChecker {
   private readonly simulation: Simulation;
@@ -254,7 +254,7 @@ class StabilityChecker {
     const hasBrokenDisk = outside !== undefined && isDiskBroken(outside);
     const hasCode = (host?: SimulatedHost): boolean =>
       Boolean(host?.running?.store?.host.store.machineCode.size);
-    const mayHandOver = !hasCode(leader) && healthy.outside.some(hasCode);
+    const mayHandOver = !hasCode(leader) && simulation.cluster.hosts.some(hasCode);
     // CPU starvation delays both the heartbeat timer and the turn that sends the heartbeat. A follower can miss a
     // heartbeat only if the two delays add up to at least one heartbeat interval.
     this.mayLoseLeader = () =>

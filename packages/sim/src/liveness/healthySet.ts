@@ -48,10 +48,16 @@ export function chooseHealthySet(simulation: Simulation, random: DeterministicRa
  */
 function addPossibleLeaders(simulation: Simulation, chosen: Set<SimulatedHost>): void {
   const { hosts } = simulation.cluster;
+  // Autopilot may give any node a vote.
+  const spares = simulation.profile.autopilot ? hosts : [];
   for (let changes = true; changes; ) {
     changes = false;
     for (const host of hosts) {
-      if (chosen.has(host) || !mayLead(simulation, host, chosen) || reachesAll(simulation, host, chosen))
+      if (
+        chosen.has(host) ||
+        !mayLead(simulation, host, chosen, spares) ||
+        reachesAll(simulation, host, chosen)
+      )
         continue;
       chosen.add(host);
       changes = true;
@@ -59,7 +65,12 @@ function addPossibleLeaders(simulation: Simulation, chosen: Set<SimulatedHost>):
   }
 }
 
-function mayLead(simulation: Simulation, host: SimulatedHost, healthy: ReadonlySet<SimulatedHost>): boolean {
+function mayLead(
+  simulation: Simulation,
+  host: SimulatedHost,
+  healthy: ReadonlySet<SimulatedHost>,
+  spares: readonly SimulatedHost[] = [],
+): boolean {
   if (!isRunning(host)) return false;
   const { cluster, world } = simulation;
   const { paths } = world;
@@ -70,6 +81,7 @@ function mayLead(simulation: Simulation, host: SimulatedHost, healthy: ReadonlyS
       ((healthy.has(other) || isRunning(other)) &&
         !paths.isCut(host.name, other.name) &&
         !paths.isCut(other.name, host.name)),
+    spares,
   );
 }
 

@@ -13,11 +13,14 @@ import { canSpare, type HealthySet } from "./healthySet.ts";
 import { boundMs, haveLeader, intactHosts, timeoutsMs } from "./progress.ts";
 
 const invariant = "L17 lease failover";
+
 /**
- * A factor that extends deadlines. It allows for the clock drift that a leader can still have after healing (5%), plus
- * the drift that leases tolerate (2%).
+ * Returns the factor that extends deadlines. It allows for the clock drift that a healed leader can still have (5%),
+ * plus the drift that leases tolerate (2%). A leader outside the healthy set may measure the TTL on a much slower clock.
  */
-const slowerClocks = 1.07;
+function slowerClocks({ cluster }: Simulation): number {
+  return Math.max(1.07, 1.02 / (cluster.leader()?.clockRate ?? 1));
+}
 
 export async function checkLeases(
   simulation: Simulation,
@@ -87,7 +90,7 @@ async function checkOrphanedLeases(
   hosts: readonly SimulatedHost[],
   leases: LeaseLiveness,
 ): Promise<boolean> {
-  const withinMs = slowerClocks * leases.longestTtlMs + timeoutsMs(simulation, 10);
+  const withinMs = slowerClocks(simulation) * leases.longestTtlMs + timeoutsMs(simulation, 10);
   const isDone = (): boolean => haveLeader(simulation, hosts) && leases.leftOver() === undefined;
   if (await runFor(simulation, withinMs, isDone)) return true;
   failNoProgress(
@@ -125,7 +128,8 @@ async function checkPassingOn(
   // Allow one TTL per leader. A new leader restarts each session's expiry timer. The restarted timer runs for the full
   // TTL, minus any idle time that earlier leaders recorded in the log.
   const boundNowMs = (): number =>
-    (1 + history.leaders.size - elections) * (slowerClocks * dying.ttlMs + timeoutsMs(simulation, 3));
+    (1 + history.leaders.size - elections) *
+    (slowerClocks(simulation) * dying.ttlMs + timeoutsMs(simulation, 3));
   const elapsedMs = (): number => world.scheduler.nowMs - diedMs;
   while (elapsedMs() < boundNowMs()) {
     const leftMs = boundNowMs() - elapsedMs();
@@ -134,7 +138,7 @@ async function checkPassingOn(
   }
   const passedMs = elapsedMs();
   // Wait for a full TTL. If the cluster ignores the live holder's renewals, its lease expires during this time.
-  await runFor(simulation, slowerClocks * living.ttlMs);
+  await runFor(simulation, slowerClocks(simulation) * living.ttlMs);
   checkHolders(simulation, healthy, { living, waiting }, passedMs);
 }
 
