@@ -22,8 +22,8 @@ const parts = {
   jepsen: `.ci/install cc etcd libfaketime && ${vitest} --config vitest.system.config.ts jepsen.test`,
   repetitions: `QUORATE_TEST_LEASE_TRIALS=100 QUORATE_TEST_LEASE_ROUNDS=5 ${vitest} \
     leases/mutualExclusion process/leases process/failover mutants/fewSeeds mutants/shrink`,
-  volume: `QUORATE_TEST_QUEUE_KILLS=10000 QUORATE_TEST_QUEUE_RETENTION=100000 QUORATE_TEST_SCHEDULE_RUNS=100000 \
-    QUORATE_TEST_ALL_ZONES=1 QUORATE_TEST_SNAPSHOT_MB=20 ${vitest} \
+  volume: `QUORATE_TEST_QUEUE_KILLS=10000 QUORATE_TEST_QUEUE_RETENTION=100000 \
+    QUORATE_TEST_SCHEDULE_RUNS=100000 QUORATE_TEST_ALL_ZONES=1 QUORATE_TEST_SNAPSHOT_MB=20 ${vitest} \
     process/slowLinks recipes/queueLoad recipes/schedule client/cron`,
   properties: `QUORATE_TEST_PROPERTY_SEED=random ${vitest} \
     test/client test/etcd test/kv test/protocol test/raft test/sim/checker test/transport`,

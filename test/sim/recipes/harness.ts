@@ -83,7 +83,8 @@ export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOpt
       await virtualCluster({ profile: "swarm", ...options.cluster?.(seed), ...trace, seed }, (world) =>
         runSeed(world, seed, setup, options),
       ).catch((cause) => {
-        const replay = `QUORATE_TEST_RECIPE_SEEDS=${seed}..${seed} npx vitest run ${task.file.name} -t "${title}"`;
+        const command = `npx vitest run ${task.file.name} -t "${title}"`;
+        const replay = `QUORATE_TEST_RECIPE_SEEDS=${seed}..${seed} ${command}`;
         failures.push(new Error(`Seed ${seed}: ${cause}\nReplay: ${replay}`, { cause }));
       });
     }

@@ -16,7 +16,7 @@ const invariant = "L17 lease failover";
 
 /**
  * Returns the factor that extends deadlines. It allows for the clock drift that a healed leader can still have (5%),
- * plus the drift that leases tolerate (2%). A leader outside the healthy set may measure the TTL on a much slower clock.
+ * plus the drift that leases tolerate (2%). A leader outside the healthy set may measure the TTL on a slower clock.
  */
 function slowerClocks({ cluster }: Simulation): number {
   return Math.max(1.07, 1.02 / (cluster.leader()?.clockRate ?? 1));
