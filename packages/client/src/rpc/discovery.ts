@@ -245,7 +245,8 @@ export class EndpointSet {
 /** Collapses a message to one line, and removes a leading `endpoint` and a trailing period. */
 function formatResult(message: string, endpoint: string): string {
   const line = message.replace(/\s+/g, " ").replace(/[ .]+$/, "");
-  return line.startsWith(`${endpoint} `) ? line.slice(endpoint.length + 1) : line;
+  const prefix = [`${endpoint} `, `${endpoint}: `].find((each) => line.startsWith(each));
+  return line.slice(prefix?.length);
 }
 
 /** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
