@@ -147,6 +147,31 @@ describe("autopilot", () => {
       await expectStable(fleet, "123+4");
     }));
 
+  it("keeps serving a replica that is evicted because it reaches every node but the leader", () =>
+    withReplicas({ nodes: "1234", members: "123+4", deadAfterMs: 30_000 }, async (fleet, world) => {
+      const leader = world.leader!;
+      const name = leader === "n1" ? "n2" : "n1";
+      const app = fleet.node(name);
+      const lease = await app.lease.acquire("billing");
+      const watch = app.kv.watch({ prefix: "key/" });
+      await watch.started();
+      fleet.unreachable.add(name);
+      world.cut(name, leader);
+      world.cut(leader, name);
+      for (let serial = 2; serial < 25; serial += 1) {
+        const startMs = world.nowMs;
+        await fleet.write(name);
+        expect((await watch.next()).value).toMatchObject({ key: `key/${serial}` });
+        await fleet.expectWrites(name);
+        expect(world.nowMs - startMs).toBeLessThan(serial === 2 ? 4_000 : 100);
+        await world.sleep(2_000);
+      }
+      expect((await app.health()).problems).toEqual([expect.stringContaining("is not a member")]);
+      world.heal();
+      await fleet.reaches("123+4");
+      expect(lease.signal.reason).toBeUndefined();
+    }));
+
   it("follows a new target", () =>
     withReplicas({ nodes: "12345", members: "123+45" }, async (fleet) => {
       const { members } = fleet.node("n1");

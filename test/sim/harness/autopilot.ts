@@ -10,6 +10,8 @@ export const deadAfterMs = 1_500;
 export class Replicas extends Fleet {
   readonly options = { deadAfterMs, replaceAfterMs: 600, stableAfterMs: 600 };
   readonly #acknowledged: string[] = [];
+  /** The nodes that autopilot may evict although they run. */
+  readonly unreachable: Set<string> = new Set();
 
   /** Starts the nodes with `listed` as their `peers` option. */
   deploy(nodes: string, listed: string = "123"): Promise<void> {
@@ -76,7 +78,10 @@ export function withReplicas(
     fleet.options.deadAfterMs = given.deadAfterMs ?? deadAfterMs;
     world.always("there is only one cluster", () => history.clusterIds.length <= 1);
     const mayGo = (id: MemberId): boolean =>
-      !fleet.isUp(id) || cluster.leavers.has(id) || fleet.host(nodeIdOf(id)).stopping !== undefined;
+      !fleet.isUp(id) ||
+      fleet.unreachable.has(nodeIdOf(id)) ||
+      cluster.leavers.has(id) ||
+      fleet.host(nodeIdOf(id)).stopping !== undefined;
     let committed: Configuration | undefined;
     world.always("no running member is evicted", () => {
       const [before, after] = [committed, history.configuration?.configuration];

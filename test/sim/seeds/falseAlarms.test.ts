@@ -1,4 +1,4 @@
-/** Runs in which the liveness checks once blamed a correct cluster. */
+/** Runs in which the liveness checks once required more than the cluster guarantees. */
 import { namedProfiles, simulate } from "@quorate/sim";
 import { expect, it } from "vitest";
 

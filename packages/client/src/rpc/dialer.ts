@@ -33,18 +33,27 @@ interface DialerOptions {
 }
 
 export class Dialer {
-  /** The id of the leader that a node reported most recently. */
-  reportedLeader = "";
   readonly #ports: ConnectionPorts;
   readonly #options: DialerOptions;
   readonly #endpoints: EndpointSet;
   readonly #reachability: Map<string, Reachability> = new Map();
   #relayAttempts = 0;
+  #reportedLeader = { id: "", atMs: 0 };
 
   constructor(ports: ConnectionPorts, options: DialerOptions, endpoints: EndpointSet) {
     this.#ports = ports;
     this.#options = options;
     this.#endpoints = endpoints;
+  }
+
+  /**
+   * Records the leader that a node reported, or "" for none. A node without a leader does not overrule a recent report,
+   * because it may be cut off from the leader together with this client, as an embedded node would be.
+   */
+  reportLeader(id: string): void {
+    const atMs = this.#ports.clock.nowMs();
+    if (id !== "" || atMs - this.#reportedLeader.atMs >= unreachableLeaderMs)
+      this.#reportedLeader = { id, atMs };
   }
 
   /**
@@ -99,7 +108,7 @@ export class Dialer {
     const nowMs = this.#ports.clock.nowMs();
     const { wasReached = false, failingSinceMs = nowMs } = this.#reachability.get(endpoint) ?? {};
     const mayBePrivate = !wasReached && !configured.includes(endpoint);
-    const stillLeads = member.id === this.reportedLeader && nowMs - failingSinceMs >= unreachableLeaderMs;
+    const stillLeads = member.id === this.#reportedLeader.id && nowMs - failingSinceMs >= unreachableLeaderMs;
     // With a `clientId`, the sessions would end before `unreachableLeaderMs` has passed.
     const isUrgent = this.#ports.clientId !== undefined && nowMs > failingSinceMs;
     if (!mayBePrivate && !stillLeads && !isUrgent) return undefined;

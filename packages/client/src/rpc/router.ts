@@ -305,7 +305,7 @@ export class Router {
       } else {
         if (status.term >= this.#newestTerm) {
           this.endpointSet.setMembers(status.members);
-          this.#dialer.reportedLeader = status.leader;
+          this.#dialer.reportLeader(status.leader);
           if (status.leader !== "") this.#membersExpireMs = this.clock.nowMs() + memberListMs;
         }
         this.endpointSet.record(endpoint, formatStatus(status));
