@@ -106,6 +106,26 @@ describe("a cluster of real nodes", () => {
     );
   });
 
+  it("keeps no empty archives of a node that is removed repeatedly because the leader cannot reach it", async () => {
+    await using cluster = await RealCluster.prepare({ size: 3, proxies: true });
+    for (const node of cluster.nodes)
+      node.start({ environment: { QUORATE_AUTOPILOT_DEAD_AFTER_MS: "2000" } });
+    const client = await cluster.client();
+    // With a single voter, the leader cannot change.
+    await client.members.setTargetVoters(1);
+    await until("only a votes", async () => votersIn(await client.members.list()) === "a");
+    await cluster.healthy();
+    cluster.proxy("a").set("c", { mode: "reset" });
+    cluster.proxy("c").set("a", { mode: "reset" });
+    const c = cluster.node("c");
+    await until("c joins again twice", () => c.log.split("It is joining again").length > 2, {
+      withinMs: 60_000,
+    });
+    await c.stop();
+    const archives = (await readdir(c.spec.dataDir)).filter((name) => name.startsWith("before-rejoin-"));
+    expect(archives).toHaveLength(1);
+  });
+
   it("replaces a wiped node that restarts with the same options", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();

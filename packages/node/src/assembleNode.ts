@@ -41,7 +41,6 @@ import type { MachineCode } from "@quorate/kv/machine";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type LogStore,
-  type MemberId,
   memberId,
   type NodeStatus,
   type StartOptions,
@@ -71,7 +70,7 @@ export interface NodePorts {
    * a cluster (see `joinOnly`). Returns the ports that replace the node's previous ports. Autopilot requires this
    * function.
    */
-  readonly renew?: (old: MemberId) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
+  readonly renew?: (old: NodeStatus) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
   /** Called when the node rejoins its cluster. `replica` contains the new Raft node, state machine and server. */
   readonly renewed?: (replica: Replica) => void;
   readonly network: Network;
@@ -348,8 +347,8 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
       renew:
         options.autopilot &&
         renew &&
-        (async () => {
-          const changed = await renew(lifecycle.replica.raft.member);
+        (async (old) => {
+          const changed = await renew(old);
           const empty = startReplica(
             { ...ports, ...changed },
             options,

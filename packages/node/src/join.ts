@@ -1,3 +1,4 @@
+import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import {
   guardLogger,
@@ -11,7 +12,7 @@ import {
 } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
 import { machineVersion } from "@quorate/protocol";
-import { incarnationOf, type LogStore, type MemberId } from "@quorate/raft";
+import { incarnationOf, type LogStore, type NodeStatus } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory, openStorage } from "@quorate/storage";
 import { archivePath, replaceDirectory } from "@quorate/storage/internal";
@@ -207,17 +208,23 @@ function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logg
  */
 async function renewStorage(
   { dataDir, nodeId }: ResolvedJoin,
-  old: MemberId,
+  old: NodeStatus,
   random: Random,
   logger: Logger,
 ): Promise<LogStore> {
   if (dataDir !== undefined) {
-    const archiveId = `rejoin-${incarnationOf(old)}`;
+    const archiveId = `rejoin-${incarnationOf(old.member)}`;
     await replaceDirectory(dataDir, { archiveId }, async (staging) => {
       const log = await openDirectory(staging, { nodeId, random });
       await log.promise(joinOnly).finally(() => log.close());
     });
-    logger.warn({}, `Moved the old data to ${archivePath(dataDir, archiveId)}. You can delete it.`);
+    const archive = archivePath(dataDir, archiveId);
+    // A node that the leader cannot reach is added and removed repeatedly, and never receives anything.
+    if (old.term === 0 && old.lastIndex === 0)
+      await rm(archive, { recursive: true }).catch((err) =>
+        logger.warn({ err }, `Cannot delete ${archive}.`),
+      );
+    else logger.warn({}, `Moved the old data to ${archive}. You can delete it.`);
   }
   const log = await openStorage(dataDir, { nodeId, random, logger });
   if (dataDir === undefined) await log.promise(joinOnly);

@@ -7,7 +7,7 @@
 import { deferred, errorText, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
-import { nodeIdOf, type RaftNode } from "@quorate/raft";
+import { type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import { depart, Joiner, type JoinerOptions, type MembershipPorts } from "./autopilot/joiner.ts";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
 import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./removalDetector.ts";
@@ -22,7 +22,7 @@ export interface Replica {
 
 interface LifecyclePorts extends Omit<MembershipPorts, "node"> {
   /** Archives the data of the closed replica and starts an empty replica. Undefined if autopilot is off. */
-  readonly renew: (() => Promise<Replica>) | undefined;
+  readonly renew: ((old: NodeStatus) => Promise<Replica>) | undefined;
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
   closeListeners(): Promise<unknown>;
 }
@@ -104,16 +104,17 @@ export class NodeLifecycle {
     );
   }
 
-  async #rejoin(renew: () => Promise<Replica>): Promise<void> {
+  async #rejoin(renew: (old: NodeStatus) => Promise<Replica>): Promise<void> {
     const { raft, server } = this.replica;
     const reason = "This node is no longer a member. It is joining again as a new member.";
-    const members = raft.status().peers.map(({ member, address }) => ({ nodeId: nodeIdOf(member), address }));
+    const old = raft.status();
+    const members = old.peers.map(({ member, address }) => ({ nodeId: nodeIdOf(member), address }));
     this.#ports.logger.warn({ member: raft.member }, reason);
     this.#stopTasks();
     server.close("this node is joining again");
     await raft.close();
     await raft.closed;
-    this.replica = await renew();
+    this.replica = await renew(old);
     this.replica.raft.joining({ reason, members });
     if (this.#closing === undefined) this.#startTasks();
   }
