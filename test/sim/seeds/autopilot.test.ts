@@ -8,6 +8,7 @@ import {
   healthyProfile,
   namedProfiles,
   readSchedule,
+  type Schedule,
   type SimulationResult,
   simulate,
   writeSchedule,
@@ -29,43 +30,37 @@ describe("the autopilot profile", () => {
 
 const timing = { deadAfterMs: 1_500, replaceAfterMs: 300, stableAfterMs: 300 };
 
-/** Injects one fault after 4 s into five nodes, of which three are listed. */
-async function suffer(fault: Fault, changes: Partial<AutopilotProfile> = {}): Promise<SimulationResult> {
+/** Runs a schedule in which three nodes are listed, and expects no violation. */
+async function run(
+  given: Pick<Schedule, "seed" | "nodes" | "durationMs" | "faults">,
+  changes: Partial<AutopilotProfile> = {},
+): Promise<SimulationResult> {
   const autopilot = { listed: 3, aloneForMs: 0, maxSpares: 2, ...timing, ...changes };
+  const profile = { ...healthyProfile, meanOperationGapMs: 200, smallRevisions: false, autopilot };
   const result = await simulate({
-    schedule: {
-      version: scheduleVersion,
-      seed: 1,
-      nodes: 5,
-      layer: "store",
-      profile: { ...healthyProfile, meanOperationGapMs: 200, smallRevisions: false, autopilot },
-      durationMs: 8_000,
-      faults: [{ atMs: 4_000, fault }],
-    },
+    schedule: { version: scheduleVersion, layer: "store", profile, ...given },
   });
   expect(result.violations).toEqual([]);
   return result;
 }
 
+/** Injects one fault after 4 s into five nodes. */
+function suffer(fault: Fault, changes?: Partial<AutopilotProfile>): Promise<SimulationResult> {
+  return run({ seed: 1, nodes: 5, durationMs: 8_000, faults: [{ atMs: 4_000, fault }] }, changes);
+}
+
 it.each([3, 4, 10])(
   "expects no stable leader while the voters wait for a spare before they stop (seed %d)",
   async (seed) => {
-    const autopilot = { listed: 3, aloneForMs: 0, maxSpares: 2, ...timing };
-    const { violations } = await simulate({
-      schedule: {
-        version: scheduleVersion,
-        seed,
-        nodes: 4,
-        layer: "store",
-        profile: { ...healthyProfile, meanOperationGapMs: 200, smallRevisions: false, autopilot },
-        durationMs: 4_200,
-        faults: [
-          { atMs: 4_000, fault: { kind: "hangingDisk", node: "n4", forMs: 60_000 } },
-          { atMs: 4_000, fault: { kind: "scaleDown", nodes: ["n1", "n2", "n3"], gapMs: 0, forMs: 100 } },
-        ],
-      },
+    await run({
+      seed,
+      nodes: 4,
+      durationMs: 4_200,
+      faults: [
+        { atMs: 4_000, fault: { kind: "hangingDisk", node: "n4", forMs: 60_000 } },
+        { atMs: 4_000, fault: { kind: "scaleDown", nodes: ["n1", "n2", "n3"], gapMs: 0, forMs: 100 } },
+      ],
     });
-    expect(violations).toEqual([]);
   },
 );
 
