@@ -8,7 +8,7 @@ function lineOf(test) {
   const { state, note = "no reason given", errors } = test.result();
   const name = `${test.module.relativeModuleId}: ${test.fullName}`;
   if (state === "passed") return "passed";
-  if (state === "failed") return `FAILED ${name}: ${errors[0]?.message?.slice(0, 300)}`;
+  if (state === "failed") return `FAILED ${name}: ${errors[0]?.message?.slice(0, 700)}`;
   if (acceptedSkip.test(note) || process.platform !== "linux") return `skipped ${name}: ${note}`;
   const line = `FAILED ${name}: must not be skipped: ${note}`;
   console.error(line);
@@ -19,7 +19,7 @@ function lineOf(test) {
 export default class {
   onTestRunEnd(modules) {
     const lines = modules.flatMap((module) => [
-      ...module.errors().map(({ message }) => `FAILED ${module.relativeModuleId}: ${message?.slice(0, 300)}`),
+      ...module.errors().map(({ message }) => `FAILED ${module.relativeModuleId}: ${message?.slice(0, 700)}`),
       ...Array.from(module.children.allTests(), lineOf),
     ]);
     const file = process.env.QUORATE_TEST_RESULTS;

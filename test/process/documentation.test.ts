@@ -1,6 +1,6 @@
 /** Compiles the code in the documentation, and runs the blocks marked `run` against a real cluster. */
 import { execFile } from "node:child_process";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
@@ -20,9 +20,14 @@ let folder: string;
 let basePort: number;
 let supervisor: SupervisorProcess;
 
-/** Replaces the default ports with this test's ports. */
-function onOwnPorts(text: string): string {
-  return text.replace(/127\.0\.0\.1:710([1-8])/g, (_, last) => `127.0.0.1:${basePort + Number(last) - 1}`);
+/**
+ * Replaces the ports 7101 to 7103 with those of this test's cluster. A program listens on the next five itself. They
+ * are chosen just before it runs, because nothing reserves them.
+ */
+async function onOwnPorts(text: string): Promise<string> {
+  const free = await freePortBlock(5);
+  const portOf = (last: number): number => (last <= 3 ? basePort + last - 1 : free + last - 4);
+  return text.replace(/127\.0\.0\.1:710([1-8])/g, (_, last) => `127.0.0.1:${portOf(Number(last))}`);
 }
 
 function fileOf(block: CodeBlock): string {
@@ -30,7 +35,7 @@ function fileOf(block: CodeBlock): string {
 }
 
 beforeAll(async () => {
-  basePort = await freePortBlock(8);
+  basePort = await freePortBlock(3);
   supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
   // Inside test/, so that the packages resolve as ordinary dependencies.
   folder = await mkdtemp(join(root, "test", "dist", "documentation-"));
@@ -49,7 +54,7 @@ beforeAll(async () => {
       include: ["*.ts"],
     }),
   );
-  for (const block of programs) await writeFile(join(folder, `${fileOf(block)}.ts`), onOwnPorts(block.text));
+  for (const block of programs) await writeFile(join(folder, `${fileOf(block)}.ts`), block.text);
   await supervisor.ready();
 }, 60_000);
 
@@ -75,6 +80,7 @@ describe("the code in the documentation", () => {
     "runs and exits: %s",
     async (_place, block) => {
       const program = join(folder, "out", `${fileOf(block)}.js`);
+      await writeFile(program, await onOwnPorts(await readFile(program, "utf8")));
       const running = run(process.execPath, ["--enable-source-maps", program], {
         timeout: 120_000,
         killSignal: "SIGKILL",
@@ -93,7 +99,7 @@ describe("the code in the documentation", () => {
     "runs the example %s",
     async (path, text) => {
       const program = join(folder, basename(path));
-      await writeFile(program, onOwnPorts(text));
+      await writeFile(program, await onOwnPorts(text));
       const { stdout } = await run(process.execPath, [program], { timeout: 30_000 });
       expect(stdout).not.toBe("");
     },
@@ -106,7 +112,7 @@ describe("the code in the documentation", () => {
   )("runs in a shell: %s", async (_place, block) => {
     const endpoints = [0, 1, 2].map((i) => `ws://127.0.0.1:${basePort + i}`).join(",");
     const environment = { ...process.env, QUORATE_ENDPOINTS: endpoints };
-    const { stdout } = await run("bash", ["-euo", "pipefail", "-c", onOwnPorts(block.text)], {
+    const { stdout } = await run("bash", ["-euo", "pipefail", "-c", await onOwnPorts(block.text)], {
       cwd: root,
       env: environment,
       timeout: 60_000,

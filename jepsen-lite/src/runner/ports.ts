@@ -5,9 +5,12 @@
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
-/** Two test files that run side by side use separate ranges, because the port of a stopped node looks free. */
-const lowest = Number(process.env.VITEST_POOL_ID) % 2 === 0 ? 21_000 : 10_000;
-const highest = lowest + 11_000;
+/**
+ * Two test files that run side by side use separate ranges, because the port of a stopped node looks free.
+ * `quorate demo` uses the ports above both ranges.
+ */
+const lowest = Number(process.env.VITEST_POOL_ID) % 2 === 0 ? 20_000 : 10_000;
+const highest = lowest + 10_000;
 const given = new Set<number>();
 
 function isFree(port: number): Promise<boolean> {

@@ -51,7 +51,7 @@ function portsTaken(taken: readonly number[], flag: string): CommandFailure {
 }
 
 /** The start of the port range that `freePortBlock` searches. */
-const blockFrom = 10_000;
+const blockFrom = 30_000;
 /** The end of the port range. It is below the system's ephemeral ports. */
 const blockTo = 32_000;
 const attempts = 200;
