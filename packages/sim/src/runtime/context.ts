@@ -1,7 +1,7 @@
 /** Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Cancel, Clock } from "@quorate/base";
-import { callSite } from "./callSites.ts";
+import { callerFiles, callSite } from "./callSites.ts";
 import type { Run } from "./run.ts";
 
 export interface Context {
@@ -48,9 +48,11 @@ export function refuseResource({ name, run }: Context, type: string, resource: o
   if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
   else if (/^ZLIB$|REQUEST$/.test(type)) {
     // The synchronous functions of `node:zlib` and `node:crypto` create the same resources, but set no callback.
+    // In Node.js 26, the Web Crypto API sets none either, although it is always asynchronous.
+    const isWebCrypto = callerFiles(refuseResource).includes("node:internal/crypto/webcrypto");
     const site = callSite(100);
     const check = (): void => {
-      if (Object(resource).ondone ?? Object(resource).cb)
+      if (isWebCrypto || (Object(resource).ondone ?? Object(resource).cb))
         run.refuse(`${name} used the thread pool`, ioRemedy, site);
     };
     inRealTime(() => queueMicrotask(check));
