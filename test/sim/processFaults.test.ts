@@ -216,6 +216,19 @@ describe("a node", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
+  it("may fail to start if its disk cannot delete a partial snapshot", async () => {
+    const simulation = await healthyCluster({ seed: 9, nodes: 3, layer: "raft" });
+    const host = followerOf(simulation);
+    simulation.cluster.crash(host, false);
+    host.directory.snapshots.create("writing.partial");
+    simulation.cluster.start(host);
+    simulation.nemesis.inject({ kind: "diskError", node: host.name, forMs: 500 });
+    await sim.runFor(simulation, 400);
+    expect(host.stopReason).toMatch(/STORAGE_FAILED.*EIO.*snapshot/);
+    await converge(simulation);
+    expect(verdict(simulation)).toBe("nothing violated");
+  });
+
   it("rejects another node's directory, and restarts with its own", async () => {
     const simulation = await healthyCluster({ seed: 10, nodes: 3, layer: "raft" });
     await operateFor(simulation, 200);

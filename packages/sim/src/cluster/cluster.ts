@@ -170,6 +170,7 @@ export class SimulatedCluster {
     host.stopReason = undefined;
     host.diskProfile.failsNext = false;
     host.diskProfile.hasFailed = false;
+    host.diskProfile.hasSnapshotFailed = false;
     this.world.trace.observer?.ended("down", host.name);
     const process = this.world.process(host.name);
     process.clock.setRate(host.clockRate);

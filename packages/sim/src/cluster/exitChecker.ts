@@ -57,7 +57,7 @@ export class ExitChecker {
       case "WRONG_DIRECTORY":
         return host.isForeign;
       case "STORAGE_FAILED":
-        return host.diskProfile.hasFailed;
+        return host.diskProfile.hasFailed || (host.diskProfile.hasSnapshotFailed && host.log === undefined);
       case "DATA_LOST":
         if (reason.includes(quorumLostWarning)) return !areQuorum(this.cluster, () => true);
         return host.damage === "rot" || host.damage === "rolledBack";

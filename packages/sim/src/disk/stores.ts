@@ -24,6 +24,8 @@ export interface DiskProfile {
   isFull: boolean;
   /** True if a log write of this process has failed. The node will stop even if the disk recovers first. */
   hasFailed: boolean;
+  /** True if a snapshot write of this process has failed. Only a node that is still opening its log stops. */
+  hasSnapshotFailed: boolean;
   /** The mean additional read latency. */
   meanReadMs: number;
 }
@@ -35,6 +37,7 @@ export function healthyDisk(meanLatencyMs: number): DiskProfile {
     failsNext: false,
     isFull: false,
     hasFailed: false,
+    hasSnapshotFailed: false,
     meanReadMs: 0,
   };
 }
@@ -126,6 +129,7 @@ export function openDirectory(
       readMs,
       failure: (needsSpace) => {
         const code = currentError(diskProfile, needsSpace) ?? failed;
+        diskProfile.hasSnapshotFailed ||= code !== undefined;
         return code && new DiskError(code, "a snapshot file");
       },
     }),

@@ -153,7 +153,8 @@ export class Nemesis {
     const { cluster, profile } = this;
     const { diskProfile } = host;
     setHanging(diskProfile, false);
-    Object.assign(diskProfile, healthyDisk(profile.meanDiskLatencyMs), { hasFailed: diskProfile.hasFailed });
+    const { hasFailed, hasSnapshotFailed } = diskProfile;
+    Object.assign(diskProfile, healthyDisk(profile.meanDiskLatencyMs), { hasFailed, hasSnapshotFailed });
     cluster.restoreOwnDirectory(host);
     if (Math.abs(host.clockRate - 1) > ordinaryDrift) host.setClockRate(1);
     host.process?.starve(0);
