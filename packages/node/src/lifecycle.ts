@@ -115,7 +115,7 @@ export class NodeLifecycle {
     await raft.close();
     await raft.closed;
     this.replica = await renew(old);
-    this.replica.raft.joining({ reason, members });
+    this.replica.raft.joining({ reason, members: [...members, ...old.discovered] });
     if (this.#closing === undefined) this.#startTasks();
   }
 

@@ -98,12 +98,13 @@ export class RemovalDetector {
 
   async #queryMembers(): Promise<void> {
     const { node, logger, queryMembers } = this.#ports;
-    const { clusterId, configuration, commitIndex, peers } = node.status();
+    const { clusterId, configuration, commitIndex, peers, discovered } = node.status();
     const others = configuration === undefined ? [] : membersOf(configuration);
     const own = nodeIdOf(node.member);
     const endpoints = others.filter(({ id }) => nodeIdOf(id) !== own).map(({ address }) => address);
     // Also query the advertised addresses. The address in the log is outdated if a member was restarted elsewhere.
-    const advertised = peers.map(({ address }) => address);
+    // The log may even name no current member, if all of them joined while this node was away.
+    const advertised = [...peers, ...discovered].map(({ address }) => address);
     const remote = await queryMembers(
       [...new Set([...endpoints, ...advertised])],
       this.#stopped.signal,

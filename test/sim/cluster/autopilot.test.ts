@@ -172,6 +172,19 @@ describe("autopilot", () => {
       expect(lease.signal.reason).toBeUndefined();
     }));
 
+  it("takes back a replica whose log and peers name no current member", () =>
+    withReplicas({ nodes: "123" }, async (fleet) => {
+      await fleet.stop("1", { leave: true });
+      await fleet.deploy("456");
+      await fleet.reaches("23?+??");
+      await fleet.stop("2", { leave: true });
+      await fleet.stop("3", { leave: true });
+      await fleet.reaches("456");
+      await fleet.deploy("1");
+      await fleet.reaches("1??+?");
+      await fleet.expectWrites("n1");
+    }));
+
   it("follows a new target", () =>
     withReplicas({ nodes: "12345", members: "123+45" }, async (fleet) => {
       const { members } = fleet.node("n1");

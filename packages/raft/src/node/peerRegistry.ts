@@ -342,14 +342,14 @@ export class PeerRegistry {
     const { lifecycle } = this.#log;
     if (lifecycle.kind !== "initialized") return undefined;
     const members = this.#view?.peers ?? membersOf(lifecycle.bootstrap.configuration);
-    const { clusterId } = lifecycle.bootstrap;
-    const unknownPeers = [...this.#hellos.values()].filter(
-      (hello) =>
-        hello.clusterId === clusterId &&
-        !this.isMember(hello.member) &&
-        !this.#disconnected.has(hello.member),
-    );
-    return [...members, ...unknownPeers.map(({ member, address }) => ({ id: member, address }))];
+    return [...members, ...this.unknownPeers()];
+  }
+
+  /** Returns the connected peers of this cluster that are not in the local configuration. */
+  unknownPeers(): readonly Member[] {
+    return [...this.#hellos.values()]
+      .filter(({ member }) => this.isUnknownPeer(member) && !this.#disconnected.has(member))
+      .map(({ member, address }) => ({ id: member, address }));
   }
 }
 

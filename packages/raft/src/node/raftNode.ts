@@ -150,7 +150,7 @@ export interface NodeStatus extends RaftStatus {
    * bootstrap or join, or it was removed.
    */
   readonly membership: "voter" | "learner" | "client" | "none";
-  /** The members that this node has found in an existing cluster. Empty once this node is initialized. */
+  /** The nodes of the cluster that this node has found, other than through its log. Empty while it knows a leader. */
   readonly discovered: readonly PeerAddress[];
   /** The number of voters that bootstrapped the cluster, or 0 if that number is unknown. */
   readonly initialVoters: number;

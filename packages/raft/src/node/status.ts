@@ -12,6 +12,7 @@ import {
   type MemberId,
   membersOf,
   newestConfiguration,
+  nodeIdOf,
   type Progress,
   type RaftState,
 } from "../core/index.ts";
@@ -112,7 +113,10 @@ function runningStatus<Result>(
     notReadyReason: notReadyReason(sources),
     warnings: warningsOf(sources, configuration, state.leader),
     membership: membershipIn(configuration, member),
-    discovered: [],
+    discovered:
+      state.leader === undefined
+        ? sources.peers.unknownPeers().map(({ id, address }) => ({ nodeId: nodeIdOf(id), address }))
+        : [],
     initialVoters: lifecycle.kind === "initialized" ? lifecycle.bootstrap.configuration.voters.length : 0,
     role: state.role,
     term: state.currentTerm,

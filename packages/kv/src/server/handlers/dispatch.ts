@@ -360,9 +360,9 @@ export function reportedMembers({
   configuredPeers,
 }: Pick<ReportSources, "status" | "address" | "configuredPeers">): ReportedMember[] {
   const own = nodeIdOf(status.member);
-  if (status.discovered.length > 0)
-    return status.discovered.map(({ nodeId, address }) => ({ id: nodeId, endpoint: address }));
   if (status.configuration === undefined) {
+    if (status.discovered.length > 0)
+      return status.discovered.map(({ nodeId, address }) => ({ id: nodeId, endpoint: address }));
     return Object.entries(configuredPeers).map(([id, endpoint]) => ({
       id,
       endpoint: id === own ? address : endpoint,
