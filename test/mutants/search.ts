@@ -28,11 +28,14 @@ export async function searchSeeds(mutant: Mutant, maxSeeds: number = 200): Promi
   let unexpected = "";
   try {
     for (const seed of new Set([recorded ?? 1, ...Array.from({ length: maxSeeds }, (_, at) => at + 1)])) {
-      const { schedule, violations } = await sim.simulate({ seed, layer, nodes, durationMs, profile });
-      if (violations[0] === undefined) continue;
-      const { invariant, message } = violations[0];
+      // The final checks call the mutated code, which may throw. That does not count as a kill.
+      const run = await sim.simulate({ seed, layer, nodes, durationMs, profile }).catch((error: unknown) => {
+        unexpected ||= `; unexpected: seed ${seed}: ${String(error)}`;
+      });
+      if (run?.violations[0] === undefined) continue;
+      const { invariant, message } = run.violations[0];
       const description = `seed ${seed}${seed === recorded ? "" : " (not recorded)"}: ${invariant}`;
-      if (as.includes(invariant)) return { schedule, description };
+      if (as.includes(invariant)) return { schedule: run.schedule, description };
       unexpected ||= `; unexpected: seed ${seed}: ${invariant}: ${message}`;
     }
     return { description: `SURVIVES ${maxSeeds} seeds${unexpected}` };
