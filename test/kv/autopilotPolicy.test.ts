@@ -122,12 +122,13 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
   const autopilot = new Autopilot(
     {
       node: {
+        readIndex: () => expect.unreachable(),
         status: () => status as unknown as NodeStatus,
         changeMembers: async (changes) => ({ index: made.push(...changes) as never, configuration }),
         transferLeadership: () => expect.fail("The leader is not stopping."),
       },
       host: { features: { offered: () => new Map(), used: () => new Map() } },
-      clock: { after: () => expect.fail("There is nothing to wait for.") },
+      clock: { nowMs: () => 0, after: () => expect.fail("There is nothing to wait for.") },
       logger: silentLogger,
     },
     { autopilot: settings, configuredPeers: {}, mayBootstrap: false, electionTimeoutMaxMs: 300 },

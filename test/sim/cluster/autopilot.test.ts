@@ -185,6 +185,23 @@ describe("autopilot", () => {
       await fleet.expectWrites("n1");
     }));
 
+  it.each([10, 100])(
+    "refuses a removal although a dead voter's last response arrives %i ms later",
+    (lateMs) =>
+      withReplicas({ nodes: "123" }, async (fleet, world) => {
+        await fleet.lead("n1");
+        await fleet.write("n1");
+        const cut = world.cut("n2", "n1");
+        await world.sleep(100);
+        world.crash("n2", { silent: true });
+        void world.sleep(lateMs).then(() => world.heal(cut));
+        await expect(fleet.node("n1").members.remove("n3")).rejects.toMatchObject({
+          code: "MEMBERSHIP_CHANGE_REJECTED",
+        });
+        await fleet.write("n1");
+      }),
+  );
+
   it("follows a new target", () =>
     withReplicas({ nodes: "12345", members: "123+45" }, async (fleet) => {
       const { members } = fleet.node("n1");

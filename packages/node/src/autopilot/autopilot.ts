@@ -36,9 +36,9 @@ import {
 } from "./policy.ts";
 
 export interface AutopilotPorts {
-  readonly node: Pick<RaftNode<unknown>, "status" | "changeMembers" | "transferLeadership">;
+  readonly node: Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers" | "transferLeadership">;
   readonly host: { readonly features: Pick<Features, "offered" | "used"> };
-  readonly clock: Pick<Clock, "after">;
+  readonly clock: Pick<Clock, "after" | "nowMs">;
   readonly logger: Pick<Logger, "debug" | "info">;
 }
 
@@ -67,6 +67,8 @@ interface Sample {
 type Traits = Partial<Pick<PeerStatus, "priority" | "features" | "isVolatile" | "isDiskLow">>;
 
 const pollsPerTimeout = 10;
+/** A peer that keeps sending late responses for this many election timeouts counts as alive on a slow link. */
+const confirmTimeouts = 3;
 /** Every plain client repeats its join request within this many checks. */
 const plainClientChecks = 7;
 
@@ -189,18 +191,22 @@ export class Autopilot {
    * considers a peer responsive even if it has just died. Raft could therefore accept a removal that leaves too few
    * live voters for a quorum.
    */
-  confirmPeers(): Promise<void> {
-    const { node } = this.#ports;
+  async confirmPeers(): Promise<void> {
+    const { node, clock } = this.#ports;
     const before = new Map(node.status().peers.map((peer) => [peer.member, peer.lastResponseMs]));
-    const isUnconfirmed = ({ member, lastResponseMs }: PeerStatus): boolean =>
-      lastResponseMs !== undefined && lastResponseMs === before.get(member);
-    return this.#waitUntil(() => !node.status().peers.some(isUnconfirmed));
+    // A response can arrive after its sender has died, but it cannot echo the token of a read that starts now.
+    await node.readIndex();
+    const newestToken = Math.max(...node.status().peers.map(({ readToken = 0 }) => readToken));
+    const isUnconfirmed = ({ member, lastResponseMs = -Infinity, readToken = 0 }: PeerStatus): boolean =>
+      clock.nowMs() - lastResponseMs < this.#options.electionTimeoutMaxMs &&
+      (lastResponseMs === before.get(member) || readToken < newestToken);
+    await this.#waitUntil(() => !node.status().peers.some(isUnconfirmed), confirmTimeouts);
   }
 
-  /** Waits for at most an election timeout. */
-  async #waitUntil(isDone: () => boolean): Promise<void> {
+  /** Waits for at most `timeouts` election timeouts. */
+  async #waitUntil(isDone: () => boolean, timeouts: number = 1): Promise<void> {
     const { clock } = this.#ports;
-    for (let polls = 0; polls <= pollsPerTimeout && !isDone(); polls += 1) {
+    for (let polls = 0; polls <= timeouts * pollsPerTimeout && !isDone(); polls += 1) {
       await sleep(clock, this.#options.electionTimeoutMaxMs / pollsPerTimeout);
     }
   }

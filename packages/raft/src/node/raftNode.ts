@@ -73,6 +73,8 @@ export interface PeerStatus {
   readonly priority: number | undefined;
   /** When the peer last responded in this term, on this node's monotonic clock. Known to the leader only. */
   readonly lastResponseMs: number | undefined;
+  /** The number of the latest round of reads that the peer has confirmed in this term. Known to the leader only. */
+  readonly readToken: number | undefined;
   /** The highest index that the peer has acknowledged as durable. Known to the leader only. */
   readonly matchIndex: Index | undefined;
   /** The replication mode. Known to the leader only. */

@@ -208,10 +208,11 @@ function peerStatuses<Result>(
 
 function progressStatus(
   progress: Progress | undefined,
-): Pick<PeerStatus, "lastResponseMs" | "matchIndex" | "mode" | "snapshot"> {
+): Pick<PeerStatus, "lastResponseMs" | "readToken" | "matchIndex" | "mode" | "snapshot"> {
   const upload = progress?.upload;
   return {
     lastResponseMs: Number.isFinite(progress?.lastResponseMs) ? progress?.lastResponseMs : undefined,
+    readToken: progress?.token,
     matchIndex: progress?.match,
     mode: progress?.mode,
     snapshot:
