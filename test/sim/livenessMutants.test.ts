@@ -1,7 +1,7 @@
 /** Proves that each liveness check can fail, by running the liveness scenarios on mutated sources. */
 
 import { describe, expect, it } from "vitest";
-import type { LivenessName } from "../../packages/sim/src/invariants/history.ts";
+import type { InvariantName } from "../../packages/sim/src/invariants/history.ts";
 import { loadSources } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
 import type * as scenarios from "./harness/livenessScenarios.ts";
@@ -9,7 +9,7 @@ import type * as scenarios from "./harness/livenessScenarios.ts";
 interface Broken extends Patch {
   readonly name: string;
   readonly scenario: (mutated: typeof scenarios) => Promise<scenarios.ScenarioResult>;
-  readonly as: LivenessName;
+  readonly as: InvariantName;
 }
 
 const core = "packages/raft/src/core";

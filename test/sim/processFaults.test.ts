@@ -7,6 +7,7 @@ import {
   leaderOf,
   operateFor,
   outcomeOf,
+  reach,
   verdict,
 } from "./harness/scenarios.ts";
 import * as sim from "./harness/simulator.ts";
@@ -214,6 +215,28 @@ describe("a node", () => {
     expect(leader.diskProfile.isFull).toBe(false);
     expect(leader.stopReason).toMatch(/STORAGE_FAILED.*ENOSPC/);
     expect(verdict(simulation)).toBe("nothing violated");
+  });
+
+  it("keeps running after a disk error that hits only a snapshot", async () => {
+    const options = { snapshotEntries: 1, snapshotGrowthPercent: 0 };
+    const simulation = await healthyCluster({
+      seed: 1,
+      nodes: 1,
+      layer: "raft",
+      noSnapshotShare: 1,
+      options,
+    });
+    const { history, nemesis, workload } = simulation;
+    const host = leaderOf(simulation);
+    await sim.runFor(simulation, 1_000);
+    history.onSnapshot = () => {
+      history.onSnapshot = undefined;
+      nemesis.inject({ kind: "diskError", node: host.name, forMs: Infinity });
+    };
+    void workload.write(host, 1_000);
+    await reach(simulation, () => host.diskProfile.hasSnapshotFailed);
+    await converge(simulation);
+    expect(host.starts).toBe(1);
   });
 
   it("may fail to start if its disk cannot delete a partial snapshot", async () => {

@@ -1,5 +1,5 @@
 import type { ProfileName } from "./faults/profile.ts";
-import type { InvariantName, LivenessName } from "./invariants/history.ts";
+import type { InvariantName } from "./invariants/history.ts";
 import type { Layer } from "./schedule/schedule.ts";
 
 /** A description of each invariant that the simulator checks. */
@@ -51,31 +51,20 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
     "a snapshot covers only committed entries, and restoring it gives the same state as applying those entries",
   "no false refusal": "a node with intact data restarts as a voter",
   "no unexpected stop": "a node exits only if an injected fault explains the exit",
-  "L1 stable leader": "the healthy set has a leader within 10 election timeouts and keeps it for 20 timeouts",
-  "L2 service": "every healthy node serves reads and writes within 20 election timeouts",
-  "L3 convergence": "healthy nodes have equal logs and states within 30 election timeouts",
-  "L4 no election storm":
-    "a node that is cut off in one direction does not depose the leader or keep raising its own term",
-  "L7 isolated leader steps down":
-    "a leader that cannot reach a quorum steps down within 2 election timeouts",
-  "L10 membership settles":
-    "the cluster leaves a joint configuration and promotes new members within 20 election timeouts",
-  "L11 idle catch-up":
-    "a follower that was down catches up within 20 election timeouts, even if there are no new writes",
-  "L13 no probing loop": "in an idle cluster, followers do not keep rejecting appends or receiving snapshots",
-  "L14 no busy loop": "an idle cluster sends little more than heartbeats, and virtual time advances",
-  "L15 nothing left pending": "in an idle cluster, no read, proposal or append stays in flight",
-  "L16 full restart": "after all healthy nodes restart at once, they serve again within 20 election timeouts",
-  "L17 lease failover":
-    "a dead client's lease passes to a waiter within one TTL, and live clients keep their leases",
-  "L18 autopilot settles":
-    "autopilot stops changing the voters, reaches its target, and gives every healthy node a place",
-  "L19 scale-down":
-    "the cluster serves after any members have stopped gracefully, one for each healthy spare",
-  "L20 hung disk": "a healthy spare replaces a voter whose disk hangs",
-  "L21 lost quorum reported":
+  "stable leader":
+    "the healed nodes elect a leader and keep it, and a leader that cannot reach a quorum steps down",
+  "membership settles":
+    "every membership change finishes, and autopilot reaches its target and gives every healed node a place",
+  convergence: "every healed node applies the leader's whole log, even if there are no new writes",
+  service: "every healed node serves reads and writes, also after restarts",
+  quiescence:
+    "an idle cluster sends little more than heartbeats and has no work in flight, and virtual time advances",
+  "lease failover": "a dead client's lease passes to a waiter, and live clients keep their leases",
+  "scale-down": "the cluster serves after any members have stopped gracefully, one for each healthy spare",
+  "hung disk": "a healthy spare replaces a voter whose disk hangs",
+  "lost quorum reported":
     "if a majority of the voters lost their data and a member survives, those voters stop with DATA_LOST",
-  "L22 slow links": "a large value is written and read over slow links, without an election",
+  "slow links": "a large value is written and read over slow links, without an election",
   liveness:
     "after all faults are healed, all work ends, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",
@@ -85,10 +74,6 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "callback succeeds": "the callback of virtualCluster ends in time and without an error",
   linearizability: "the client history is linearizable",
 };
-
-export const livenessNames: readonly LivenessName[] = Object.keys(invariants).filter(
-  (name): name is LivenessName => /^L\d/.test(name),
-);
 
 /** The coverage probes that the `swarm` profile reaches within 100 seeds on five full nodes. */
 const swarmProbes: readonly string[] = [

@@ -61,7 +61,7 @@ export async function runFor(
     if (scheduler.nowMs === atMs) {
       eventsAt += 1;
       if (eventsAt > maxEventsAtOnce) {
-        history.fail("L14 no busy loop", `more than ${maxEventsAtOnce} events ran without time advancing`);
+        history.fail("quiescence", `more than ${maxEventsAtOnce} events ran without time advancing`);
       }
     } else {
       atMs = scheduler.nowMs;

@@ -88,7 +88,7 @@ export const autopilot: readonly Mutant[] = [
     find: "leave || this.#ports.renew !== undefined",
     replace: "leave",
     killedBy: oneCluster,
-    search: { ...runs, as: ["L19 scale-down"] },
+    search: { ...runs, as: ["scale-down"] },
   },
   {
     ...common,
@@ -97,7 +97,7 @@ export const autopilot: readonly Mutant[] = [
     find: "?? voters.find(isStalled)",
     replace: "",
     killedBy: oneCluster,
-    search: { ...runs, as: ["L20 hung disk"] },
+    search: { ...runs, as: ["hung disk"] },
   },
   {
     ...common,

@@ -133,7 +133,7 @@ export const leases: readonly Mutant[] = [
     find: "  if (recordsEarly(tracker, session, ttlMs)) return nextRecordMs(sinceMs, lastMs);\n",
     replace: "",
     killedBy: "test/sim/leases/leaderChanges.test.ts",
-    search: { ...search, as: ["L17 lease failover"] },
+    search: { ...search, as: ["lease failover"] },
   },
   {
     id: "lease-timers-restart",

@@ -83,7 +83,7 @@ export const membership: readonly Mutant[] = [
     find: "if (isJoint(configuration)) appendConfiguration(state, leaderState, leaveJoint(configuration));",
     replace: "if (isJoint(configuration)) leaveJoint(configuration);",
     killedBy: changes,
-    search: { ...run, as: ["L10 membership settles", "liveness"] },
+    search: { ...run, as: ["membership settles", "liveness"] },
   },
   {
     id: "early-transfer",

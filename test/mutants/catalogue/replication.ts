@@ -155,7 +155,7 @@ export const replication: readonly Mutant[] = [
       ...threeNodes,
       profile: "network",
       overrides: { faults: { transfer: 1, lossyPath: 1 }, meanFaultGapMs: 200, meanOperationGapMs: 60 },
-      as: ["L2 service", "L3 convergence", "L11 idle catch-up", "liveness"],
+      as: ["service", "convergence", "liveness"],
     },
   },
   {
@@ -166,7 +166,7 @@ export const replication: readonly Mutant[] = [
     killedBy: "test/sim/cluster/slowLinks.test.ts",
     find: "onReceiving(state, event.from);",
     replace: "",
-    search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 2_000, as: ["L22 slow links"] },
+    search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 2_000, as: ["slow links"] },
   },
   {
     id: "client-ignores-bytes",
@@ -176,6 +176,6 @@ export const replication: readonly Mutant[] = [
     killedBy: "test/sim/cluster/slowLinks.test.ts",
     find: "progress: () => this.#recordActivity(),",
     replace: "",
-    search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 2_000, as: ["L22 slow links"] },
+    search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 2_000, as: ["slow links"] },
   },
 ];

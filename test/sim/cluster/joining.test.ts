@@ -91,7 +91,7 @@ describe("the simulator", () => {
 
   it.each([
     ["n1", []],
-    ["n2", ["L1 stable leader"]],
+    ["n2", ["stable leader"]],
   ])("accepts a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
     const simulation = idleCluster({ seed: 1, nodes: 3, layer: "raft" });
     const { cluster, history, world } = simulation;

@@ -16,6 +16,9 @@ export interface ScenarioResult {
  */
 const deposedMs = 900;
 
+/** Ten election timeouts. A split vote has a probability of at most 1/4, so ten in a row are very unlikely. */
+const withinMs = 3_000;
+
 type Path = readonly [from: SimulatedHost, to: SimulatedHost];
 
 async function startCluster(nodes: number, layer: Layer) {
@@ -37,7 +40,7 @@ async function cutAndCheck(
   for (const [from, to] of cuts) world.network.cut(from.name, to.name);
   const names = core.map(({ name }) => name);
   await sim.runFor(simulation, settleMs);
-  await sim.checkHealthySet(simulation, sim.healthySetOf(simulation, names));
+  await sim.checkHealthySet(simulation, { ...sim.healthySetOf(simulation, names), withinMs });
   return { simulation, elections: () => history.leaders.size - before };
 }
 
@@ -95,10 +98,18 @@ export async function meshWithTails(layer: Layer): Promise<ScenarioResult> {
 }
 
 /** The leader can only send, or only receive. */
-export async function halfLeader(layer: Layer, can: "send" | "hear"): Promise<ScenarioResult> {
+export async function halfLeader(
+  layer: Layer,
+  can: "send" | "hear",
+): Promise<ScenarioResult & { readonly stepsDown: boolean }> {
   const { simulation, leader, others } = await startCluster(5, layer);
   const cuts = others.map((host): Path => (can === "send" ? [host, leader] : [leader, host]));
-  return cutAndCheck(simulation, cuts, others);
+  let stepsDown = false;
+  // Check after two election timeouts.
+  simulation.world.scheduler.schedule(600, undefined, () => {
+    stepsDown = leader.member?.state?.role !== "leader";
+  });
+  return { ...(await cutAndCheck(simulation, cuts, others)), stepsDown };
 }
 
 /** The leader is outside the healthy set, and its disk stalls while no write is in flight. */
@@ -110,12 +121,13 @@ export async function hungLeaderOutside(
   return { ...(await cutAndCheck(simulation, [], others)), old: leader };
 }
 
-/** A healthy leader outside the healthy set transfers leadership during the check. */
-export async function transferringLeaderOutside(layer: Layer): Promise<ScenarioResult> {
-  const { simulation, leader, others } = await startCluster(5, layer);
+/** Each leader transfers leadership after two seconds. */
+export async function restlessLeaders(layer: Layer): Promise<ScenarioResult> {
+  const { simulation } = await startCluster(3, layer);
   const { cluster, world } = simulation;
-  world.scheduler.schedule(3_000, undefined, () => cluster.transfer(leader, undefined));
-  return cutAndCheck(simulation, [], others);
+  for (const delayMs of [2_000, 4_000, 6_000])
+    world.scheduler.schedule(delayMs, undefined, () => cluster.transfer(leaderOf(simulation), undefined));
+  return cutAndCheck(simulation, [], cluster.hosts);
 }
 
 /** A star in which only the center, a follower, reaches a quorum (Omni-Paxos, "quorum loss"). */
@@ -157,7 +169,7 @@ export async function outdatedVoter(layer: Layer): Promise<ScenarioResult> {
 /** Restarts all nodes at once, or one follower. */
 export async function restarted(layer: Layer, who: "all" | "one"): Promise<ScenarioResult> {
   const { simulation } = await startCluster(3, layer);
-  const core = sim.healthySetOf(simulation, ["n1", "n2", "n3"]);
+  const core = { ...sim.allNodes(simulation), withinMs };
   const before = simulation.history.leaders.size;
   if (who === "all") await sim.restartAll(simulation, core, true);
   else await sim.restartOne(simulation, core, sim.createRandom(1, "who"), false);
@@ -170,11 +182,33 @@ export async function undisturbed(layer: Layer): Promise<ScenarioResult> {
   return cutAndCheck(simulation, [], simulation.cluster.hosts);
 }
 
-/** One lease client dies. There are no other faults. */
-export async function leasesPassedOn(): Promise<ScenarioResult> {
+/**
+ * One lease client dies, under a leader whose clock runs at `clockRate`. `lateMs` is the time by which the failover
+ * exceeded the client's TTL.
+ */
+export async function leasesPassedOn(clockRate = 1): Promise<ScenarioResult & { readonly lateMs: number }> {
   const simulation = await healthyCluster({ seed: 3, nodes: 3, layer: "store", leaseClients: 2 });
-  const core = sim.healthySetOf(simulation, ["n1", "n2", "n3"]);
-  const before = simulation.history.leaders.size;
-  await sim.checkLeases(simulation, core, sim.createRandom(1, "leases"));
-  return { simulation, elections: () => simulation.history.leaders.size - before };
+  const { history, workload, world } = simulation;
+  const leader = leaderOf(simulation);
+  leader.setClockRate(clockRate);
+  const leases = workload.leases!;
+  // The check takes the live holder, the holder that dies and the waiter, in this order.
+  const [living, waiting] = [leases.candidate(), leases.candidate()];
+  let dying = leases.candidate();
+  while (dying.ttlMs < 4_000) dying = leases.candidate();
+  const clients = [living, dying, waiting];
+  leases.candidate = () => clients.shift()!;
+  const [before, startMs] = [history.leaders.size, world.scheduler.nowMs];
+  let lateMs = Infinity;
+  const sample = (): void => {
+    if (waiting.isHolder) lateMs = world.scheduler.nowMs - startMs - dying.ttlMs;
+    else world.scheduler.schedule(10, undefined, sample);
+  };
+  sample();
+  // The holder loses power, so no witness sees it die. The leader then stays.
+  const choices = [true, false];
+  const random = { ...world.random("leases"), happens: () => choices.shift()! };
+  const followers = ["n1", "n2", "n3"].filter((name) => name !== leader.name);
+  await sim.checkLeases(simulation, sim.healthySetOf(simulation, followers), random);
+  return { simulation, lateMs, elections: () => history.leaders.size - before };
 }

@@ -1,6 +1,6 @@
 /** Steps for tests of the simulator's own workloads, checkers and injectors, and of the bare Raft layer. */
 
-import { haveLeader } from "../../../packages/sim/src/liveness/progress.ts";
+import { haveLeader } from "../../../packages/sim/src/liveness/pending.ts";
 import type { SimulatedHost, Simulation } from "./simulator.ts";
 import * as sim from "./simulator.ts";
 
@@ -27,6 +27,38 @@ export async function healthyCluster(options: ClusterOptions): Promise<Simulatio
     haveLeader(simulation, cluster.up()),
   );
   return simulation;
+}
+
+export const autopilot = {
+  listed: 3,
+  aloneForMs: 0,
+  maxSpares: 2,
+  deadAfterMs: 1_500,
+  replaceAfterMs: 300,
+  stableAfterMs: 300,
+};
+
+/** Starts the voters n1 to n3 under autopilot, and waits until the other nodes are spares. */
+export async function autopilotCluster(nodes: number): Promise<Simulation> {
+  const simulation = idleCluster({ seed: 1, nodes, layer: "store", autopilot });
+  await converge(simulation);
+  return simulation;
+}
+
+/** Runs until the condition holds. Throws if the script does not get there. */
+export async function reach(
+  simulation: Simulation,
+  condition: () => boolean,
+  withinMs = 20_000,
+): Promise<void> {
+  if (!(await sim.runFor(simulation, withinMs, condition)))
+    throw new Error(`Did not reach ${condition} within ${withinMs} ms: ${verdict(simulation)}`);
+}
+
+/** Transfers leadership to `host`, and waits until it has committed an entry. */
+export async function makeLeader(simulation: Simulation, host: SimulatedHost): Promise<void> {
+  simulation.cluster.transfer(leaderOf(simulation), host.name);
+  await reach(simulation, () => simulation.cluster.leader() === host && haveLeader(simulation, []));
 }
 
 export function leaderOf({ cluster }: Simulation): SimulatedHost {

@@ -3,11 +3,18 @@ export * from "@quorate/sim";
 export { SimulatedCluster } from "../../../packages/sim/src/cluster/cluster.ts";
 export { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
 export type { History } from "../../../packages/sim/src/invariants/history.ts";
-export { checkHealthySet } from "../../../packages/sim/src/liveness/checks.ts";
+export { checkAutopilot } from "../../../packages/sim/src/liveness/autopilot.ts";
+export { checkHealthySet, checkSettled } from "../../../packages/sim/src/liveness/checks.ts";
 export { checkConvergence } from "../../../packages/sim/src/liveness/convergence.ts";
-export { chooseHealthySet, healthySetOf } from "../../../packages/sim/src/liveness/healthySet.ts";
+export { allNodes, healthySetOf } from "../../../packages/sim/src/liveness/healthySet.ts";
 export { checkLeases } from "../../../packages/sim/src/liveness/leases.ts";
-export { checkLiveness, healSet } from "../../../packages/sim/src/liveness/liveness.ts";
+export {
+  checkLiveness,
+  chooseHealthySet,
+  completeSet,
+  healSet,
+} from "../../../packages/sim/src/liveness/liveness.ts";
+export { checkLoss } from "../../../packages/sim/src/liveness/loss.ts";
 export { restartAll, restartOne } from "../../../packages/sim/src/liveness/restarts.ts";
 export { healthyLink } from "../../../packages/sim/src/network/paths.ts";
 export { openSimulation, runFor, type Simulation } from "../../../packages/sim/src/simulation.ts";

@@ -49,21 +49,6 @@ function suffer(fault: Fault, changes?: Partial<AutopilotProfile>): Promise<Simu
   return run({ seed: 1, nodes: 5, durationMs: 8_000, faults: [{ atMs: 4_000, fault }] }, changes);
 }
 
-it.each([3, 4, 10])(
-  "expects no stable leader while the voters wait for a spare before they stop (seed %d)",
-  async (seed) => {
-    await run({
-      seed,
-      nodes: 4,
-      durationMs: 4_200,
-      faults: [
-        { atMs: 4_000, fault: { kind: "hangingDisk", node: "n4", forMs: 60_000 } },
-        { atMs: 4_000, fault: { kind: "scaleDown", nodes: ["n1", "n2", "n3"], gapMs: 0, forMs: 100 } },
-      ],
-    });
-  },
-);
-
 const replacement = { silent: false, unreachableMs: 0, isolatedMs: 0, forMs: 1_000 };
 
 describe("a second cluster", { timeout: 120_000 }, () => {

@@ -62,7 +62,7 @@ export type InvariantName =
   | "snapshot equivalence"
   | "no false refusal"
   | "no unexpected stop"
-  | LivenessName
+  | (typeof livenessNames)[number]
   | "liveness"
   | "determinism"
   | "machine invariant"
@@ -71,28 +71,19 @@ export type InvariantName =
   | "callback succeeds"
   | "linearizability";
 
-/**
- * Liveness properties that the healed nodes must meet while other nodes stay faulty. Each property keeps its number
- * permanently, so the numbering has gaps.
- */
-export type LivenessName =
-  | "L1 stable leader"
-  | "L2 service"
-  | "L3 convergence"
-  | "L4 no election storm"
-  | "L7 isolated leader steps down"
-  | "L10 membership settles"
-  | "L11 idle catch-up"
-  | "L13 no probing loop"
-  | "L14 no busy loop"
-  | "L15 nothing left pending"
-  | "L16 full restart"
-  | "L17 lease failover"
-  | "L18 autopilot settles"
-  | "L19 scale-down"
-  | "L20 hung disk"
-  | "L21 lost quorum reported"
-  | "L22 slow links";
+/** The liveness properties, which the simulator checks after it has healed some or all nodes. */
+export const livenessNames = [
+  "stable leader",
+  "membership settles",
+  "convergence",
+  "service",
+  "quiescence",
+  "lease failover",
+  "scale-down",
+  "hung disk",
+  "lost quorum reported",
+  "slow links",
+] as const;
 
 export interface Violation {
   readonly invariant: InvariantName;

@@ -2,82 +2,67 @@
  * The convergence phase is the liveness check with all nodes healed. Only nodes whose data was destroyed are exempt.
  * The phase then checks what holds only if no fault remains: the final state, the watches and the removed nodes.
  */
-import { configurationOf, isMember } from "@quorate/raft";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { isDismissed, isRemoved } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
-import { runFor, type Simulation } from "../simulation.ts";
-import { checkAgreement, checkLeader, checkService } from "./checks.ts";
-import { boundMs, intactHosts } from "./progress.ts";
+import type { Simulation } from "../simulation.ts";
+import { checkService, checkSettled } from "./checks.ts";
+import { Deadline } from "./deadline.ts";
+import { isExcused } from "./excuses.ts";
+import { allNodes } from "./healthySet.ts";
+import { intactHosts, type Pending } from "./pending.ts";
 
-const operationsEach = 3;
-
-export async function checkConvergence(simulation: Simulation): Promise<void> {
-  const { cluster, nemesis, workload, world } = simulation;
+export function healAll({ nemesis, world }: Simulation): void {
   nemesis.end();
   world.paths.link = healthyLink;
   world.trace.note("##", "everything is healed");
-  const all = { hosts: cluster.hosts, outside: [] };
-  if (!(await checkLeader(simulation, all))) return;
-  const hosts = intactHosts(simulation, cluster.hosts);
-  for (const host of hosts) checkPresence(simulation, host);
-  if (!(await checkService(simulation, all, operationsEach))) return;
-  await checkWorkloads(simulation);
-  if (!(await checkAgreement(simulation, all, "replica equality", 30))) return;
-  if (hosts[0] !== undefined) workload.checkFinalState(hosts[0]);
-  simulation.history.probe("checked convergence");
-  await checkWatches(simulation);
-  await checkRemovedNodesStop(simulation, hosts);
 }
 
-/**
- * Checks that removed nodes stop. A node learns of its removal from a current member, so the check applies only if the
- * node's configuration lists such a member.
- */
-async function checkRemovedNodesStop(
-  simulation: Simulation,
-  members: readonly SimulatedHost[],
-): Promise<void> {
-  const { cluster, history } = simulation;
-  const mustStop = (host: SimulatedHost): boolean => {
-    const log = host.member?.state?.log;
-    if (log === undefined || !isRemoved(cluster, host)) return false;
-    if (host.autopilot !== undefined && !isDismissed(cluster, host)) return false;
-    return members.some(
-      ({ member }) => member !== undefined && isMember(configurationOf(log), member.member),
-    );
-  };
-  const removed = cluster.detectsRemoval ? cluster.hosts.filter(mustStop) : [];
-  if (removed.length === 0) return;
-  const withinMs = boundMs(simulation, 40);
-  await runFor(simulation, withinMs, () => !removed.some(({ isUp }) => isUp));
-  const running = removed.find(mustStop);
-  if (running === undefined || history.violations.length > 0) return;
-  history.fail("liveness", `${running.name} was removed but is still running after ${withinMs} ms`);
+export async function checkConvergence(simulation: Simulation): Promise<boolean> {
+  const { history, workload } = simulation;
+  const all = allNodes(simulation);
+  healAll(simulation);
+  if (!(await checkSettled(simulation, all))) return false;
+  for (const host of intactHosts(simulation, all.hosts)) checkPresence(simulation, host);
+  const hasConverged =
+    (await checkService(simulation, all, { each: 3 })) &&
+    (await checkWorkloads(simulation)) &&
+    (await checkSettled(simulation, all));
+  if (!hasConverged) return false;
+  const [first] = intactHosts(simulation, all.hosts);
+  if (first !== undefined) workload.checkFinalState(first);
+  history.probe("checked convergence");
+  return new Deadline(simulation, all).waitFor(() => pendingWatches(simulation) ?? pendingStop(simulation));
 }
 
 /** Checks that the queue drains, and that keys, etcd leases and the sessions of removed users expire. */
-async function checkWorkloads(simulation: Simulation): Promise<void> {
-  const { history, workload } = simulation;
-  const unfinished = workload.finish?.() ?? new Set();
-  const withinMs = boundMs(simulation, 40);
-  if ((await runFor(simulation, withinMs, () => unfinished.size === 0)) || history.violations.length > 0)
-    return;
-  history.fail(
-    "liveness",
-    `these workloads have not finished after ${withinMs} ms: ${[...unfinished].join(", ")}`,
-  );
+function checkWorkloads(simulation: Simulation): Promise<boolean> {
+  const unfinished = simulation.workload.finish?.() ?? new Set();
+  return new Deadline(simulation, allNodes(simulation)).waitFor(() => {
+    const [name] = unfinished;
+    return name && { invariant: "liveness", message: `the workload ${name} has not finished` };
+  });
 }
 
-/** Checks that every watch reconnects and catches up. */
-async function checkWatches(simulation: Simulation): Promise<void> {
-  const { history, workload } = simulation;
-  if (history.violations.length > 0 || workload.incompleteWatches === undefined) return;
-  const withinMs = boundMs(simulation, 40);
-  if (await runFor(simulation, withinMs, () => workload.incompleteWatches?.() === undefined)) return;
-  if (history.violations.length > 0) return;
-  const message = `watches are missing events ${withinMs} ms after convergence: ${workload.incompleteWatches?.()}`;
-  history.fail("complete watches", message);
+/** Every watch must reconnect and catch up. */
+function pendingWatches({ workload }: Simulation): Pending | undefined {
+  const watches = workload.incompleteWatches?.();
+  if (watches === undefined) return undefined;
+  return { invariant: "complete watches", message: `watches are missing events: ${watches}` };
+}
+
+/** A node that an operator has removed must stop. */
+function pendingStop(simulation: Simulation): Pending | undefined {
+  const { cluster } = simulation;
+  if (!cluster.detectsRemoval) return undefined;
+  const running = cluster.hosts.find(
+    (host) =>
+      host.isUp &&
+      isRemoved(cluster, host) &&
+      (host.autopilot === undefined || isDismissed(cluster, host)) &&
+      !isExcused(simulation, "unknown removal", host, intactHosts(simulation, cluster.hosts)),
+  );
+  return running && { invariant: "liveness", message: `${running.name} was removed but is still running` };
 }
 
 function checkPresence({ history }: Simulation, host: SimulatedHost): void {

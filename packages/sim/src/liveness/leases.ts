@@ -1,44 +1,73 @@
-/**
- * Liveness property L17: among the healed nodes (the healthy set), a dead client's lease passes to a waiter within one
- * TTL, and a live client keeps its lease. The check uses three new clients: a live holder, a holder that dies, and a
- * waiter.
- */
-import type { SimulatedHost } from "../cluster/host.ts";
+/** In the healthy set, a dead client's lease passes to a waiter, and a live client keeps its lease. */
 import { runFor, type Simulation } from "../simulation.ts";
 import type { LeaseCandidate } from "../workload/leaseCandidate.ts";
 import type { LeaseLiveness } from "../workload/workload.ts";
 import type { DeterministicRandom } from "../world/random.ts";
-import { failNoProgress } from "./checks.ts";
+import { Deadline, failUnlessExcused, timeoutsMs } from "./deadline.ts";
 import { canSpare, type HealthySet } from "./healthySet.ts";
-import { boundMs, haveLeader, intactHosts, timeoutsMs } from "./progress.ts";
+import { haveLeader, intactHosts } from "./pending.ts";
 
-const invariant = "L17 lease failover";
-
-/**
- * Returns the factor that extends deadlines. It allows for the clock drift that a healed leader can still have (5%),
- * plus the drift that leases tolerate (2%). A leader outside the healthy set may measure the TTL on a slower clock.
- */
-function slowerClocks({ cluster }: Simulation): number {
-  return Math.max(1.07, 1.02 / (cluster.leader()?.clockRate ?? 1));
-}
+const invariant = "lease failover";
 
 export async function checkLeases(
   simulation: Simulation,
   healthy: HealthySet,
   random: DeterministicRandom,
 ): Promise<void> {
-  const { history, workload } = simulation;
-  const { leases } = workload;
+  const { leases } = simulation.workload;
   if (leases?.isEnabled !== true) return;
-  const hosts = intactHosts(simulation, healthy.hosts);
-  // Wait for a leader, because an election may still be in progress after a restart. If no leader is elected, an
-  // earlier check has already recorded that the set has no quorum.
-  if (!(await runFor(simulation, boundMs(simulation, 10), () => haveLeader(simulation, hosts)))) return;
-  if (!(await checkOrphanedLeases(simulation, healthy, hosts, leases))) return;
-  await checkPassingOn(simulation, healthy, leases, random);
-  if (history.violations.length > 0) return;
-  history.probe("lease failover in the healthy set");
+  if (!(await checkOrphanedLeases(simulation, healthy, leases))) return;
+  if (!(await checkPassingOn(simulation, healthy, leases, random))) return;
+  simulation.history.probe("lease failover in the healthy set");
   if (random.happens(0.5)) await checkShortTerms(simulation, healthy, leases.candidate(), random);
+}
+
+/** Checks that the clients that left during the fault injection no longer hold any lease. */
+function checkOrphanedLeases(
+  simulation: Simulation,
+  healthy: HealthySet,
+  leases: LeaseLiveness,
+): Promise<boolean> {
+  return new Deadline(simulation, healthy).waitFor(() => {
+    const message = haveLeader(simulation, []) ? leases.leftOver() : "there is no leader";
+    return message === undefined ? undefined : { invariant, message };
+  });
+}
+
+/** Uses three new clients: a live holder, a holder that dies, and a waiter. */
+async function checkPassingOn(
+  simulation: Simulation,
+  healthy: HealthySet,
+  leases: LeaseLiveness,
+  random: DeterministicRandom,
+): Promise<boolean> {
+  const [living, dying, waiting] = [leases.candidate(), leases.candidate(), leases.candidate()];
+  const deadline = new Deadline(simulation, healthy);
+  living.request("kept", deadline.withinMs);
+  dying.request("passed on", deadline.withinMs);
+  if (
+    !(await deadline.until(() => living.isHolder && dying.isHolder, invariant, "a free lease is not granted"))
+  )
+    return false;
+  waiting.request("passed on", deadline.withinMs);
+  if (!(await deadline.until(() => waiting.isQueued("passed on"), invariant, "a waiter is not queued")))
+    return false;
+  dying.crash(random.happens(0.5));
+  if (!(await deadline.until(() => waiting.isHolder, invariant, "a dead holder's lease is not passed on")))
+    return false;
+  // If the cluster ignores the renewals of the live holders, their leases expire during this time.
+  await runFor(simulation, 1.1 * living.ttlMs);
+  const loser = [living, waiting].find(({ loss }) => loss !== undefined);
+  if (loser !== undefined)
+    return failUnlessExcused(
+      simulation,
+      healthy,
+      invariant,
+      `live client ${loser.name} lost its lease: ${loser.loss}`,
+    );
+  living.leave();
+  waiting.leave();
+  return simulation.history.violations.length === 0;
 }
 
 /**
@@ -51,22 +80,18 @@ async function checkShortTerms(
   holder: LeaseCandidate,
   random: DeterministicRandom,
 ): Promise<void> {
-  const { cluster, history } = simulation;
+  const { cluster } = simulation;
   const name = "short terms";
-  const maxTerms = 10;
   const termMs = Math.ceil(timeoutsMs(simulation, 3));
-  const timeoutMs = boundMs(simulation, 20);
-  const hosts = intactHosts(simulation, healthy.hosts);
-  holder.request(name, timeoutMs, 4 * termMs);
-  if (!(await runFor(simulation, timeoutMs, () => holder.isHolder))) {
-    failNoProgress(simulation, healthy, invariant, `did not grant a free lease within ${timeoutMs} ms`);
-    return;
-  }
+  const deadline = new Deadline(simulation, healthy);
+  holder.request(name, deadline.withinMs, 4 * termMs);
+  if (!(await deadline.until(() => holder.isHolder, invariant, "a free lease is not granted"))) return;
   holder.crash(random.happens(0.5));
-  for (let terms = 0; terms < maxTerms; terms += 1) {
-    await runFor(simulation, timeoutMs, () => haveLeader(simulation, hosts));
+  while (deadline.leftMs > 0) {
+    const hosts = intactHosts(simulation, healthy.hosts);
+    await runFor(simulation, deadline.leftMs, () => haveLeader(simulation, intactHosts(simulation, hosts)));
     await runFor(simulation, termMs);
-    if (holder.hasExpired(name) || history.violations.length > 0) return;
+    if (holder.hasExpired(name)) return;
     const leader = cluster.leader();
     if (leader === undefined) continue;
     const others = hosts.filter((host) => host !== leader);
@@ -75,96 +100,8 @@ async function checkShortTerms(
       cluster.start(leader);
     } else if (others.length > 0) cluster.transfer(leader, random.pick(others).name);
   }
-  failNoProgress(
-    simulation,
-    healthy,
+  deadline.miss({
     invariant,
-    `did not expire dead holder ${holder.name} in ${maxTerms} Raft terms that each lasted a quarter of the TTL`,
-  );
-}
-
-/** Checks that the clients that left during the fault injection no longer hold any lease. */
-async function checkOrphanedLeases(
-  simulation: Simulation,
-  healthy: HealthySet,
-  hosts: readonly SimulatedHost[],
-  leases: LeaseLiveness,
-): Promise<boolean> {
-  const withinMs = slowerClocks(simulation) * leases.longestTtlMs + timeoutsMs(simulation, 10);
-  const isDone = (): boolean => haveLeader(simulation, hosts) && leases.leftOver() === undefined;
-  if (await runFor(simulation, withinMs, isDone)) return true;
-  failNoProgress(
-    simulation,
-    healthy,
-    invariant,
-    `has had a leader for ${withinMs} ms, but ${leases.leftOver()}`,
-  );
-  return false;
-}
-
-async function checkPassingOn(
-  simulation: Simulation,
-  healthy: HealthySet,
-  leases: LeaseLiveness,
-  random: DeterministicRandom,
-): Promise<void> {
-  const { history, world } = simulation;
-  const [living, dying, waiting] = [leases.candidate(), leases.candidate(), leases.candidate()];
-  const timeoutMs = boundMs(simulation, 20);
-  const waitFor = async (message: string, condition: () => boolean): Promise<boolean> => {
-    if (await runFor(simulation, timeoutMs, condition)) return true;
-    failNoProgress(simulation, healthy, invariant, `${message} within ${timeoutMs} ms`);
-    return false;
-  };
-  living.request("kept", timeoutMs);
-  dying.request("passed on", timeoutMs);
-  const areHeld = (): boolean => living.isHolder && dying.isHolder;
-  if (!(await waitFor("did not grant a free lease", areHeld))) return;
-  waiting.request("passed on", 3 * timeoutMs);
-  if (!(await waitFor("did not queue a waiter", () => waiting.isQueued("passed on")))) return;
-  const elections = history.leaders.size;
-  const diedMs = world.scheduler.nowMs;
-  dying.crash(random.happens(0.5));
-  // Allow one TTL per leader. A new leader restarts each session's expiry timer. The restarted timer runs for the full
-  // TTL, minus any idle time that earlier leaders recorded in the log.
-  const boundNowMs = (): number =>
-    (1 + history.leaders.size - elections) *
-    (slowerClocks(simulation) * dying.ttlMs + timeoutsMs(simulation, 3));
-  const elapsedMs = (): number => world.scheduler.nowMs - diedMs;
-  while (elapsedMs() < boundNowMs()) {
-    const leftMs = boundNowMs() - elapsedMs();
-    if (await runFor(simulation, leftMs, () => waiting.isHolder)) break;
-    if (history.violations.length > 0) return;
-  }
-  const passedMs = elapsedMs();
-  // Wait for a full TTL. If the cluster ignores the live holder's renewals, its lease expires during this time.
-  await runFor(simulation, slowerClocks(simulation) * living.ttlMs);
-  checkHolders(simulation, healthy, { living, waiting }, passedMs);
-}
-
-function checkHolders(
-  simulation: Simulation,
-  healthy: HealthySet,
-  { living, waiting }: { readonly living: LeaseCandidate; readonly waiting: LeaseCandidate },
-  elapsedMs: number,
-): void {
-  if (!waiting.isHolder) {
-    const ms = Math.round(elapsedMs);
-    failNoProgress(
-      simulation,
-      healthy,
-      invariant,
-      `has not passed a lease on to ${waiting.name}, although the lease's holder died ${ms} ms ago`,
-    );
-  }
-  if (living.loss !== undefined) {
-    failNoProgress(
-      simulation,
-      healthy,
-      invariant,
-      `took a lease from live client ${living.name}: ${living.loss}`,
-    );
-  }
-  living.leave();
-  waiting.leave();
+    message: `dead holder ${holder.name} outlives Raft terms of a quarter of its TTL`,
+  });
 }

@@ -1,9 +1,13 @@
+import type { SimulatedHost } from "../cluster/host.ts";
+import { areQuorum, joiningHosts, quorumSize } from "../cluster/membership.ts";
 import { healthyLink } from "../network/paths.ts";
 import type { Simulation } from "../simulation.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 import { checkAutopilot } from "./autopilot.ts";
-import { checkHealthySet, namesOf } from "./checks.ts";
+import { checkHealthySet } from "./checks.ts";
 import { checkConvergence } from "./convergence.ts";
-import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
+import { isExcused } from "./excuses.ts";
+import { allNodes, type HealthySet, healthySetOf, isRunning, namesOf } from "./healthySet.ts";
 import { checkLeases } from "./leases.ts";
 import { checkRestart } from "./restarts.ts";
 import { checkSlowLinks } from "./slowLinks.ts";
@@ -17,16 +21,43 @@ export async function checkLiveness(simulation: Simulation): Promise<void> {
   const random = world.random("liveness");
   const healthy = chooseHealthySet(simulation, random);
   healSet(simulation, healthy);
-  await checkHealthySet(simulation, healthy);
-  if (history.violations.length === 0) await checkRestart(simulation, healthy, random);
-  if (history.violations.length === 0) await checkLeases(simulation, healthy, world.random("lease liveness"));
-  if (history.violations.length === 0) await checkConvergence(simulation);
-  if (history.violations.length > 0) return;
+  if ((await checkHealthySet(simulation, healthy)) && (await checkRestart(simulation, healthy, random)))
+    await checkLeases(simulation, healthy, world.random("lease liveness"));
+  if (history.violations.length > 0 || !(await checkConvergence(simulation))) return;
   // Each of these checks leaves the cluster faulty.
   const { profile, workload } = simulation;
   const hasSlowLinks = profile.faults.slowLink !== undefined && workload.leases !== undefined;
   if (hasSlowLinks && !profile.replacements?.length && random.happens(0.3)) await checkSlowLinks(simulation);
-  else await checkAutopilot(simulation, random);
+  else await checkAutopilot(simulation, allNodes(simulation), random);
+}
+
+/** Chooses a random set that contains a quorum of intact nodes. The set can include all nodes. */
+export function chooseHealthySet(simulation: Simulation, random: DeterministicRandom): HealthySet {
+  const { cluster } = simulation;
+  const { hosts } = cluster;
+  const mixed = random.shuffled(hosts);
+  const chosen = new Set(mixed.slice(0, random.between(quorumSize(cluster), hosts.length)));
+  for (const host of mixed) {
+    if (areQuorum(cluster, (one) => chosen.has(one) && one.damage === "none")) break;
+    if (host.damage === "none") chosen.add(host);
+  }
+  // Include the joining nodes. The leader will promote them, and then needs them for its quorum.
+  for (const host of joiningHosts(cluster)) chosen.add(host);
+  return completeSet(simulation, [...chosen]);
+}
+
+/** Returns the set of `chosen` and the nodes on which they may depend. */
+export function completeSet(simulation: Simulation, chosen: readonly SimulatedHost[]): HealthySet {
+  const healthy = healthySetOf(
+    simulation,
+    chosen.map(({ name }) => name),
+  );
+  const needed = healthy.outside.find(
+    (host) =>
+      isExcused(simulation, "unfinished bootstrap") ||
+      isExcused(simulation, "partly connected leader", host, chosen),
+  );
+  return needed === undefined ? healthy : completeSet(simulation, [...chosen, needed]);
 }
 
 /**

@@ -6,17 +6,20 @@
 import { nodeIdOf } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
-import { areQuorum, belongs } from "../cluster/membership.ts";
-import { healthyLink } from "../network/paths.ts";
+import { areQuorum } from "../cluster/membership.ts";
 import { runFor, type Simulation } from "../simulation.ts";
 import { StoreWorkload } from "../workload/kv/clients.ts";
-import { boundMs, describeCluster, isSettled } from "./progress.ts";
+import { healAll } from "./convergence.ts";
+import { Deadline, describeCluster } from "./deadline.ts";
+import { isExcused } from "./excuses.ts";
+import { allNodes } from "./healthySet.ts";
+import { isSettled } from "./pending.ts";
 
 /** How long the faults that are already in effect may last. New hosts start during this time. */
 const faultsLastMs = 8_000;
 
 export async function checkLoss(simulation: Simulation): Promise<void> {
-  const { cluster, history, nemesis, workload, world } = simulation;
+  const { cluster, history, workload, world } = simulation;
   history.probe("cluster lost");
   world.trace.note("##", "the cluster may be lost, so its clients are paused");
   // The oracles describe only the first cluster. `checkReplacements` covers clients that outlive their cluster.
@@ -27,18 +30,16 @@ export async function checkLoss(simulation: Simulation): Promise<void> {
   const hasSecond = (): boolean => history.clusterIds.length > 1;
   await runFor(stage, faultsLastMs, hasSecond);
   if (history.violations.length > 0) return;
-  nemesis.end();
-  world.paths.link = healthyLink;
-  world.trace.note("##", "everything is healed");
-  const withinMs = boundMs(simulation, 40);
+  healAll(simulation);
+  const { withinMs } = new Deadline(simulation, allNodes(simulation));
   const continues = (): boolean => areQuorum(cluster, () => true) && isSettled(simulation, cluster);
   const hasEnded = await runFor(stage, withinMs, () => hasSecond() || continues() || isReported(cluster));
   if (history.violations.length > 0 || !(workload instanceof StoreWorkload)) return;
   if (hasSecond()) await checkTokens(simulation, workload);
   else if (hasEnded) history.probe(continues() ? "cluster survived a loss" : "lost quorum reported");
-  else if (mustReport(cluster)) {
+  else if (!isExcused(simulation, "unknown loss", wipedVoters(cluster))) {
     history.fail(
-      "L21 lost quorum reported",
+      "lost quorum reported",
       `a wiped voter has not stopped with DATA_LOST after ${withinMs} ms: ${describeCluster(simulation)}`,
     );
   }
@@ -58,23 +59,11 @@ function isReported(cluster: SimulatedCluster): boolean {
   return wiped.length > 0 && wiped.every(({ stopReason }) => stopReason?.startsWith("DATA_LOST"));
 }
 
-/** Returns true if most voters are wiped, and a running member knows that they are the voters. */
-function mustReport(cluster: SimulatedCluster): boolean {
-  const committed = cluster.checks.history.configuration;
-  if (committed === undefined || wipedVoters(cluster).length * 2 < committed.configuration.voters.length)
-    return false;
-  const members = cluster.hosts.filter((host) => belongs(cluster, host));
-  return members.some(
-    ({ autopilot, member }) =>
-      autopilot !== undefined && member?.state !== undefined && member.effective?.index === committed.index,
-  );
-}
-
 /** Acquires a lease from the second cluster. Every token of the first cluster is one of its revisions. */
 async function checkTokens(simulation: Simulation, { oracle }: StoreWorkload): Promise<void> {
   const { cluster, history, world } = simulation;
   const { revision } = oracle;
-  const withinMs = boundMs(simulation, 20);
+  const { withinMs } = new Deadline(simulation, allNodes(simulation));
   const founder = (): SimulatedHost | undefined =>
     cluster.hosts.find(
       ({ member, running }) =>
@@ -98,9 +87,7 @@ async function checkTokens(simulation: Simulation, { oracle }: StoreWorkload): P
   if (history.violations.length > 0) return;
   if (typeof outcome === "string") history.fail("liveness", `the second cluster grants no lease: ${outcome}`);
   else if (outcome > revision) history.probe("second cluster has higher tokens");
-  // The guarantee assumes that the wall clocks differ by less than the age of the first cluster.
-  else if (revision >= wallMs * 1_000) history.probe("first cluster began with a clock that was ahead");
-  else
+  else if (!isExcused(simulation, "clock ahead", revision, wallMs))
     history.fail(
       "tokens never restart",
       `the second cluster grants token ${outcome}, but the first had reached ${revision}`,

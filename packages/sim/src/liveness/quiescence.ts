@@ -1,123 +1,67 @@
-/**
- * Liveness properties L13 to L15. When the healed nodes (the healthy set) are idle, followers must not keep rejecting
- * appends. Nodes must send few messages other than heartbeats, and must have no work in flight.
- */
-import type { RaftState } from "@quorate/raft";
+/** An idle cluster keeps its leader and its voters, and sends little more than heartbeats. */
 import { runFor, type Simulation } from "../simulation.ts";
-import type { HealthySet } from "./healthySet.ts";
-import { boundMs, heartbeatMs, intactHosts } from "./progress.ts";
+import { timeoutsMs } from "./deadline.ts";
+import { type HealthySet, isRunning } from "./healthySet.ts";
+import { intactHosts, type Pending } from "./pending.ts";
 
+const idleTimeouts = 20;
+const defaultHeartbeatMs = 50;
 /**
  * The number of messages that each node may send per second in addition to heartbeats. Nodes need the extra messages to
  * maintain sessions and to answer vote requests from nodes outside the healthy set.
  */
 const otherMessagesPerS = 100;
-const maxRejections = 3;
-
-export async function checkQuiescence(
-  simulation: Simulation,
-  healthy: HealthySet,
-  forMs: number,
-): Promise<void> {
-  const { history, world } = simulation;
-  const before = Traffic.of(simulation, healthy);
-  await runFor(simulation, forMs);
-  if (history.violations.length > 0) return;
-  checkTraffic(simulation, healthy, before);
-  const withinMs = boundMs(simulation, 1);
-  const untilMs = world.scheduler.nowMs + withinMs;
-  for (const host of intactHosts(simulation, healthy.hosts)) {
-    const left = (): string | undefined =>
-      host.member?.state === undefined ? "no known state" : leftOver(host.member.state);
-    if (await runFor(simulation, untilMs - world.scheduler.nowMs, () => left() === undefined)) continue;
-    if (history.violations.length > 0) return;
-    history.fail(
-      "L15 nothing left pending",
-      `after being idle for ${forMs + withinMs} ms, ${host.name} still has ${left()}`,
-    );
-  }
-}
-
-/**
- * The number of snapshot uploads allowed per follower. A follower may need one snapshot, and each new leader restarts
- * the upload.
- */
+/** The number of snapshot uploads per follower in one period. The leader keeps trying to serve faulty followers. */
 const maxUploads = 3;
 
-interface Count {
-  readonly uploads: number;
-  readonly sent: number;
-  readonly rejections: number;
-}
+/** Observes the set for one idle period. Returns what the set did that an idle set does not do, if anything. */
+export async function observeActivity(
+  simulation: Simulation,
+  healthy: HealthySet,
+): Promise<Pending | undefined> {
+  const { cluster, history, profile } = simulation;
+  const { deadAfterMs = 0, stableAfterMs = 0 } = profile.autopilot || {};
+  // The period must outlast the timers of autopilot.
+  const forMs = Math.max(timeoutsMs(simulation, idleTimeouts), 1.5 * (deadAfterMs + stableAfterMs));
+  const [before, { configuration }] = [countsOf(simulation, healthy), history];
+  const hasElected = (): boolean => history.leaders.size > before.elections;
+  const hasOtherVoters = (): boolean =>
+    history.configuration !== configuration && votersOf(simulation) !== before.voters;
+  await runFor(simulation, forMs, () => hasElected() || hasOtherVoters());
+  if (hasElected()) return { invariant: "stable leader", message: "the leader keeps changing" };
+  if (hasOtherVoters()) return { invariant: "membership settles", message: "the voters keep changing" };
 
-class Traffic {
-  readonly atMs: number;
-  readonly of: ReadonlyMap<string, Count>;
-
-  private constructor(atMs: number, of: ReadonlyMap<string, Count>) {
-    this.atMs = atMs;
-    this.of = of;
-  }
-
-  static of(simulation: Simulation, healthy: HealthySet): Traffic {
-    const counts = intactHosts(simulation, healthy.hosts).map(({ name, member }): [string, Count] => [
-      name,
-      {
-        sent: member?.sent ?? 0,
-        rejections: member?.rejections ?? 0,
-        uploads: member?.uploads ?? 0,
-      },
-    ]);
-    return new Traffic(simulation.world.scheduler.nowMs, new Map(counts));
-  }
-}
-
-function checkTraffic(simulation: Simulation, healthy: HealthySet, before: Traffic): void {
-  const { cluster, history } = simulation;
-  const after = Traffic.of(simulation, healthy);
-  const seconds = (after.atMs - before.atMs) / 1_000;
+  const after = countsOf(simulation, healthy);
+  if (after.term > before.term)
+    return { invariant: "stable leader", message: "a node keeps raising its term" };
+  if (after.rejections > before.rejections)
+    return { invariant: "quiescence", message: "a follower keeps rejecting appends" };
   const nodes = cluster.hosts.length;
-  const bound = (2 * nodes * 1_000) / heartbeatMs(simulation) + otherMessagesPerS * nodes;
-  let sent = 0;
-  for (const [name, { sent: sentNow, rejections, uploads }] of after.of) {
-    const earlier = before.of.get(name) ?? { sent: 0, rejections: 0, uploads: 0 };
-    const begun = uploads - earlier.uploads;
-    history.require(
-      begun <= maxUploads * (nodes - 1),
-      "L13 no probing loop",
-      () => `${name} started ${begun} snapshot uploads in ${seconds} s without writes`,
-    );
-    sent += sentNow - earlier.sent;
-    const more = rejections - earlier.rejections;
-    history.require(
-      more <= maxRejections,
-      "L13 no probing loop",
-      () => `${name} rejected ${more} appends in ${seconds} s without writes; the limit is ${maxRejections}`,
-    );
-  }
-  history.require(
-    sent <= bound * seconds,
-    "L14 no busy loop",
-    () =>
-      `the healthy set sends ${Math.round(sent / seconds)} messages per second while idle; the limit is ${bound}`,
-  );
+  if (after.uploads - before.uploads > maxUploads * (nodes - 1))
+    return { invariant: "quiescence", message: "the leader keeps starting snapshot uploads" };
+  const maxPerS = nodes * (2_000 / (profile.options.heartbeatMs ?? defaultHeartbeatMs) + otherMessagesPerS);
+  const perS = Math.round((1_000 * (after.sent - before.sent)) / forMs);
+  if (perS <= maxPerS) return undefined;
+  return {
+    invariant: "quiescence",
+    message: `the nodes send ${perS} messages per second (limit: ${maxPerS})`,
+  };
 }
 
-/** Describes the work in flight in a Raft core. Returns undefined if the core is idle. */
-export function leftOver(state: RaftState): string | undefined {
-  const { leaderState, forwarding, outbox, log, commitIndex, disk } = state;
-  const forwarded = forwarding.waiting.length + forwarding.rounds.length;
-  if (forwarded > 0) return `${forwarded} reads that it forwarded`;
-  if (outbox.sendAfterPersist.length > 0)
-    return `${outbox.sendAfterPersist.length} messages that wait for the disk`;
-  if (disk.durableIndex !== log.lastIndex)
-    return `unsynced entries (last index ${log.lastIndex}, durable index ${disk.durableIndex})`;
-  if (commitIndex !== log.lastIndex)
-    return `uncommitted entries (last index ${log.lastIndex}, commit index ${commitIndex})`;
-  if (leaderState === undefined) return undefined;
-  const reads = leaderState.readsWaiting.length + (leaderState.readRound?.reads.length ?? 0);
-  if (reads > 0) return `${reads} reads that wait for confirmation`;
-  return leaderState.uncommittedBytes > 0
-    ? `${leaderState.uncommittedBytes} bytes counted as uncommitted`
-    : undefined;
+function votersOf({ history }: Simulation): string {
+  return String(history.configuration?.configuration.voters.map(({ id }) => id));
+}
+
+function countsOf(simulation: Simulation, healthy: HealthySet) {
+  const { cluster, history } = simulation;
+  const sumOf = (count: "sent" | "rejections" | "uploads"): number =>
+    intactHosts(simulation, healthy.hosts).reduce((sum, { member }) => sum + (member?.[count] ?? 0), 0);
+  return {
+    elections: history.leaders.size,
+    voters: votersOf(simulation),
+    term: Math.max(...cluster.hosts.filter(isRunning).map(({ member }) => member?.state?.currentTerm ?? 0)),
+    sent: sumOf("sent"),
+    rejections: sumOf("rejections"),
+    uploads: sumOf("uploads"),
+  };
 }

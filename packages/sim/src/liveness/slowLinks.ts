@@ -1,22 +1,24 @@
-/** Liveness property L22: a link that is slow but works costs only time. */
+/** A link that is slow but works costs only time. */
 import { resolveClientOptions } from "@quorate/client/internal";
 import { defaultStoreLimits } from "@quorate/protocol";
 import { connectClient } from "../cluster/client.ts";
 import { clientsHost } from "../network/network.ts";
 import { runFor, type Simulation } from "../simulation.ts";
 import { errorMessage } from "../world/trace.ts";
-import { checkLeader } from "./checks.ts";
+import { checkIdle } from "./checks.ts";
+import { Deadline } from "./deadline.ts";
+import { allNodes } from "./healthySet.ts";
 
 /** Each link takes 1.25 s for the value, which exceeds the election timeout and the client's limit on silence. */
 const bytesPerSecond = 64_000;
 const valueBytes = 80_000;
-const withinMs = 20_000;
 
 /** All faults must be healed. */
 export async function checkSlowLinks(simulation: Simulation): Promise<void> {
   const { cluster, history, world } = simulation;
   const { hosts } = cluster;
-  if (!(await checkLeader(simulation, { hosts, outside: [] }))) return;
+  if (!(await checkIdle(simulation, allNodes(simulation)))) return;
+  const { withinMs } = new Deadline(simulation, allNodes(simulation));
   const { kv } = connectClient(world, world.process("slow"), {
     ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), requestTimeoutMs: withinMs }),
     host: clientsHost,
@@ -33,6 +35,6 @@ export async function checkSlowLinks(simulation: Simulation): Promise<void> {
     .then((result) => (problem = result));
   await runFor(simulation, withinMs, () => problem === undefined || history.leaders.size > leaders);
   if (history.leaders.size > leaders) problem = "a large value caused an election";
-  if (problem !== undefined && history.violations.length === 0) history.fail("L22 slow links", problem);
-  history.probe("checked L22 slow links");
+  if (problem !== undefined && history.violations.length === 0) history.fail("slow links", problem);
+  history.probe("checked slow links");
 }

@@ -1,10 +1,9 @@
 /** The reductions that `minimize` tries. */
 
-import { livenessNames } from "../catalogue.ts";
 import { nodeNames } from "../cluster/host.ts";
 import type { Fault, FaultKind, Path, ScheduledFault } from "../faults/fault.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
-import type { InvariantName, Violation } from "../invariants/history.ts";
+import { type InvariantName, livenessNames, type Violation } from "../invariants/history.ts";
 import type { Schedule } from "../schedule/schedule.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 

@@ -36,7 +36,7 @@ import {
   withoutKinds,
 } from "../faults/profile.ts";
 import type { Violation } from "../invariants/history.ts";
-import { haveLeader } from "../liveness/progress.ts";
+import { haveLeader } from "../liveness/pending.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { positive, profileOrName } from "../options.ts";
 import { RunRecorder } from "../recording/recorder.ts";

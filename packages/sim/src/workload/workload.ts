@@ -27,8 +27,6 @@ export interface WorkloadEvent {
 export interface LeaseLiveness {
   /** True if this run has lease clients. */
   readonly isEnabled: boolean;
-  /** The longest session TTL of any lease client. */
-  readonly longestTtlMs: number;
   /**
    * Describes a stuck lease in the leader's store, if there is one. A lease is stuck if its holder has left, or if it
    * has waiters but no holder.

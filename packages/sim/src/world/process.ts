@@ -23,8 +23,6 @@ export class SimulatedProcess {
   suspendedSinceMs: number | undefined;
   /** The time that each event takes. It is 0 unless the process is starved. */
   eventMs = 0;
-  /** The longest time that any event has had to wait. Each call of `starve` resets this field. */
-  longestDelayMs = 0;
   private freeAtMs = 0;
   private backlog: Task[] = [];
   private isWaking = false;
@@ -93,7 +91,6 @@ export class SimulatedProcess {
    */
   starve(eventMs: number): void {
     this.eventMs = eventMs;
-    this.longestDelayMs = 0;
     if (eventMs > 0) return;
     const { backlog } = this;
     this.backlog = [];
@@ -151,7 +148,6 @@ export class SimulatedProcess {
       return true;
     }
     this.backlog.push(task);
-    this.longestDelayMs = Math.max(this.longestDelayMs, this.backlog.length * this.eventMs);
     this.wakeWhenFree();
     return false;
   }

@@ -45,7 +45,6 @@ type OperationOf<Kind extends LeaseOperation["kind"]> = Extract<LeaseOperation, 
 type FencedWrite = (name: string, cluster: Cluster, key: string, fence: Lease) => void;
 
 export class LeaseClients implements LeaseLiveness {
-  readonly longestTtlMs: number = Math.max(...sessionTtlsMs);
   readonly oracle: LeaseOracle;
   private readonly cluster: SimulatedCluster;
   private readonly generator: DeterministicRandom;

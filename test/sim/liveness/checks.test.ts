@@ -1,0 +1,104 @@
+import { describe, expect, it } from "vitest";
+import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
+import type { HealthySet } from "../../../packages/sim/src/liveness/healthySet.ts";
+import { leasesPassedOn, restlessLeaders } from "../harness/livenessScenarios.ts";
+import { autopilotCluster, healthyCluster, leaderOf, makeLeader, verdict } from "../harness/scenarios.ts";
+import * as sim from "../harness/simulator.ts";
+
+describe("without an excuse, the checks", () => {
+  it("accept that a leader hands over to a node with the code of a machine", async () => {
+    const simulation = await healthyCluster({ seed: 1, nodes: 3, layer: "store", workloads: ["machines"] });
+    const withoutCode = simulation.cluster.host("n3");
+    await makeLeader(simulation, withoutCode);
+    await sim.checkHealthySet(simulation, sim.allNodes(simulation));
+    expect(verdict(simulation)).toBe("nothing violated");
+    expect(simulation.history.probes.get("idle period interrupted: stable leader")).toBe(1);
+    expect(leaderOf(simulation)).not.toBe(withoutCode);
+  });
+
+  it("reject a leader that keeps changing", async () => {
+    const { simulation } = await restlessLeaders("raft");
+    expect(verdict(simulation)).toMatch(/^stable leader: .*the leader keeps changing/);
+  });
+
+  it("accept that a lease expires late if the leader's clock runs at half speed", async () => {
+    const { simulation, lateMs } = await leasesPassedOn(0.5);
+    expect(verdict(simulation)).toBe("nothing violated");
+    expect(simulation.history.probes.get("lease failover in the healthy set")).toBe(1);
+    expect(lateMs).toBeGreaterThan(3_000);
+  });
+
+  it("wait for voters that wait for a spare before they stop", async () => {
+    const simulation = await autopilotCluster(4);
+    const nodes = ["n1", "n2", "n3"];
+    const voters = sim.healthySetOf(simulation, nodes);
+    await sim.runFor(simulation, 1_000);
+    simulation.nemesis.inject({ kind: "hangingDisk", node: "n4", forMs: Infinity });
+    simulation.nemesis.inject({ kind: "scaleDown", nodes, gapMs: 0, forMs: 100 });
+    await sim.runFor(simulation, 200);
+    sim.healSet(simulation, voters);
+    expect(voters.hosts.some(({ stopping }) => stopping !== undefined)).toBe(true);
+    expect(await sim.checkSettled(simulation, voters)).toBe(true);
+    expect(voters.hosts.map(({ starts }) => starts)).toEqual([2, 2, 2]);
+    expect(await sim.checkHealthySet(simulation, voters)).toBe(true);
+  });
+});
+
+describe("a busy loop that never advances time", () => {
+  it("is detected", async () => {
+    const simulation = await healthyCluster({ seed: 4, nodes: 1, layer: "raft" });
+    const again = (): void => {
+      simulation.world.scheduler.schedule(0, undefined, again);
+    };
+    again();
+    await sim.runFor(simulation, 1_000);
+    expect(simulation.history.violations[0]?.invariant).toBe("quiescence");
+  });
+});
+
+describe("the healthy set of a liveness phase", () => {
+  it("has at least a quorum of intact nodes, and is healed without the other nodes", async () => {
+    const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft" });
+    const [a, b, c] = simulation.cluster.hosts as [SimulatedHost, SimulatedHost, SimulatedHost];
+    simulation.cluster.crash(a, false);
+    simulation.cluster.wipe(b);
+    simulation.cluster.pause(c);
+    const cores = Array.from({ length: 40 }, (_, seed) =>
+      sim.chooseHealthySet(simulation, sim.createRandom(seed, "core")),
+    );
+    for (const { hosts } of cores) {
+      expect(hosts.filter((host) => host.damage === "none").length).toBeGreaterThanOrEqual(3);
+    }
+    expect(cores.some(({ outside }) => outside.length === 0)).toBe(true);
+    const smallest = cores.find(({ hosts }) => hosts.length === 3 && hosts.includes(a)) as HealthySet;
+    sim.healSet(simulation, smallest);
+    for (const host of smallest.hosts) expect([host.isUp, host.isPaused]).toEqual([true, false]);
+    for (const host of smallest.outside) expect([host.isUp, host.isPaused]).toEqual([host !== b, host === c]);
+  });
+
+  it("includes a potential leader that cannot reach the whole set", async () => {
+    const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft" });
+    simulation.world.network.cut("n4", "n1");
+    simulation.world.network.cut("n5", "n2");
+    for (let seed = 1; seed <= 40; seed += 1) {
+      const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
+      const names: readonly string[] = hosts.map(({ name }) => name);
+      if (names.includes("n1")) expect(names).toContain("n4");
+      if (names.includes("n2")) expect(names).toContain("n5");
+    }
+  });
+
+  it("includes a node that becomes a potential leader after a pending join", async () => {
+    const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft", spares: 1 });
+    const { cluster, world } = simulation;
+    // n1 reaches two of five voters, and a third once n6 replaces n2.
+    for (const name of ["n2", "n3", "n5"]) world.network.cut(name, "n1");
+    cluster.join(cluster.host("n6"), { votes: true, replaces: "n2" });
+    for (let seed = 1; seed <= 40; seed += 1) {
+      const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
+      const names: readonly string[] = hosts.map(({ name }) => name);
+      expect(names).toContain("n6");
+      if (names.some((name) => ["n2", "n3", "n5"].includes(name))) expect(names).toContain("n1");
+    }
+  });
+});
