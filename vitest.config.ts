@@ -1,74 +1,50 @@
 /**
- * `pnpm test` runs the "fast" project. `pnpm test:full` adds "slow", "processes" and "timed".
+ * A suffix in the name of a test file decides when it runs. See "Build and test" in CONTRIBUTING.md.
  *
- * Tests import the sources (condition `quorate-source`). Process tests use the built CLI. They run last, at most two
- * files at a time, because they are sensitive to timing.
+ * Tests import the sources (condition `quorate-source`). Tests of real processes use the built CLI.
  */
+import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
+import { isNightly } from "./test/harness/isNightly.ts";
 
-const sources = {
-  resolve: { conditions: ["quorate-source"] },
-  ssr: { resolve: { conditions: ["quorate-source", "node", "import", "module", "default"] } },
-};
-const common = {
-  pool: "forks",
-  setupFiles: ["test/propertySeed.ts"],
-  testTimeout: 180_000,
-  hookTimeout: 60_000,
-};
+const named = (suffix: string): string => `test/**/*.${suffix}.test.ts`;
+const installed = "**/node_modules/**";
 
-/** Long simulations, exhaustive searches, mutants, and tests that depend on real timers. */
-const slow = [
-  "test/{api,arguments,explorer,mutants,raft/specification,sim/recipes,sim/seeds}/*.test.ts",
-  "test/sim/{determinism,liveness,livenessMutants,networkFaults,oracle,processFaults,viewer}.test.ts",
-  "test/sim/cluster/{autopilot,directories,membership,oneCluster,powerCuts,restoredCluster,sessions}.test.ts",
-  "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
-  "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
-  "test/sim/service/{applications,checkService,pglite}.test.ts",
-  "test/etcd/{import,port,transcripts}.test.ts",
-  "test/storage/{crash,hostFaults,recovery}.test.ts",
-  "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree,transport/invalidInput}.test.ts",
-];
+/** Loading the packages again for each file would take longer than these tests. */
+const quick = { isolate: false, maxWorkers: "100%" };
+/** A test of real processes needs more than one core. */
+const shared = { maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)) };
+const alone = { maxWorkers: 1 };
 
-/** Process tests that assert a duration, a stable term or a short lease, or that load the machine. They run alone. */
-const timed = [
-  "test/process/{foreignConnections,isolation,leases,lockCommand,partition,pausedLeader}.test.ts",
-  "test/process/{nextRelease,sharedLimits,slowLinks,supervisor,transferCommand}.test.ts",
+/** The projects run in this order. */
+const projects = [
+  { name: "check", include: [named("check")], ...quick },
+  {
+    name: "fast",
+    include: ["test/**/*.test.ts"],
+    exclude: [installed, named("{check,gate,full,nightly}")],
+    ...quick,
+  },
+  ...["gate", "full"].flatMap((name) => [
+    { name, include: [named(name)], exclude: [installed, named(`alone.${name}`)], ...shared },
+    { name: `${name} alone`, include: [named(`alone.${name}`)], ...alone },
+  ]),
+  // These would add hours to a run of one folder.
+  ...(isNightly ? [{ name: "nightly", include: [named("nightly")], testTimeout: 3_600_000, ...alone }] : []),
 ];
 
 export default defineConfig({
+  resolve: { conditions: ["quorate-source"] },
+  // Omit "import": it would also apply to `require`, and pg would load the wrong builds of its dependencies.
+  ssr: { resolve: { conditions: ["quorate-source", "node", "module", "default"] } },
   test: {
-    // One worker per core. Vitest's default leaves one core idle.
-    maxWorkers: "100%",
-    projects: [
-      {
-        ...sources,
-        test: {
-          ...common,
-          name: "fast",
-          include: ["test/**/*.test.ts"],
-          exclude: ["**/node_modules/**", "test/{nightly,process,system}/**", ...slow],
-          // Loading the packages again for each file would take longer than the tests.
-          isolate: false,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      { ...sources, test: { ...common, name: "slow", include: slow, sequence: { groupOrder: 1 } } },
-      {
-        ...sources,
-        test: {
-          ...common,
-          name: "processes",
-          include: ["test/process/**/*.test.ts"],
-          exclude: timed,
-          maxWorkers: 2,
-          sequence: { groupOrder: 2 },
-        },
-      },
-      {
-        ...sources,
-        test: { ...common, name: "timed", include: timed, maxWorkers: 1, sequence: { groupOrder: 3 } },
-      },
-    ],
+    pool: "forks",
+    setupFiles: ["test/harness/propertySeed.ts"],
+    testTimeout: 180_000,
+    hookTimeout: 60_000,
+    projects: projects.map((project, groupOrder) => ({
+      extends: true,
+      test: { ...project, sequence: { groupOrder } },
+    })),
   },
 });

@@ -36,11 +36,7 @@ const parts = {
     (part) => `QUORATE_TEST_RECIPE_SEEDS=${range(part, 50)} ${vitest} test/sim/recipes`,
   ),
   ...split("autopilot", 2, (part) => `quorate sim --profile autopilot --nodes 5 --seeds ${range(part, 500)}`),
-  ...split(
-    "seeds",
-    10,
-    (part) => `node test/nightly/seeds.js --out . --seeds ${range(part, 100, todaySeed)}`,
-  ),
+  ...split("seeds", 10, (part) => `node test/search/seeds.js --out . --seeds ${range(part, 100, todaySeed)}`),
 };
 
 function run(name) {

@@ -1,6 +1,6 @@
 import { backoffMs, errorText, retry } from "@quorate/base";
 import { describe, expect, it } from "vitest";
-import { virtualClock } from "../client/virtualClock.ts";
+import { virtualClock } from "../harness/virtualClock.ts";
 
 const backoff = { firstMs: 10, capMs: 50 };
 const lowest = { uint32: () => 0 };

@@ -1,7 +1,7 @@
 import { getEventListeners } from "node:events";
 import { AbortScope, deferred, sleep, Wakeup, whenAborted, within, withTimeout } from "@quorate/base";
 import { describe, expect, it, vi } from "vitest";
-import { virtualClock } from "../client/virtualClock.ts";
+import { virtualClock } from "../harness/virtualClock.ts";
 
 const listenersOf = (signal: AbortSignal): number => getEventListeners(signal, "abort").length;
 const never = new Promise<never>(() => {});

@@ -3,9 +3,9 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { quorateCommand } from "../process/harness/nodeProcess.ts";
-import { type SupervisedNode, SupervisorProcess } from "../process/harness/supervisorProcess.ts";
-import { until } from "../process/harness/waiting.ts";
+import { quorateCommand } from "../harness/real/nodeProcess.ts";
+import { type SupervisedNode, SupervisorProcess } from "../harness/real/supervisorProcess.ts";
+import { until } from "../harness/real/waiting.ts";
 
 interface Result {
   readonly code: unknown;

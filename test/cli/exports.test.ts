@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
 
 /** A module whose exports have inferred types. `results` infers what every method of an object returns. */

@@ -3,7 +3,7 @@ import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { websocketNetwork } from "@quorate/transport";
 import { type Entry, startNode } from "quorate/raft";
 import { describe, expect, it } from "vitest";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 const patiently = { timeout: 30_000 };
 const machine = {

@@ -36,8 +36,8 @@ import {
   type ResponseBody,
 } from "@quorate/protocol";
 import { memoryNetwork, readRequests, responseFrames, serverHello } from "@quorate/transport/links";
+import { type VirtualClock, virtualClock } from "../harness/virtualClock.ts";
 import { seededRandom } from "../transport/harness.ts";
-import { type VirtualClock, virtualClock } from "./virtualClock.ts";
 
 /** A node can respond to a request, ignore it, or close the connection. */
 export type Reaction = ResponseBody | "silence" | "hang up";

@@ -3,8 +3,8 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { failureText, runAttempt } from "../../packages/client/src/supervision/attempt.ts";
 import { RecipeMeters } from "../../packages/client/src/supervision/meters.ts";
 import { Supervisor } from "../../packages/client/src/supervision/supervisor.ts";
+import { virtualClock } from "../harness/virtualClock.ts";
 import { advance } from "./fakeCluster.ts";
-import { virtualClock } from "./virtualClock.ts";
 
 const job = { recipe: "schedule", name: "job" };
 const never = () => new Promise<never>(() => {});

@@ -6,7 +6,7 @@
  *
  * A `ts run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
  * A `text output` block is what the block before it prints.
- * The `typescript` blocks of the NestJS pages are files of the project in test/system/packaged/nestProject.ts.
+ * The `typescript` blocks of the NestJS pages are files of the project in test/packaging/nestProject.ts.
  */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";

@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import { join } from "@quorate/node";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { base64, RawClient } from "./client.ts";
 
 it("a low disk refuses puts, lists an alarm and shows in the metrics, but allows locks and cleanup", async () => {

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { onTestFailed, onTestFinished } from "vitest";
-import { killWithParent } from "../process/harness/nodeProcess.ts";
-import { RealCluster } from "../process/harness/realCluster.ts";
+import { killWithParent } from "../harness/real/nodeProcess.ts";
+import { RealCluster } from "../harness/real/realCluster.ts";
 import type { Target } from "./cluster.ts";
 
 export interface Nodes extends Target {

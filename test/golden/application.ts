@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { inspect } from "node:util";
 import { type Cluster, defineMachine, join, type NodeCluster } from "quorate";
-import { until } from "../process/harness/waiting.ts";
+import { until } from "../harness/real/waiting.ts";
 
 /** Returns a value of every kind that the state of a machine may contain. */
 export function everyKind(): object {

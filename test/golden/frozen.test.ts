@@ -12,8 +12,8 @@ import { hashMachineState, saveState } from "../../packages/node/src/hosting/pla
 import { loadState } from "../../packages/node/src/hosting/savedState.ts";
 import { restoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/frame.ts";
-import { within } from "../process/harness/waiting.ts";
-import { copyOf, temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { within } from "../harness/real/waiting.ts";
+import { copyOf, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { everyKind, readData, startApplication, textOf, writeData } from "./application.ts";
 import {
   bytesOf,

@@ -24,9 +24,9 @@ import { encodeSlot } from "../../packages/storage/src/log/superblock.ts";
 import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/format.ts";
 import { encodeStateRecord, initialRecord } from "../../packages/storage/src/stateRecord.ts";
 import { encodeFrame } from "../../packages/transport/src/codec/frame.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { fullStore } from "../kv/machine/harness/fullStore.ts";
 import { put, remove } from "../kv/machine/harness/log.ts";
-import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import {
   clusterId,
   commandExamples,

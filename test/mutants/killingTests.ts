@@ -68,7 +68,7 @@ async function runTests(mutants: readonly Mutant[], titles: Record<string, strin
       test: {
         name: mutant.name,
         include: [mutant.killedBy],
-        setupFiles: ["test/propertySeed.ts"],
+        setupFiles: ["test/harness/propertySeed.ts"],
         pool: "threads",
         testTimeout: 60_000,
       },

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { createServer } from "vite";
-import type { Simulator } from "../sim/harness/scenarios.ts";
+import type { Simulator } from "../harness/simulated/scenarios.ts";
 import { fromSources, mutation, type Patch, root } from "./sources.ts";
 
 export interface LoadedSources {
@@ -21,7 +21,7 @@ export interface Loaded extends LoadedSources {
 
 export async function loadMutated(mutant: Patch | undefined): Promise<Loaded> {
   const sources = await loadSources(mutant);
-  const sim = (await sources.load("test/sim/harness/simulator.ts")) as Simulator;
+  const sim = (await sources.load("test/harness/simulated/simulator.ts")) as Simulator;
   return {
     sim,
     get wasApplied() {

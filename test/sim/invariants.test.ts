@@ -1,8 +1,8 @@
 /** Tests invariants with synthetic messages and states that the real core cannot be made to produce. */
 import type { Event, Heartbeat, LogStore, MemberId, PeerMessage, Persist, RaftState } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
-import * as sim from "./harness/simulator.ts";
+import { healthyCluster, leaderOf, operateFor, verdict } from "../harness/simulated/scenarios.ts";
+import * as sim from "../harness/simulated/simulator.ts";
 
 const one = "a.1" as MemberId;
 const other = "b.2" as MemberId;

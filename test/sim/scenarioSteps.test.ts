@@ -1,6 +1,6 @@
 import { assertNoViolation, simulate, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { onStage } from "./harness/stage.ts";
+import { onStage } from "../harness/simulated/stage.ts";
 
 describe("a scripted scenario", () => {
   it("partitions five nodes, writes on the majority side, and heals", () =>

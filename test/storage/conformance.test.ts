@@ -4,8 +4,8 @@ import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "@quorate/
 import { describe, it } from "vitest";
 import { DiskSlotFile, DiskSnapshotFiles } from "../../packages/storage/src/directory/files.ts";
 import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { batchStoreSuite, slotFileSuite, snapshotFilesSuite } from "./conformance.ts";
-import { temporaryDirectory } from "./temporaryDirectory.ts";
 
 describe("LevelBatchStore", () => {
   const suite = batchStoreSuite(async () => {

@@ -10,9 +10,15 @@ import type { LogStore, RestoredState } from "@quorate/raft";
 import { inspectDirectory, openDirectory, type StartupOutcome } from "@quorate/storage";
 import { beforeAll, describe, expect, it } from "vitest";
 import { encodeChecked } from "../../packages/storage/src/bytes.ts";
+import {
+  copyOf,
+  filesEnding,
+  fingerprint,
+  flipByte,
+  temporaryDirectory,
+} from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
-import { copyOf, filesEnding, fingerprint, flipByte, temporaryDirectory } from "./temporaryDirectory.ts";
 
 /** A node with 60 entries. The first 30 are in an `.ldb` file. The rest and the last vote are in the `.log` file. */
 interface Subject {

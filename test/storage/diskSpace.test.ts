@@ -6,9 +6,9 @@ import { asIndex, type LogStore, type NodeId } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 import { describe, expect, it, vi } from "vitest";
 import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, nodeA, nodeB, persist } from "./builders.ts";
 import { at, entriesOf, logOf, openOn, receive, snapshotOf } from "./snapshotDisk.ts";
-import { temporaryDirectory } from "./temporaryDirectory.ts";
 
 const MiB = 1_048_576;
 const leftovers = [

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { asIndex, asTerm } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, member, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
-import { temporaryDirectory } from "./temporaryDirectory.ts";
 
 /** Flips a bit in the middle of the file. A second call restores it. */
 function damage(path: string): void {

@@ -3,9 +3,9 @@ import type { BatchOperation, BatchStore, Entry } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
-import { temporaryDirectory } from "./temporaryDirectory.ts";
 
 /** 256 KiB in values of 1 KiB, and the one that starts the next turn. */
 const operationsPerTurn = 257;

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
-import { copyOf, filesEnding, flipByte, temporaryDirectory } from "./temporaryDirectory.ts";
+import { copyOf, filesEnding, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 const valueBytes = 500;
 

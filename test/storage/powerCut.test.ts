@@ -7,9 +7,9 @@ import { join } from "node:path";
 import type { LogStore } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
+import { copyOf, filesEnding, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, logOf, member, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
-import { copyOf, filesEnding, temporaryDirectory } from "./temporaryDirectory.ts";
 
 interface Checkpoint {
   readonly logBytes: number;

@@ -6,7 +6,7 @@ import { rebuildDirectory, restoreSnapshot } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { expect, it } from "vitest";
-import { fingerprint, temporaryDirectory } from "./temporaryDirectory.ts";
+import { fingerprint, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 it.each(["witness", "superblock"])(
   "refuses pre-release data with a %s file, and changes nothing",

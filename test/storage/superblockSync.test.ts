@@ -2,7 +2,7 @@ import { constants, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { DiskSlotFile } from "../../packages/storage/src/directory/files.ts";
-import { temporaryDirectory } from "./temporaryDirectory.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 /** Returns the flags of each descriptor that this process has open for the file. */
 function openFlagsOf(path: string): number[] {

@@ -3,7 +3,7 @@
  * starts anyway. Blocking is detected through the database's system tables instead of a timeout.
  */
 import { type SqlFence, StaleTermError } from "@quorate/client/fencing/sql";
-import { pause } from "../../process/harness/waiting.ts";
+import { pause } from "../../harness/real/waiting.ts";
 import { freshTables, ledgerTerms, type OpenConnection, type SqlWorld, writeLedger } from "./sqlWorld.ts";
 
 export interface Case {

@@ -12,7 +12,7 @@ import {
   type ResponseBody,
 } from "@quorate/protocol";
 import { hashSecret } from "@quorate/transport/links";
-import { virtualClock } from "../../client/virtualClock.ts";
+import { virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { connect, serverOf, WatchWire } from "../harness/clientWire.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";

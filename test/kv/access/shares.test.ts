@@ -1,4 +1,4 @@
-/** One user cannot take more than its share of a limit. See also `test/process/sharedLimits.test.ts`. */
+/** One user cannot take more than its share of a limit. See also `test/node/processes/sharedLimits.alone.full.test.ts`. */
 
 import { QuorateError } from "@quorate/base";
 import { defaultServerLimits } from "@quorate/kv";
@@ -8,7 +8,7 @@ import { Scheduler, type WorkQueue } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Account, Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { UnsentResponses } from "../../../packages/kv/src/server/connections/unsentResponses.ts";
-import { acquireOf } from "../../process/harness/hostileUser.ts";
+import { acquireOf } from "../../harness/real/hostileUser.ts";
 import { settle } from "../../transport/harness.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
 

@@ -4,7 +4,7 @@ import { silentLogger } from "@quorate/base";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { type Command, decodeProposal, encodeProposal } from "@quorate/protocol";
 import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
-import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
+import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export const ttlMs = 4_000;

@@ -6,7 +6,7 @@ import {
   flappingWindowMs,
   LeaseStats,
 } from "../../../packages/kv/src/server/tasks/leaseStats.ts";
-import { virtualClock } from "../../client/virtualClock.ts";
+import { virtualClock } from "../../harness/virtualClock.ts";
 
 const clock = virtualClock();
 let warnings: string[];

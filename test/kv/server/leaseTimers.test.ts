@@ -6,7 +6,7 @@ import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LeaseTimers } from "../../../packages/kv/src/server/tasks/leaseTimers.ts";
-import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
+import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";
 import { acquireCommand } from "../machine/harness/leaseFixture.ts";

@@ -2,7 +2,7 @@ import type { MachineHost } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
-import type { VirtualClock } from "../../client/virtualClock.ts";
+import type { VirtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import type { FakeRaftNode } from "../harness/fakeRaftNode.ts";
 import { batchSize, heartbeatMs, SessionFixture, ttlMs } from "../harness/sessionFixture.ts";

@@ -12,7 +12,7 @@ import {
 import { Scheduler } from "@quorate/raft";
 import { pack } from "@quorate/transport/links";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
+import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { ClientWire, connect, serverOf } from "../harness/clientWire.ts";
 import { FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";

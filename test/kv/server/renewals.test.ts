@@ -4,7 +4,7 @@ import { isAlive } from "@quorate/kv/machine";
 import { encodeProposal } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
-import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
+import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { ClientWire, connect, serverOf } from "../harness/clientWire.ts";
 import { FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";

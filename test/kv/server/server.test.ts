@@ -13,8 +13,8 @@ import {
 import { clientHello, pack, requestFrames } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
-import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { commandExamples } from "../../golden/examples.ts";
+import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { ClientWire, connect, serverOf } from "../harness/clientWire.ts";
 import { FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";

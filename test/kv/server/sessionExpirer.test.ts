@@ -7,7 +7,7 @@ import { asTerm, type ReadPoint } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
 import type { KeepAliveResult } from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
-import type { VirtualClock } from "../../client/virtualClock.ts";
+import type { VirtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { type FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";
 import { heartbeatMs, SessionFixture, ttlMs } from "../harness/sessionFixture.ts";

@@ -13,7 +13,7 @@ import { asIndex, asTerm, type Scheduler, type Steps } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Account } from "../../../packages/kv/src/server/access/accounts.ts";
 import { ServedWatch, WatchHub, type WatchSink } from "../../../packages/kv/src/server/watches/hub.ts";
-import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
+import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { connect, serverOf, WatchWire } from "../harness/clientWire.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";

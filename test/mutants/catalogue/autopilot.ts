@@ -4,11 +4,11 @@ import { type Mutant, unsearched } from "../mutant.ts";
 const common = {
   source: "the rules in the autopilot guide",
   file: "packages/node/src/autopilot/policy.ts",
-  killedBy: "test/sim/cluster/autopilot.test.ts",
+  killedBy: "test/node/autopilot/autopilot.gate.test.ts",
   search: unsearched("a scripted test covers this rule, and the random runs do not aim at it"),
 };
 
-const oneCluster = "test/sim/cluster/oneCluster.test.ts";
+const oneCluster = "test/node/autopilot/oneCluster.gate.test.ts";
 const runs = { kind: "seeds", layer: "store", nodes: 5, durationMs: 8_000, profile: "autopilot" } as const;
 
 export const autopilot: readonly Mutant[] = [
@@ -18,7 +18,7 @@ export const autopilot: readonly Mutant[] = [
     name: "a node that bootstrapped alone admits a node that it does not list",
     find: "if (isAlone && bootstrapsWith",
     replace: "if (false && bootstrapsWith",
-    killedBy: "test/sim/seeds/autopilot.test.ts",
+    killedBy: "test/node/autopilot/seeds.gate.test.ts",
     search: { ...runs, as: ["one cluster"] },
   },
   {
@@ -28,7 +28,7 @@ export const autopilot: readonly Mutant[] = [
     file: "packages/kv/src/server/handlers/writes.ts",
     find: "revisionFromClock && host.store.revision === 0",
     replace: "false",
-    killedBy: "test/sim/seeds/autopilot.test.ts",
+    killedBy: "test/node/autopilot/seeds.gate.test.ts",
     search: { ...runs, as: ["tokens never restart"] },
   },
   {
@@ -106,7 +106,7 @@ export const autopilot: readonly Mutant[] = [
     file: "packages/raft/src/node/node.ts",
     find: "this.#options.isBound &&",
     replace: "",
-    killedBy: "test/kv/addresses.test.ts",
+    killedBy: "test/node/autopilot/addresses.test.ts",
   },
   {
     ...common,

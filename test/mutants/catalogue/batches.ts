@@ -95,7 +95,7 @@ export const batches: readonly Mutant[] = [
     name: "an abandoned write can run after a later write of another session",
     source: "the FIFO client order of ZooKeeper",
     file: "packages/client/src/session/sessionWriter.ts",
-    killedBy: "test/sim/cluster/callOrder.test.ts",
+    killedBy: "test/client/callOrder.test.ts",
     find: "this.#used?.stream.mayRunLate",
     replace: "false",
     search: unsearched("the clients that check the call order have no fenced writes"),

@@ -10,7 +10,7 @@ export const cache: readonly Mutant[] = [
     file: "packages/client/src/kv/cache.ts",
     find: "if (!event.last) continue;",
     replace: "",
-    killedBy: "test/sim/recipes/cache.test.ts",
+    killedBy: "test/client/recipes/cache.gate.test.ts",
     search,
   },
   {
@@ -20,7 +20,7 @@ export const cache: readonly Mutant[] = [
     file: "packages/client/src/kv/update.ts",
     find: "{ ifRevision: entry.modRevision }",
     replace: "{}",
-    killedBy: "test/sim/recipes/cache.test.ts",
+    killedBy: "test/client/recipes/cache.gate.test.ts",
     search,
   },
 ];

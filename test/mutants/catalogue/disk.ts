@@ -2,7 +2,7 @@
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const logStore = "test/storage/logStore.test.ts";
-const recovery = "test/storage/recovery.test.ts";
+const recovery = "test/storage/recovery.gate.test.ts";
 
 const writeOrder = "test/storage/writeOrder.test.ts";
 
@@ -37,7 +37,7 @@ export const disk: readonly Mutant[] = [
     file: "packages/raft/src/node/applier.ts",
     find: "const from = asIndex(this.#appliedIndex + 1);",
     replace: "const from = asIndex(Math.max(1, this.#appliedIndex));",
-    killedBy: "test/kv/determinism.test.ts",
+    killedBy: "test/kv/machine/determinism.test.ts",
     search: { ...raft, as: ["state machine safety"] },
   },
   {

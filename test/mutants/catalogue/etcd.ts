@@ -1,7 +1,7 @@
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const recorded = {
-  killedBy: "test/etcd/transcripts.test.ts",
+  killedBy: "test/etcd/transcripts.gate.test.ts",
   search: unsearched("the recorded responses of etcd cover it"),
 };
 

@@ -2,7 +2,7 @@
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const fencing = "packages/client/src/fencing";
-const guardedChild = "test/cli/guardedChild.test.ts";
+const guardedChild = "test/cli/guardedChild.full.test.ts";
 const resource = "test/client/fencing/fencedResource.test.ts";
 const sqlite = "test/client/fencing/sqlite.test.ts";
 const statements = "test/client/fencing/statements.test.ts";

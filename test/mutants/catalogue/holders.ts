@@ -1,7 +1,7 @@
 /** Bugs in lease holders and their sessions. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
-const scenarios = "test/sim/scenarios/coordination.test.ts";
+const scenarios = "test/client/leases/knownBugs.test.ts";
 
 const batchRenewals = "test/kv/server/renewals.test.ts";
 
@@ -58,7 +58,7 @@ export const holders: readonly Mutant[] = [
     file: "packages/client/src/session/renewals.ts",
     find: "const renewed = due.filter(({ options }) => options.mayRenew());",
     replace: "const renewed = due;",
-    killedBy: "test/sim/leases/leases.test.ts",
+    killedBy: "test/client/leases/leases.test.ts",
     search: unsearched("the work of simulated clients never stalls"),
   },
   {

@@ -5,8 +5,8 @@ const machine = "test/kv/machine/leases.test.ts";
 const ends = "test/kv/machine/leaseEnds.test.ts";
 const leaseTimers = "test/kv/server/leaseTimers.test.ts";
 const sessionExpirer = "test/kv/server/sessionExpirer.test.ts";
-const mutualExclusion = "test/sim/leases/mutualExclusion.test.ts";
-const holders = "test/sim/leases/leases.test.ts";
+const mutualExclusion = "test/client/leases/mutualExclusion.gate.test.ts";
+const holders = "test/client/leases/leases.test.ts";
 
 const search: Search = {
   ...leaseRuns,
@@ -62,7 +62,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/machine/leaseQueues.ts",
     find: "if (state.graceMs > 0) return false;",
     replace: "if (state.graceMs < 0) return false;",
-    killedBy: "test/sim/cluster/restoredCluster.test.ts",
+    killedBy: "test/node/restore/restoredCluster.gate.test.ts",
     search: unsearched("the lease profile does not restore clusters"),
   },
   {
@@ -132,7 +132,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "  if (recordsEarly(tracker, session, ttlMs)) return nextRecordMs(sinceMs, lastMs);\n",
     replace: "",
-    killedBy: "test/sim/leases/leaderChanges.test.ts",
+    killedBy: "test/client/leases/leaderChanges.gate.test.ts",
     search: { ...search, as: ["lease failover"] },
   },
   {
@@ -182,7 +182,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/client/src/session/session.ts",
     find: '!== "leaseDone" || executed.earlierUnanswered) return;',
     replace: '!== "leaseDone") return;',
-    killedBy: "test/sim/leases/inheritedDeadline.test.ts",
+    killedBy: "test/client/leases/inheritedDeadline.test.ts",
     search: unsearched(
       "only a forced break can end that grant before the deadline, and it permits an overlap",
     ),
@@ -204,7 +204,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/witness.ts",
     find: "await this.#report(lifeline, signal);",
     replace: "return;",
-    killedBy: "test/sim/leases/failureDetectors.test.ts",
+    killedBy: "test/client/leases/failureDetectors.test.ts",
     search: costsTime,
   },
   {
@@ -214,7 +214,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/witness.ts",
     find: "if (isAbsent) break;",
     replace: "if (isAbsent !== undefined) break;",
-    killedBy: "test/sim/leases/failureDetectors.test.ts",
+    killedBy: "test/client/leases/failureDetectors.test.ts",
     search,
   },
   {
@@ -224,7 +224,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/witness.ts",
     find: "if (lifelines.wasReached(lifeline)) await",
     replace: "if (lifeline) await",
-    killedBy: "test/sim/leases/failureDetectors.test.ts",
+    killedBy: "test/client/leases/failureDetectors.test.ts",
     search,
   },
   {
@@ -234,7 +234,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/client/src/client.ts",
     find: '!session || failureDetector !== "connection"',
     replace: "!session",
-    killedBy: "test/sim/leases/failureDetectors.test.ts",
+    killedBy: "test/client/leases/failureDetectors.test.ts",
     search,
   },
 ];

@@ -59,7 +59,7 @@ export const links: readonly Mutant[] = [
     file: "packages/transport/src/links/outgoingLink.ts",
     find: "if (hasNewMember || (",
     replace: "if ((",
-    killedBy: "test/sim/cluster/joining.test.ts",
+    killedBy: "test/node/autopilot/joining.test.ts",
     search: {
       kind: "seeds",
       layer: "raft",

@@ -6,7 +6,7 @@ const limits = "test/raft/core/membershipLimits.test.ts";
 const transfer = "test/raft/core/transfer.test.ts";
 const changes = "test/raft/core/membership.test.ts";
 const removalDetector = "packages/node/src/removalDetector.ts";
-const removal = "test/kv/server/removalDetector.test.ts";
+const removal = "test/node/autopilot/removalDetector.test.ts";
 const needsRareRejoin = unsearched(
   "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",
 );

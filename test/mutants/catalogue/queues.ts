@@ -11,7 +11,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/keyExpiry.ts",
     find: "  keyTimers.clockMs = clockMs;\n",
     replace: "  startTimers(context, revision);\n  keyTimers.clockMs = clockMs;\n",
-    killedBy: "test/sim/recipes/keyTtl.test.ts",
+    killedBy: "test/client/recipes/keyTtl.gate.test.ts",
     search: swarmRuns("key expiry"),
   },
   {
@@ -21,7 +21,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/keyExpirer.ts",
     find: "Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs))",
     replace: "lastMs + intervalMs",
-    killedBy: "test/sim/recipes/keyTtl.test.ts",
+    killedBy: "test/client/recipes/keyTtl.gate.test.ts",
     search,
   },
   {
@@ -32,7 +32,7 @@ export const queues: readonly Mutant[] = [
     find: "return runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest);",
     replace:
       "const value = Number((await kv.get(key))?.value ?? 0) + by;\nreturn { value, ...(await kv.put(key, value)) };",
-    killedBy: "test/sim/recipes/counter.test.ts",
+    killedBy: "test/client/recipes/counter.gate.test.ts",
     search,
   },
   {
@@ -42,7 +42,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/handlers.ts",
     find: "message?.delivery?.term === term ? message : undefined",
     replace: "term > 0 ? message : undefined",
-    killedBy: "test/sim/recipes/queueFaults.test.ts",
+    killedBy: "test/client/recipes/queueFaults.gate.test.ts",
     search,
   },
   {
@@ -72,7 +72,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/handlers.ts",
     find: "position: entryRevision(context), atMs",
     replace: "atMs",
-    killedBy: "test/sim/recipes/userCode.test.ts",
+    killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -82,7 +82,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/reads.ts",
     find: "queue.lastChanceInFlight === 0",
     replace: "queue.lastChanceInFlight >= 0",
-    killedBy: "test/sim/recipes/queue.test.ts",
+    killedBy: "test/client/recipes/queue.gate.test.ts",
     search,
   },
   {

@@ -14,7 +14,7 @@ export const linearizableReads: readonly Mutant[] = [
     file: `${core}/reads.ts`,
     find: "if (!hasQuorum(configurationOf(state.log), hasEchoed)) return;",
     replace: "if (!hasQuorum(configurationOf(state.log), () => hasEchoed.length > 0)) return;",
-    killedBy: "test/sim/scenarios/scenarios.test.ts",
+    killedBy: "test/raft/cluster/knownBugs.test.ts",
     search: { ...raft, profile: "partitions", as },
   },
   {
@@ -44,7 +44,7 @@ export const linearizableReads: readonly Mutant[] = [
     file: `${core}/reads.ts`,
     find: "if (state.commitIndex < leaderState.noopIndex) return;",
     replace: "if (state.commitIndex < 0) return;",
-    killedBy: "test/sim/scenarios/scenarios.test.ts",
+    killedBy: "test/raft/cluster/knownBugs.test.ts",
     search: { ...raft, profile: "crashes", as },
   },
   {

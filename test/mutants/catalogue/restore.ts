@@ -11,7 +11,7 @@ export const restore: readonly Mutant[] = [
     file: "packages/client/src/rpc/connection.ts",
     find: 'hello.cluster ?? ""',
     replace: '"0"',
-    killedBy: "test/kv/clusterChange.test.ts",
+    killedBy: "test/client/clusterChange.test.ts",
     search: {
       ...run,
       as: ["durability", "exactly once", "complete watches", "lease deadline", "lease exclusion", "fencing"],
@@ -24,7 +24,7 @@ export const restore: readonly Mutant[] = [
     file: "packages/node/src/restore/newCluster.ts",
     find: "firstRevision(now.getTime(), minRevision)",
     replace: "Math.max(store.revision + 2 ** 40, minRevision)",
-    killedBy: "test/kv/newCluster.test.ts",
+    killedBy: "test/node/restore/newCluster.test.ts",
     search: { ...run, as: ["lease terms rise"] },
   },
 ];

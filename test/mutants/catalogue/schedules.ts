@@ -11,7 +11,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/recipes/schedule/journal.ts",
     find: "Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1)",
     replace: "Math.min(nowMs, nextMs ?? nowMs) - 1",
-    killedBy: "test/sim/recipes/schedule.test.ts",
+    killedBy: "test/client/recipes/schedule.gate.test.ts",
     search,
   },
   {
@@ -21,7 +21,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/recipes/group/group.ts",
     find: "...old.map(([each]) => ({ delete: each })),",
     replace: "...old.map(([each]) => ({ get: each })),",
-    killedBy: "test/sim/recipes/group.test.ts",
+    killedBy: "test/client/recipes/group.gate.test.ts",
     search,
   },
   {
@@ -31,7 +31,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/recipes/group/barriers.ts",
     find: "setAt ??= entry?.createRevision;",
     replace: "",
-    killedBy: "test/sim/recipes/barriers.test.ts",
+    killedBy: "test/client/recipes/barriers.gate.test.ts",
     search,
   },
   {
@@ -41,7 +41,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/recipes/group/barriers.ts",
     find: "inside.length > 0 || waiting.length < parties",
     replace: "inside.length + waiting.length < parties",
-    killedBy: "test/sim/recipes/barriers.test.ts",
+    killedBy: "test/client/recipes/barriers.gate.test.ts",
     search,
   },
   {
@@ -51,7 +51,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/recipes/schedule/runs.ts",
     find: "crashes: before.crashes + 1,",
     replace: "crashes: before.crashes,",
-    killedBy: "test/sim/recipes/userCode.test.ts",
+    killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -61,7 +61,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/supervision/attemptLog.ts",
     find: "...this.stored, term: lease.term,",
     replace: "...this.stored, term: 0,",
-    killedBy: "test/sim/recipes/userCode.test.ts",
+    killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -71,7 +71,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/supervision/supervisor.ts",
     find: "if (!signal.aborted) this.#probeFailed(error, startMs);",
     replace: "if (signal.aborted) this.#probeFailed(error, startMs);",
-    killedBy: "test/sim/recipes/userCode.test.ts",
+    killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -81,7 +81,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/supervision/supervisor.ts",
     find: "return isRecent ? this.#failure?.text : undefined;",
     replace: "return isRecent ? undefined : this.#failure?.text;",
-    killedBy: "test/sim/recipes/userCode.test.ts",
+    killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -91,7 +91,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/supervision/attemptLog.ts",
     find: "const maxRetryDelayMs = 30_000;",
     replace: "const maxRetryDelayMs = 3_600_000;",
-    killedBy: "test/sim/recipes/userCode.test.ts",
+    killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,
   },
 ];

@@ -4,12 +4,12 @@ import { type Mutant, unsearched } from "../mutant.ts";
 const search = unsearched("its test runs the recipe under seeded faults");
 const locks = {
   file: "packages/kv/src/machine/leaseQueues.ts",
-  killedBy: "test/sim/recipes/sharedLocks.test.ts",
+  killedBy: "test/client/recipes/sharedLocks.gate.test.ts",
   search,
 };
 const shards = {
   file: "packages/client/src/recipes/shards/worker.ts",
-  killedBy: "test/sim/recipes/shards.test.ts",
+  killedBy: "test/client/recipes/shards.gate.test.ts",
   search,
 };
 

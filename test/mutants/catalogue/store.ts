@@ -3,7 +3,7 @@ import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../
 
 const sessions = "test/kv/machine/sessions.test.ts";
 const sessionExpirer = "test/kv/server/sessionExpirer.test.ts";
-const rollingUpgrade = "test/sim/cluster/rollingUpgrade.test.ts";
+const rollingUpgrade = "test/node/rollingUpgrade.test.ts";
 
 const store = { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000 } as const;
 const once: Search["as"] = ["exactly once"];

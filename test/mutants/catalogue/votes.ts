@@ -4,7 +4,7 @@ import { type Mutant, unsearched } from "../mutant.ts";
 const core = "packages/raft/src/core";
 const durability = "test/raft/core/durability.test.ts";
 const liveness = "test/raft/core/liveness.test.ts";
-const scenarios = "test/sim/scenarios/scenarios.test.ts";
+const scenarios = "test/raft/cluster/knownBugs.test.ts";
 
 export const votes: readonly Mutant[] = [
   {

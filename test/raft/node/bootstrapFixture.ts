@@ -10,7 +10,7 @@ import {
   type NodeId,
 } from "@quorate/raft";
 import { Bootstrapper } from "../../../packages/raft/src/node/bootstrap.ts";
-import { virtualClock } from "../../client/virtualClock.ts";
+import { virtualClock } from "../../harness/virtualClock.ts";
 import { emptyRestored } from "./restored.ts";
 
 export interface Node {

@@ -3,7 +3,7 @@ import type { MemberId } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
 import { PriorityTransfer } from "../../../packages/raft/src/node/leadership.ts";
-import { virtualClock } from "../../client/virtualClock.ts";
+import { virtualClock } from "../../harness/virtualClock.ts";
 import {
   advance,
   campaign,

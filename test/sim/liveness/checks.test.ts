@@ -1,9 +1,15 @@
 import { describe, expect, it } from "vitest";
 import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
 import type { HealthySet } from "../../../packages/sim/src/liveness/healthySet.ts";
-import { leasesPassedOn, restlessLeaders } from "../harness/livenessScenarios.ts";
-import { autopilotCluster, healthyCluster, leaderOf, makeLeader, verdict } from "../harness/scenarios.ts";
-import * as sim from "../harness/simulator.ts";
+import { leasesPassedOn, restlessLeaders } from "../../harness/simulated/livenessScenarios.ts";
+import {
+  autopilotCluster,
+  healthyCluster,
+  leaderOf,
+  makeLeader,
+  verdict,
+} from "../../harness/simulated/scenarios.ts";
+import * as sim from "../../harness/simulated/simulator.ts";
 
 describe("without an excuse, the checks", () => {
   it("accept that a leader hands over to a node with the code of a machine", async () => {

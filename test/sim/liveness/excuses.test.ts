@@ -14,9 +14,9 @@ import {
   operateFor,
   reach,
   verdict,
-} from "../harness/scenarios.ts";
-import type { SimulatedHost, Simulation } from "../harness/simulator.ts";
-import * as sim from "../harness/simulator.ts";
+} from "../../harness/simulated/scenarios.ts";
+import type { SimulatedHost, Simulation } from "../../harness/simulated/simulator.ts";
+import * as sim from "../../harness/simulated/simulator.ts";
 
 type Script = () => Promise<Simulation>;
 

@@ -1,0 +1,105 @@
+/** Compares the built declarations of every public entry point with its recorded report. */
+
+import { readdirSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { CompilerState, Extractor, ExtractorConfig, ExtractorLogLevel } from "@microsoft/api-extractor";
+import { expect, it, vi } from "vitest";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { root } from "../tidy/repoFiles.ts";
+
+const advice = `The public types have changed.
+- A patch release changes no type.
+- A minor release may add exports, optional options, and members of the types that only Quorate implements.
+- Any other change needs a major release (before 1.0, a minor release) and an entry in CHANGELOG.md.
+To record an intended change, run: pnpm api -u
+`;
+
+const entryPoints = ["cli", "sim", "nestjs"].flatMap((name) => {
+  const folder = join(root, "packages", name);
+  const manifest = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+  return Object.entries<{ types: string }>(manifest.exports)
+    .filter(([subpath]) => !/internal|package\.json/.test(subpath))
+    .map(([subpath, { types }]) => ({
+      name: manifest.name + subpath.slice(1),
+      folder,
+      file: join(folder, types),
+    }));
+});
+const files = entryPoints.map(({ file }) => file);
+const reportName = (name: string): string => `${name.replace("@quorate/", "").replaceAll("/", "-")}.txt`;
+
+/**
+ * Hides docstrings and `@internal` members from the compiler. API Extractor itself would report the docstrings inside
+ * a union, and the types that only internal members mention.
+ */
+function compile(config: ExtractorConfig): CompilerState {
+  const { sys } = createRequire(createRequire(import.meta.url).resolve("@microsoft/api-extractor"))(
+    "typescript",
+  );
+  const { readFile } = sys;
+  using _ = vi.spyOn(sys, "readFile").mockImplementation((path) => {
+    const text: string | undefined = readFile(path);
+    if (!/\/packages\/\w+\/dist\//.test(String(path))) return text;
+    return text?.replace(/@internal\s*\*\/\n.*;$/gm, "*/").replace(/\s*\/\*\*.*?\*\//gs, "");
+  });
+  return CompilerState.create(config);
+}
+
+let compilerState: CompilerState | undefined;
+
+function reportOf(folder: string, file: string): string {
+  const output = temporaryDirectory();
+  const compilerOptions = {
+    module: "nodenext",
+    strict: true,
+    lib: ["es2023", "esnext.disposable"],
+    types: ["node"],
+  };
+  const config = ExtractorConfig.prepare({
+    configObjectFullPath: undefined,
+    packageJsonFullPath: join(folder, "package.json"),
+    configObject: {
+      projectFolder: folder,
+      mainEntryPointFilePath: file,
+      bundledPackages: readdirSync(join(root, "packages")).map((name) => `@quorate/${name}`),
+      compiler: { overrideTsconfig: { compilerOptions, files } },
+      newlineKind: "lf",
+      apiReport: {
+        enabled: true,
+        includeForgottenExports: true,
+        reportFileName: "report",
+        reportFolder: output,
+        reportTempFolder: output,
+      },
+      messages: { compilerMessageReporting: { default: { logLevel: ExtractorLogLevel.Error } } },
+    },
+  });
+  compilerState ??= compile(config);
+  const errors: string[] = [];
+  Extractor.invoke(config, {
+    compilerState,
+    localBuild: true,
+    messageCallback(message) {
+      message.handled = true;
+      if (message.logLevel === ExtractorLogLevel.Error) errors.push(message.formatMessageWithLocation(root));
+    },
+  });
+  expect(errors).toEqual([]);
+  const [, code = ""] = readFileSync(join(output, "report.api.md"), "utf8").split(/^```.*/m);
+  // The remaining comments only mark everything as public and undocumented.
+  return `${code.replace(/^ *\/\/.*\n/gm, "").trim()}\n`;
+}
+
+it.each(entryPoints)("$name has the recorded public types", async ({ name, folder, file }) => {
+  await expect(reportOf(folder, file), advice).toMatchFileSnapshot(`testdata/${reportName(name)}`);
+});
+
+it("has an entry point for every report", () => {
+  const expected = entryPoints.map(({ name }) => reportName(name));
+  const recorded = readdirSync(join(root, "test/api/testdata"));
+  expect(
+    recorded.filter((name) => !expected.includes(name)),
+    advice,
+  ).toEqual([]);
+});

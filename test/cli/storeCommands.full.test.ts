@@ -1,0 +1,159 @@
+/** Tests `quorate watch`, `txn`, `limits` and historical reads against a real cluster. */
+import { execFile, spawn, spawnSync } from "node:child_process";
+import { describe, expect, it } from "vitest";
+import { quorateCommand } from "../harness/real/nodeProcess.ts";
+import { RealCluster } from "../harness/real/realCluster.ts";
+import { until } from "../harness/real/waiting.ts";
+
+interface Result {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+function quorate(cluster: RealCluster, args: readonly string[], input = ""): Promise<Result> {
+  const env = { ...process.env, QUORATE_ENDPOINTS: cluster.endpoints.join(",") };
+  return new Promise((resolve) => {
+    const child = execFile(process.execPath, [quorateCommand, ...args], { env }, (error, stdout, stderr) => {
+      resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr });
+    });
+    child.stdin?.end(input);
+  });
+}
+
+interface Watching extends AsyncDisposable {
+  lines(): readonly string[];
+}
+
+function watch(cluster: RealCluster, ...args: readonly string[]): Watching {
+  const env = { ...process.env, QUORATE_ENDPOINTS: cluster.endpoints.join(",") };
+  const child = spawn(process.execPath, [quorateCommand, "watch", ...args], { env });
+  let output = "";
+  child.stdout.on("data", (chunk: Buffer) => {
+    output += chunk.toString();
+  });
+  return {
+    lines: () => output.split("\n").slice(0, -1),
+    async [Symbol.asyncDispose]() {
+      const ended = new Promise((resolve) => child.once("exit", resolve));
+      child.kill("SIGTERM");
+      await ended;
+    },
+  };
+}
+
+describe("the store's commands", () => {
+  it.each([`"$@" put key "$(printf '\\377')"`, `printf '{"then":[{"get":"\\377"}]}' | "$@" txn -`])(
+    "reject input that is not UTF-8: %s",
+    (script) => {
+      const env = { ...process.env, QUORATE_ENDPOINTS: "ws://127.0.0.1:1" };
+      const result = spawnSync("sh", ["-c", script, "sh", process.execPath, quorateCommand], {
+        env,
+        encoding: "utf8",
+      });
+      expect(result).toMatchObject({ status: 2, stderr: expect.stringMatching(/utf-8/i) });
+    },
+  );
+
+  it("write keys with a TTL, and inspect and redrive queues", async () => {
+    await using cluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });
+    const client = await cluster.client();
+    const output = async (line: string) => (await quorate(cluster, line.split(" "))).stdout;
+    expect(await output("put long 1 --ttl 35d")).toBe("1\n");
+    expect(await output("put short 1 --ttl 50ms")).toBe("2\n");
+    await until("the key has expired", async () => (await client.kv.get("short")) === undefined);
+    expect(await client.kv.get("long")).toBeDefined();
+    const queue = client.queue("a", { maxAttempts: 1 });
+    const { id } = await queue.send({ n: 1 });
+    await (await queue.receive()).nack({ reason: "down" });
+    await client.queue("a/b").send(2);
+    expect(await output("queue list")).toMatch(
+      /^NAME .*\na +0 +0 +0 +1 +0s +1 +0 +false +down\na\/b +1 +0 +0 +0 +\d+s +0 +0 +false *\n$/,
+    );
+    expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({
+      reason: "down",
+      id,
+      attempts: 1,
+      body: { n: 1 },
+      atMs: expect.closeTo(Date.now(), -5),
+    });
+    expect(await output("status")).toMatch(/\nALARMS\n.*"a".* dead letter/);
+    expect(JSON.parse(await output("status --json")).alarms).toHaveLength(1);
+    expect(await output(`queue redrive a ${id}`)).toBe("1\n");
+    expect(await quorate(cluster, ["queue", "redrive", "a", id])).toMatchObject({ code: 5 });
+    expect(await output("queue redrive a")).toBe("0\n");
+    expect(JSON.parse(await output("queue show a --json"))).toMatchObject({ name: "a", ready: 1, dead: 0 });
+    await output("queue pause a");
+    expect(await queue.tryReceive()).toBeUndefined();
+    await output("queue resume a");
+    expect(await queue.tryReceive()).toMatchObject({ id });
+    const later = (await output('queue send c {"n":2} --at 2099-01-01T00:00Z --ordering-key k')).trim();
+    expect(await client.queue("c").peek("delayed")).toMatchObject([{ id: later, body: { n: 2 } }]);
+    expect(await output(`queue cancel c ${later} --json`)).toBe('{"cancelled":true}\n');
+    expect(await quorate(cluster, ["queue", "cancel", "c", later])).toMatchObject({ code: 5 });
+    expect(await quorate(cluster, ["queue", "send", "c", "1", "--at", "03:00"])).toMatchObject({ code: 2 });
+    expect(await output("queue purge a/b ready")).toBe("1\n");
+  });
+
+  it("watch every change once and in order while each node is killed in turn", async () => {
+    await using cluster = await RealCluster.start({ size: 3 });
+    const client = await cluster.client();
+    await client.kv.put("jobs/0", 0);
+    await using watching = watch(cluster, "--prefix", "jobs/", "--from", "1", "--json");
+    const expected: unknown[] = [0];
+    for (const node of cluster.nodes) {
+      await until(
+        `the watch has printed ${expected.length} events`,
+        async () => watching.lines().length >= expected.length,
+      );
+      await node.kill();
+      for (let n = 0; n < 20; n += 1) {
+        await client.kv.put(`jobs/${n % 3}`, expected.length);
+        expected.push(expected.length);
+      }
+      node.start();
+      await cluster.healthy();
+    }
+    await until("the watch has printed all events", async () => watching.lines().length >= expected.length);
+    const events = watching.lines().map((line) => JSON.parse(line) as { value: unknown; revision: number });
+    expect(events.map(({ value }) => value)).toEqual(expected);
+    const revisions = events.map(({ revision }) => revision);
+    expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
+  });
+
+  it("run a transaction, read an old revision and report compaction", async () => {
+    await using cluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });
+    await using watching = watch(cluster, "lock", "--from", "1");
+    const description =
+      '{"if": [{"key": "lock", "version": 0}], "then": [{"put": "lock", "value": "me"}, ' +
+      '{"put": "config", "value": {"a": 1}}], "else": [{"get": "lock"}, {"list": {"prefix": "c"}}]}';
+    expect(await quorate(cluster, ["txn", "-"], description)).toMatchObject({ code: 0, stdout: "then\t1\n" });
+    const again = await quorate(cluster, ["txn", "-"], description);
+    expect(again).toMatchObject({ code: 4, stdout: 'else\t1\nlock\tme\nconfig\t{"a":1}\n' });
+    expect(await quorate(cluster, ["txn", "-"], '{"when": []}')).toMatchObject({ code: 2 });
+    await quorate(cluster, ["put", "lock", "you"]);
+    expect(await quorate(cluster, ["get", "lock", "--revision", "1"])).toMatchObject({
+      code: 0,
+      stdout: "me",
+    });
+    const page = await quorate(cluster, ["list", "--revision", "1", "--json"]);
+    expect(JSON.parse(page.stdout)).toMatchObject({
+      revision: 1,
+      entries: [{ key: "config" }, { value: "me" }],
+    });
+    await until("the watch has printed both events", async () => watching.lines().length >= 2);
+    expect(watching.lines()).toEqual(["1\tput\tlock\tme", "2\tput\tlock\tyou"]);
+    const limited = await quorate(cluster, ["limits", "--history-revisions", "1", "--json"]);
+    expect(JSON.parse(limited.stdout)).toMatchObject({ historyRevisions: 1 });
+    const late = await quorate(cluster, ["watch", "lock", "--from", "1"]);
+    expect(late.code).toBe(1);
+    expect(late.stderr).toContain("before revision 1 has been compacted");
+  });
+
+  it("time out if no node accepts a watch", async () => {
+    await using cluster = await RealCluster.prepare({ size: 1 });
+    const result = await quorate(cluster, ["watch", "k", "--timeout", "500ms", "--json"]);
+    expect(result.code).toBe(3);
+    expect(JSON.parse(result.stderr)).toMatchObject({ error: { code: "TIMED_OUT", outcome: "none" } });
+  });
+});

@@ -1,0 +1,200 @@
+/**
+ * Installs the chart on a real kube-apiserver. There is no kubelet, so the test runs the containers' commands itself,
+ * with their environment, in one network namespace per pod.
+ */
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { promisify } from "node:util";
+import { expect, it, onTestFinished } from "vitest";
+import { NamespaceNetwork } from "../harness/real/namespaceNetwork.ts";
+import { missingRequirement } from "../harness/real/requirements.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { root } from "../tidy/repoFiles.ts";
+
+interface Container {
+  readonly command: string[];
+  readonly env: { name: string; value?: string }[];
+  readonly livenessProbe: Probe;
+  readonly readinessProbe: Probe;
+}
+type Probe = { readonly httpGet: { path: string; scheme: string } };
+
+const runtimes = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
+process.env.PATH = `${root}/node_modules/.bin:${process.env.PATH}:${runtimes}/kubernetes/bin`;
+const chart = `${root}/deploy/helm/quorate`;
+const patiently = { timeout: 120_000, interval: 500 };
+const pods = ["quorate-0", "quorate-1", "quorate-2"] as const;
+
+async function run([file = "", ...args]: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(file, args)).stdout;
+}
+
+/** Starts a server and returns a function that stops it. */
+function start([file = "", ...args]: readonly string[]): () => Promise<void> {
+  const child = spawn(file, args, { stdio: "ignore" });
+  const exited = once(child, "exit");
+  const stop = async (): Promise<void> => {
+    child.kill("SIGKILL");
+    await exited;
+  };
+  onTestFinished(stop);
+  return stop;
+}
+
+type Tool = (line: string) => Promise<string>;
+
+/** Returns a function that runs kubectl or helm against a new API server. */
+async function startApiServer(network: NamespaceNetwork, dir: string): Promise<Tool> {
+  const onSwitch = (line: string): readonly string[] => network.on("switch")(line.split(/\s+/));
+  await run(["quorate", "cert", "ca", "--certs-dir", dir]);
+  await run(["quorate", "cert", "node", "api=127.0.0.1", "--certs-dir", dir]);
+  writeFileSync(`${dir}/tokens`, "test-token,admin,admin,system:masters\n");
+  const config = `current-context: test
+clusters: [{ name: test, cluster: { server: "https://127.0.0.1:6443", certificate-authority: ${dir}/ca.crt } }]
+users: [{ name: test, user: { token: test-token } }]
+contexts: [{ name: test, context: { cluster: test, user: test } }]`;
+  writeFileSync(`${dir}/config`, config, { mode: 0o600 });
+  const key = `${dir}/node-api.key`;
+  start(onSwitch(`etcd --data-dir ${dir}/etcd`));
+  start(
+    onSwitch(`kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address 127.0.0.1
+      --endpoint-reconciler-type none --token-auth-file ${dir}/tokens --cert-dir ${dir}
+      --tls-cert-file ${dir}/node-api.crt --tls-private-key-file ${key} --service-account-issuer test
+      --service-account-key-file ${dir}/node-api.crt --service-account-signing-key-file ${key}`),
+  );
+  const tool: Tool = (line) => run(onSwitch(`env HOME=${dir} KUBECONFIG=${dir}/config ${line}`));
+  await expect.poll(() => tool("kubectl get --raw /readyz"), patiently).toBe("ok");
+  return tool;
+}
+
+/** Runs the release in `namespace`. The directory `dir/secret` has the files of its Secret. */
+async function runRelease(
+  network: NamespaceNetwork,
+  tool: Tool,
+  namespace: string,
+  dir: string,
+): Promise<void> {
+  const containerOf = async (object: string, path: string): Promise<Container> =>
+    JSON.parse(
+      await tool(`kubectl -n ${namespace} get ${object} -o jsonpath={${path}.template.spec.containers[0]}`),
+    );
+  const node = await containerOf("statefulset/quorate", ".spec");
+  const backup = await containerOf("cronjob/quorate-backup", ".spec.jobTemplate.spec");
+  writeFileSync(
+    `${dir}/hosts`,
+    pods.map((pod) => `${network.addressOf(pod)} ${hostOf(pod, namespace)}\n`).join(""),
+  );
+  const inPod = (pod: string, { env, command }: Container, override = command): readonly string[] => {
+    mkdirSync(`${dir}/${pod}`, { recursive: true });
+    const words = [...env.map(({ name, value = pod }) => `${name}=${value}`), ...override].map((word) =>
+      word
+        .replace("$(QUORATE_ID)", pod)
+        .replace("/var/lib/quorate", `${dir}/${pod}`)
+        .replace("/etc/quorate", pod === "switch" ? `${dir}/job` : `${dir}/secret`),
+    );
+    return network.on(pod)([
+      "unshare",
+      "--mount",
+      "sh",
+      "-c",
+      'mount --bind "$0" /etc/hosts && exec env "$@"',
+      `${dir}/hosts`,
+      ...words,
+    ]);
+  };
+  // Like the kubelet, the probe uses the pod's address, sends no credentials and verifies no certificate.
+  const probe = (pod: string, { httpGet: { scheme, path } }: Probe): Promise<string> =>
+    tool(
+      `curl -ks --noproxy * -o /dev/null -w %{http_code} ${scheme}://${network.addressOf(pod)}:7101${path}`,
+    );
+
+  const [first, ...others] = pods;
+  const stops = [start(inPod(first, node))];
+  await expect.poll(() => probe(first, node.livenessProbe), patiently).toBe("200");
+  expect(await probe(first, node.readinessProbe)).toBe("503");
+  stops.push(...others.map((pod) => start(inPod(pod, node))));
+  for (const pod of pods) await expect.poll(() => probe(pod, node.readinessProbe), patiently).toBe("200");
+  await run(inPod(first, node, ["quorate", "put", "k", "v", "--timeout", "60s"]));
+
+  const job = inPod("switch", backup);
+  await expect(run(job)).rejects.toMatchObject({
+    stderr: expect.stringMatching(/^No backup was taken.*\n.*--roles backup/),
+  });
+  const token = await run(inPod(first, node, ["quorate", "user", "add", "backup", "--roles", "backup"]));
+  await mountForJob(tool, namespace, dir, token);
+  for (const year of [2001, 2002]) writeFileSync(`${dir}/switch/${year}.snapshot`, "");
+  expect(await run(job)).toContain("1 keys");
+  expect(readdirSync(`${dir}/switch`)).toEqual(["2002.snapshot", expect.stringMatching(/Z\.snapshot$/)]);
+  await Promise.all(stops.map((stop) => stop()));
+}
+
+/** Puts the files that the backup job mounts into `dir/job`. They must include no credential of a node. */
+async function mountForJob(tool: Tool, namespace: string, dir: string, token: string): Promise<void> {
+  const volumes = ".spec.jobTemplate.spec.template.spec.volumes[*]";
+  const read = (path: string) =>
+    tool(`kubectl -n ${namespace} get cronjob/quorate-backup -o jsonpath={${volumes}${path}}`);
+  expect(await read(".secret")).toBe("");
+  const sources: { secret: object }[] = JSON.parse(await read(".projected.sources"));
+  expect(sources.map(({ secret }) => secret)).toEqual([
+    { name: "quorate-backup", optional: true, items: [{ key: "token", path: "token" }] },
+    ...(namespace === "tls" ? [{ name: "certificates", items: [{ key: "ca.crt", path: "ca.crt" }] }] : []),
+  ]);
+  mkdirSync(`${dir}/job`);
+  writeFileSync(`${dir}/job/token`, token);
+  if (namespace === "tls") copyFileSync(`${dir}/secret/ca.crt`, `${dir}/job/ca.crt`);
+}
+
+/** No network plugin enforces the policy, so this compares its selectors with the labels of the pods. */
+async function checkNetworkPolicy(tool: Tool, install: string): Promise<void> {
+  const read = async (object: string, path: string) =>
+    JSON.parse(await tool(`kubectl -n plain get ${object} -o jsonpath={.spec${path}}`));
+  const { podSelector, ingress } = await read("networkpolicy/quorate", "");
+  const [own, clients] = ingress;
+  const node = await read("statefulset/quorate", ".template.metadata.labels");
+  const backup = await read("cronjob/quorate-backup", ".jobTemplate.spec.template.metadata.labels");
+  expect(podSelector.matchLabels).toEqual(node);
+  for (const labels of [node, backup]) expect(labels).toMatchObject(own.from[0].podSelector.matchLabels);
+  expect(clients.from).toContainEqual({ podSelector: {} });
+  expect(ingress).toMatchObject([{ ports: [{ port: 7101 }] }, { ports: [{ port: 7101 }] }]);
+
+  await tool(`${install} -n plain --set networkPolicy.extraPorts={2379}`);
+  expect(await read("networkpolicy/quorate", ".ingress[1].ports[1].port")).toBe(2379);
+  await tool(`${install} -n plain --set-json networkPolicy.clients=[]`);
+  expect(await read("networkpolicy/quorate", ".ingress")).toEqual([own]);
+  await tool(`${install} -n plain --set networkPolicy.enabled=false`);
+  expect(await tool("kubectl -n plain get networkpolicies -o name")).toBe("");
+}
+
+function hostOf(pod: string, namespace: string): string {
+  return `${pod}.quorate.${namespace}.svc.cluster.local`;
+}
+
+it("the chart installs, bootstraps and takes backups, with a secret and with mutual TLS", {
+  timeout: 600_000,
+}, async ({ skip }) => {
+  const missing = missingRequirement(["helm", "kubectl", "kube-apiserver", "etcd", "ip", "curl"], true);
+  if (missing !== undefined) skip(missing);
+  const dir = await temporaryDirectory();
+  using network = new NamespaceNetwork(pods);
+  await run(["helm", "lint", "--strict", chart]);
+  const tool = await startApiServer(network, dir);
+  const install = `helm upgrade --install quorate ${chart} --create-namespace --set backup.keep=2`;
+
+  await tool(`${install} -n plain`);
+  const readSecret = "kubectl -n plain get secret/quorate -o jsonpath={.data.secret}";
+  const secret = await tool(readSecret);
+  await tool(`${install} -n plain`);
+  expect(await tool(readSecret)).toBe(secret);
+  await checkNetworkPolicy(tool, install);
+  mkdirSync(`${dir}/plain/secret`, { recursive: true });
+  writeFileSync(`${dir}/plain/secret/secret`, secret, "base64");
+  await runRelease(network, tool, "plain", `${dir}/plain`);
+
+  await tool(`${install} -n tls --set tlsSecret=certificates`);
+  for (const args of [["ca"], ["node", ...pods.map((pod) => `${pod}=${hostOf(pod, "tls")}`)]]) {
+    await run(["quorate", "cert", ...args, "--certs-dir", `${dir}/tls/secret`]);
+  }
+  await runRelease(network, tool, "tls", `${dir}/tls`);
+});

@@ -1,0 +1,122 @@
+/** Compiles the code in the documentation, and runs the blocks marked `run` against a real cluster. */
+import { execFile } from "node:child_process";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { promisify } from "node:util";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
+import { filesBelow, root } from "../tidy/repoFiles.ts";
+import { allCodeBlocks, type CodeBlock } from "./codeBlocks.ts";
+
+const run = promisify(execFile);
+const blocks = allCodeBlocks();
+const programs = blocks.filter((block) => block.language === "ts");
+
+/** Standalone example programs. */
+const examples = filesBelow(join(root, "examples")).filter(({ path }) => /^examples\/[^/]+\.js$/.test(path));
+
+let folder: string;
+let basePort: number;
+let supervisor: SupervisorProcess;
+
+/**
+ * Replaces the ports 7101 to 7103 with those of this test's cluster. A program listens on the next five itself. They
+ * are chosen just before it runs, because nothing reserves them.
+ */
+async function onOwnPorts(text: string): Promise<string> {
+  const free = await freePortBlock(5);
+  const portOf = (last: number): number => (last <= 3 ? basePort + last - 1 : free + last - 4);
+  return text.replace(/127\.0\.0\.1:710([1-8])/g, (_, last) => `127.0.0.1:${portOf(Number(last))}`);
+}
+
+function fileOf(block: CodeBlock): string {
+  return block.place.replace(/[^\w]+/g, "-");
+}
+
+beforeAll(async () => {
+  basePort = await freePortBlock(3);
+  supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
+  // Inside test/, so that the packages resolve as ordinary dependencies.
+  folder = await mkdtemp(join(root, "test", "dist", "documentation-"));
+  await writeFile(join(folder, "package.json"), JSON.stringify({ type: "module" }));
+  await writeFile(
+    join(folder, "tsconfig.json"),
+    JSON.stringify({
+      extends: "../../../tsconfig.base.json",
+      compilerOptions: {
+        composite: false,
+        declaration: false,
+        declarationMap: false,
+        isolatedDeclarations: false,
+        outDir: "out",
+      },
+      include: ["*.ts"],
+    }),
+  );
+  for (const block of programs) await writeFile(join(folder, `${fileOf(block)}.ts`), block.text);
+  await supervisor.ready();
+}, 60_000);
+
+afterAll(async () => {
+  await supervisor[Symbol.asyncDispose]();
+  await rm(folder, { recursive: true, force: true });
+});
+
+describe("the code in the documentation", () => {
+  it("includes runnable blocks and examples", () => {
+    expect(programs.filter((block) => block.run).length).toBeGreaterThan(1);
+    expect(examples.length).toBeGreaterThan(1);
+    expect(blocks.filter((block) => block.language === "sh" && block.run).length).toBeGreaterThan(1);
+  });
+
+  it("compiles with the project's strict options", async () => {
+    const tsc = join(root, "node_modules", ".bin", "tsc");
+    const { stdout } = await run(tsc, ["-p", folder]).catch((error: { stdout: string }) => error);
+    expect(stdout).toBe("");
+  });
+
+  it.each(programs.filter((block) => block.run).map((block) => [block.place, block] as const))(
+    "runs and exits: %s",
+    async (_place, block) => {
+      const program = join(folder, "out", `${fileOf(block)}.js`);
+      await writeFile(program, await onOwnPorts(await readFile(program, "utf8")));
+      const running = run(process.execPath, ["--enable-source-maps", program], {
+        timeout: 120_000,
+        killSignal: "SIGKILL",
+      });
+      if (block.endsBy === "SIGTERM") running.child.stdout?.once("data", () => running.child.kill("SIGTERM"));
+      const { stdout } = await running;
+      expect(stdout).not.toBe("");
+      const next = blocks[blocks.indexOf(block) + 1];
+      // The name of a timeline is a hash of the whole run.
+      const unnamed = (text: string): string => text.replace(/[\w-]+\.(ts:|html)/g, "$1");
+      if (next?.isOutput) expect(unnamed(stdout)).toBe(unnamed(next.text));
+    },
+  );
+
+  it.each(examples.map(({ path, text }) => [path, text] as const))(
+    "runs the example %s",
+    async (path, text) => {
+      const program = join(folder, basename(path));
+      await writeFile(program, await onOwnPorts(text));
+      const { stdout } = await run(process.execPath, [program], { timeout: 30_000 });
+      expect(stdout).not.toBe("");
+    },
+  );
+
+  it.each(
+    blocks
+      .filter((block) => block.language === "sh" && block.run)
+      .map((block) => [block.place, block] as const),
+  )("runs in a shell: %s", async (_place, block) => {
+    const endpoints = [0, 1, 2].map((i) => `ws://127.0.0.1:${basePort + i}`).join(",");
+    const environment = { ...process.env, QUORATE_ENDPOINTS: endpoints };
+    const { stdout } = await run("bash", ["-euo", "pipefail", "-c", await onOwnPorts(block.text)], {
+      cwd: root,
+      env: environment,
+      timeout: 60_000,
+    });
+    expect(stdout).not.toBe("");
+  });
+});

@@ -1,0 +1,165 @@
+/** Builds the documentation site below a base path, checks its HTML, and uses it in headless Chromium. */
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { extname } from "node:path";
+import { pathToFileURL } from "node:url";
+import { promisify } from "node:util";
+import { chromium, type Page } from "playwright-core";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { chromiumOptions } from "../harness/real/browser.ts";
+import { missingRequirement } from "../harness/real/requirements.ts";
+import { filesBelow, root } from "../tidy/repoFiles.ts";
+
+const base = "/some/base/";
+const folder = `${root}/site/dist/html`;
+/** The HTML of each page, by its path below the base. */
+const pages = new Map<string, string>();
+
+beforeAll(async () => {
+  await promisify(execFile)("npx", ["--yes", "pnpm@12", "--dir", "site", "run", "build", "--base", base], {
+    cwd: root,
+  });
+  for (const path of readdirSync(folder, { recursive: true, encoding: "utf8" }))
+    if (path.endsWith(".html")) pages.set(path, readFileSync(`${folder}/${path}`, "utf8"));
+}, 600_000);
+
+/** Returns the file that a static host serves for this URL. */
+function fileAt({ pathname }: URL): string | undefined {
+  const path = decodeURIComponent(pathname).replace(/\/$/, "/index.html").slice(base.length);
+  return pathname.startsWith(base) && (pages.has(path) || existsSync(`${folder}/${path}`)) ? path : undefined;
+}
+
+const captures = (text: string, pattern: RegExp): string[] =>
+  [...text.matchAll(pattern)].map((match) => match[1] as string);
+
+/** Returns the source file of each entry point of a workspace package, by the name to import. */
+function entryPointsOf(name: string): [string, URL][] {
+  const directory = name === "quorate" ? "cli" : name.replace("@quorate/", "");
+  const manifest = pathToFileURL(`${root}/packages/${directory}/package.json`);
+  return Object.entries<Record<string, string>>(JSON.parse(readFileSync(manifest, "utf8")).exports)
+    .filter(([subpath]) => !/internal|package\.json/.test(subpath))
+    .map(([subpath, targets]) => [name + subpath.slice(1), new URL(targets["quorate-source"]!, manifest)]);
+}
+
+/** Returns the names that a source file exports, including types. */
+function exportsOf(file: URL): string[] {
+  const source = readFileSync(file, "utf8").replace(/\/\*[\s\S]*?\*\//g, "");
+  const listed = captures(source, /^export (?:type )?\{([^}]*)\}/gm).flatMap((list) =>
+    captures(list, /(\w+)\s*(?:,|$)/g),
+  );
+  const declared = captures(source, /^export (?:async )?(?:function|class|const|interface|type) (\w+)/gm);
+  const forwarded = captures(source, /^export (?:type )?\* from "(.*)"/gm).flatMap((from) =>
+    exportsOf(from.startsWith(".") ? new URL(from, file) : new Map(entryPointsOf(from)).get(from)!),
+  );
+  return [...listed, ...declared, ...forwarded];
+}
+
+async function openSite(width: number): Promise<{ page: Page; problems: string[] }> {
+  const types: Record<string, string> = {
+    ".html": "text/html",
+    ".js": "text/javascript",
+    ".css": "text/css",
+    ".svg": "image/svg+xml",
+  };
+  const server = createServer((request, response) => {
+    const path = fileAt(new URL(request.url ?? "", "http://site"));
+    if (path === undefined) return void response.writeHead(404).end();
+    response.setHeader("content-type", types[extname(path)] ?? "application/octet-stream");
+    response.end(readFileSync(`${folder}/${path}`));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+  const home = `http://127.0.0.1:${(server.address() as AddressInfo).port}${base}`;
+  const browser = await chromium.launch(chromiumOptions);
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage({ baseURL: home, viewport: { width, height: 860 } });
+  const problems: string[] = [];
+  page.on("console", (message) => problems.push(message.text()));
+  page.on("pageerror", (error) => problems.push(error.message));
+  page.on("request", (request) => {
+    if (!request.url().startsWith(home)) problems.push(`Requested ${request.url()}`);
+  });
+  return { page, problems };
+}
+
+describe("the built site", () => {
+  it("has a page for every file in docs", () => {
+    const missing = filesBelow(`${root}/docs`)
+      .map(({ path }) => path.replace("docs/README", "docs/guide/index"))
+      .filter((path) => path.endsWith(".md") && !pages.has(path.replace(/^docs\/(.*)md$/, "$1html")));
+    expect(missing).toEqual([]);
+  });
+
+  it("has no broken link, anchor or image", () => {
+    const broken: string[] = [];
+    let count = 0;
+    for (const [path, html] of pages) {
+      for (const link of new Set(captures(html, /<[a-z]+ (?:[^<>]* )?(?:href|src)="([^"]*)"/g))) {
+        const url = new URL(link, `http://site${base}${path}`);
+        if (url.host !== "site") continue;
+        count += 1;
+        const target = fileAt(url);
+        const anchor = decodeURIComponent(url.hash.slice(1));
+        if (target === undefined || (anchor !== "" && !pages.get(target)?.includes(` id="${anchor}"`)))
+          broken.push(`${path}: ${link}`);
+      }
+    }
+    expect(broken).toEqual([]);
+    expect(count).toBeGreaterThan(10_000);
+  });
+
+  it("loads nothing from another host", () => {
+    const external = /<(?!a )[a-z]+ [^<>]*(?:href|src)="((?:https?:)?\/\/[^"]*)"/g;
+    expect([...pages.values()].flatMap((html) => captures(html, external))).toEqual([]);
+  });
+
+  it("has a reference entry for every export of every public entry point", () => {
+    const entryPoints = ["quorate", "@quorate/sim", "@quorate/nestjs"].flatMap(entryPointsOf);
+    const missing = entryPoints.flatMap(([name, source]) => {
+      const index = pages.get(`api/${name.replace("@quorate/", "")}/index.html`) ?? "";
+      const entries = captures(/<main.*<\/main>/s.exec(index)?.[0] ?? "", /href="[^"]*\/(\w+)\.html"/g);
+      const names = exportsOf(source);
+      expect(names, name).not.toEqual([]);
+      return names.filter((each) => !entries.includes(each)).map((each) => `${name}: ${each}`);
+    });
+    expect(missing).toEqual([]);
+  });
+});
+
+describe("the site in Chromium", () => {
+  const missing = missingRequirement(["chromium"], false);
+
+  it("finds the guide in a search for fencing, and a function by its name", async ({ skip }) => {
+    if (missing !== undefined) skip(missing);
+    const { page, problems } = await openSite(1_440);
+    await page.goto("./", { waitUntil: "networkidle" });
+    for (const [query, path, title] of [
+      ["fencing", "guide/fencing.html", "Fencing"],
+      ["sqlFence", "api/quorate/fencing/sql/", "sqlFence"],
+    ] as const) {
+      await page.getByRole("button", { name: "Search" }).click();
+      await page.locator("#localsearch-input").fill(query);
+      await page.locator(`#localsearch-list > li:first-child > a[href^="${base}${path}"]`).click();
+      await page.getByRole("heading", { level: 1, name: title }).waitFor();
+    }
+    expect(problems).toEqual([]);
+  });
+
+  it("fits the width of a phone", async ({ skip }) => {
+    if (missing !== undefined) skip(missing);
+    const { page, problems } = await openSite(375);
+    for (const path of [
+      "./",
+      "overview.html",
+      "reference/options.html",
+      "api/quorate/interfaces/Cluster.html",
+    ]) {
+      await page.goto(path, { waitUntil: "networkidle" });
+      expect(await page.evaluate("document.documentElement.scrollWidth"), path).toBe(375);
+    }
+    expect(problems).toEqual([]);
+  });
+});

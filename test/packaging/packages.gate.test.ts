@@ -1,0 +1,210 @@
+/** Installs the tarballs in empty projects, and runs them. */
+import { execFile } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { promisify } from "node:util";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { join } from "quorate";
+import { beforeAll, describe, expect, it } from "vitest";
+import { until } from "../harness/real/waiting.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { root } from "../tidy/repoFiles.ts";
+import { emptyProject, env, install, program, run as runIn, runtime, tarball } from "./project.ts";
+
+const project = emptyProject();
+const allIsolations = ["inline", "worker", "process"];
+const run = (command: string, args: readonly string[], cwd = project) => runIn(command, args, cwd);
+
+beforeAll(async () => {
+  const tools = ["esbuild@0.28.2", "fast-check@4", "@types/node@20"];
+  await install(project, [await tarball("quorate"), await tarball("quorate-sim"), ...tools]);
+}, 300_000);
+
+function entryPoints(): string[] {
+  return ["quorate", "@quorate/sim"].flatMap((name) => {
+    const { exports } = JSON.parse(readFileSync(`${project}/node_modules/${name}/package.json`, "utf8"));
+    return Object.keys(exports).flatMap((path) => (path.endsWith(".json") ? [] : name + path.slice(1)));
+  });
+}
+
+describe.each(["node20", "node22", "node24", "node26"])("on %s", (name) => {
+  it.for(["mjs", "cjs"])("a .%s program runs a node in each isolation mode", async (extension, { skip }) => {
+    expect(await run(runtime(name, skip), [program(project, extension, "node", allIsolations)])).toBe("ok\n");
+  });
+
+  it("import and require load one copy of every entry point, and the CLI runs a node", async ({
+    skip,
+    onTestFinished,
+  }) => {
+    const node = runtime(name, skip);
+    const script = `for (const name of ${JSON.stringify(entryPoints())}) {
+      const required = require(name);
+      import(name).then((imported) => {
+        for (const key of Object.keys(required)) assert.equal(imported[key], required[key], name + " " + key);
+      });
+    }`;
+    expect(await run(node, ["--no-experimental-require-module", "-e", script])).toBe("");
+    const [quorate, address] = [
+      `${project}/node_modules/.bin/quorate`,
+      `ws://127.0.0.1:${await freePortBlock(1)}`,
+    ];
+    const options = [
+      "--id",
+      "a",
+      "--listen",
+      address,
+      "--peers",
+      `a=${address}`,
+      "--etcd-listen",
+      "http://127.0.0.1:0",
+      "--data-dir",
+      temporaryDirectory(),
+    ];
+    const server = promisify(execFile)(node, [quorate, "node", ...options], { env });
+    onTestFinished(() => void server.child.kill("SIGKILL"));
+    const put = until("a put succeeds", () =>
+      run(node, [quorate, "put", "key", "value", "--endpoints", address]),
+    );
+    const asset = put.then(() => fetch(`${address.replace("ws", "http")}/ui/app.js`));
+    await Promise.all([server, asset.then(() => server.child.kill())]);
+    expect((await asset).status).toBe(200);
+  });
+});
+
+it("a node in a worker serves the dashboard", async () => {
+  const script = `import { join } from "quorate";
+    const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "worker", ui: true });
+    const response = await fetch(cluster.node.address.replace("ws", "http") + "/ui/app.js");
+    console.log((await response.text()).includes("Lease holders"));
+    await cluster.close();`;
+  expect(await run(process.execPath, ["--input-type=module", "-e", script])).toBe("true\n");
+});
+
+it.each(["mts", "cts"])("the public declarations compile in a .%s file", async (extension) => {
+  const names = entryPoints().filter((name) => !name.includes("/internal"));
+  const lines = [
+    ...names.map((name, index) => `export * as m${index} from "${name}";`),
+    'import { type Cluster, connect } from "quorate";',
+    'import { virtualCluster } from "@quorate/sim";',
+    'virtualCluster({ nodes: 1 }, async (world): Promise<Cluster> => world.node("n1"));',
+    "const isAny: 0 extends 1 & ReturnType<typeof connect> ? true : false = false;",
+  ];
+  writeFileSync(`${project}/types.${extension}`, lines.join("\n"));
+  const options = "--noEmit --strict --module node16 --lib es2022";
+  expect(await run(`${root}/node_modules/.bin/tsc`, [...options.split(" "), `types.${extension}`])).toBe("");
+});
+
+it.each(["quorate", "quorate-sim", "quorate-nestjs"] as const)("publint and attw accept %s", async (name) => {
+  const path = await tarball(name);
+  await run("node_modules/.bin/publint", ["--strict", path], root);
+  const main = name.replace("quorate-", "@quorate/");
+  const subpaths = entryPoints().filter((each) => each.startsWith(`${main}/`) && !each.includes("/internal"));
+  await run("node_modules/.bin/attw", [path, "--entrypoints", main, ...subpaths], root);
+  expect(await run("tar", ["tf", path])).not.toMatch(/(?<!\.d)\.ts$/m);
+});
+
+it("the bundle has the licenses of the packages in it", () => {
+  const notices = readFileSync(`${project}/node_modules/quorate/THIRD-PARTY-NOTICES.txt`, "utf8");
+  for (const path of ["cli/commander", "kv/sorted-btree", "etcd/protobufjs", "client/croner"]) {
+    const license = `${root}/packages/${path.replace("/", "/node_modules/")}/LICENSE`;
+    expect(notices).toContain(readFileSync(license, "utf8").trim());
+  }
+});
+
+it("connect() loads no server code", async () => {
+  await using node = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  const script = `const client = require("quorate").connect({ endpoints: ["${node.node.address}"] });
+    client.kv.put("key", 1).then(() => client.close()).then(() => console.log(Object.keys(require.cache).join("\\n")));`;
+  const files = (await run(process.execPath, ["-e", script])).trim().split("\n");
+  expect(files.filter((file) => /node_modules\/(\w+-)?(level|pino)\//.test(file))).toEqual([]);
+  // The bundler names the source of each part of a chunk in a comment.
+  const sources = files
+    .flatMap((file) => [...readFileSync(file, "utf8").matchAll(/^\/\/ ?(?:#region )?packages\/(\S+)$/gm)])
+    .map((match) => match[1]?.replace("/dist/", "/") ?? "");
+  expect(sources).toContain("client/connect.js");
+  const server =
+    /^(kv|node|storage|etcd|sim|raft(?!\/core\/types)|transport\/(links|websocket\/(listen|http)))\b/;
+  expect(sources.filter((source) => server.test(source))).toEqual([]);
+});
+
+it("the CLI runs the simulator's threads and writes its page", async () => {
+  const quorate = `${project}/node_modules/.bin/quorate`;
+  await run(quorate, ["sim", "--seeds", "1..2", "--layer", "raft"]);
+  await run(quorate, ["sim", "--seed", "1", "--layer", "raft", "--html", "run.html"]);
+  expect(readFileSync(`${project}/run.html`, "utf8")).toContain("Run of seed 1");
+});
+
+describe("a project that installs only quorate", () => {
+  const alone = emptyProject();
+  const quorate = (args: string) => run(`${alone}/node_modules/.bin/quorate`, args.split(" "), alone);
+  beforeAll(async () => install(alone, [await tarball("quorate")]), 300_000);
+
+  it("has at most 45 packages and 25 MB", async () => {
+    const { packages } = JSON.parse(readFileSync(`${alone}/node_modules/.package-lock.json`, "utf8"));
+    const names = Object.keys(packages);
+    expect(names).toContain("node_modules/level");
+    expect(names.length).toBeLessThanOrEqual(45);
+    expect(names.filter((name) => /@quorate|grpc|x509|fast-check/.test(name))).toEqual([]);
+    const kibibytes = Number.parseInt(await run("du", ["-sk", "node_modules"], alone), 10);
+    expect(kibibytes * 1024).toBeLessThanOrEqual(25_000_000);
+  });
+
+  it.each([
+    ["sim", /npm install \.\/quorate-sim-[\d.]+.*\.tgz$/m],
+    ["demo billing", /npm install @electric-sql\/pglite$/m],
+    ["import etcd http://127.0.0.1:1 --dry-run", /npm install @grpc\/grpc-js$/m],
+  ])("is told what to install for quorate %s", async (args, message) => {
+    await expect(quorate(args)).rejects.toThrow(message);
+  });
+
+  it("runs a local cluster, and a command under a lock", async ({ onTestFinished }) => {
+    const port = await freePortBlock(3);
+    const args = ["cluster", "--ephemeral", "--base-port", String(port)];
+    const cluster = promisify(execFile)(`${alone}/node_modules/.bin/quorate`, args, { env });
+    onTestFinished(() => void cluster.child.kill());
+    const endpoints = `--endpoints ws://127.0.0.1:${port}`;
+    await until("a put succeeds", () => quorate(`put key value ${endpoints}`));
+    expect(await quorate(`lock name ${endpoints} -- echo locked`)).toMatch(/^locked$/m);
+    cluster.child.kill();
+    await cluster;
+  });
+
+  it("runs quorate cert after the install command that it prints", async () => {
+    const message = await quorate("cert ca").catch(String);
+    await install(alone, /run: npm install (.*)/.exec(message)?.[1]?.split(" ") ?? []);
+    await quorate("cert ca");
+    expect(existsSync(`${alone}/certs/ca.crt`)).toBe(true);
+  });
+});
+
+describe.each([
+  ["esm", "mjs"],
+  ["cjs", "cjs"],
+])("bundled by esbuild as %s", (format, extension) => {
+  /** Uses the flags in docs/guide/runtimes.md. The bundle can reach only its external package. */
+  async function runBundle(external: string, isolations: readonly string[]): Promise<string> {
+    const directory = temporaryDirectory();
+    const bundle = `${directory}/bundle.${extension}`;
+    const banner = `--banner:js=const require = process.getBuiltinModule("module").createRequire(import.meta.url);`;
+    const flags = [
+      "--bundle",
+      "--platform=node",
+      `--format=${format}`,
+      `--external:${external}`,
+      `--outfile=${bundle}`,
+    ];
+    const entry = program(project, "mjs", "node", isolations);
+    await run("node_modules/.bin/esbuild", [entry, ...flags, ...(format === "esm" ? [banner] : [])]);
+    mkdirSync(`${directory}/node_modules`);
+    symlinkSync(`${project}/node_modules/${external}`, `${directory}/node_modules/${external}`);
+    return run(process.execPath, [bundle], directory);
+  }
+
+  it("an isolated node runs if quorate is external", async () => {
+    expect(await runBundle("quorate", ["worker", "process"])).toBe("ok\n");
+  });
+
+  it("the client and an inline node run if only level is external", async () => {
+    expect(await runBundle("level", ["inline"])).toBe("ok\n");
+    await expect(runBundle("level", ["worker"])).rejects.toThrow("Cannot load the script of a node");
+  });
+});

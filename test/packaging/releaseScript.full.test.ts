@@ -1,0 +1,55 @@
+import { spawnSync } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { expect, it } from "vitest";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { root } from "../tidy/repoFiles.ts";
+
+it("the release script publishes only a prepared commit that passes CI", () => {
+  const cwd = temporaryDirectory();
+  // The test's npx only creates tarballs. Its npm prints its arguments, and has already published `quorate`.
+  const files = {
+    "bin/npx":
+      "#!/bin/sh\nmkdir -p tarballs\ntouch tarballs/quorate-0.2.0-rc.1.tgz tarballs/quorate-sim-0.2.0-rc.1.tgz\n",
+    "bin/npm": '#!/bin/sh\necho "npm $*"\n[ "$1" != view ] || [ "$2" = quorate@0.2.0-rc.1 ]\n',
+    ".ci/run": "#!/bin/sh\nexit $CI_STATUS\n",
+    "CHANGELOG.md": "# Changelog\n\n## 0.1.0, unreleased\n",
+    "packages/protocol/README.md": "",
+    "packages/protocol/package.json": '{ "name": "protocol", "version": "0.1.0", "private": true }',
+    "packages/protocol/src/commands/table.ts": "export const machineVersion: number = 1;",
+    "test/golden/frozen/1/expected.json": "{}",
+    "packages/a/README.md": "",
+    "packages/a/package.json": '{ "name": "a", "version": "0.1.0", "private": true }',
+  };
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(`${cwd}/${path}`), { recursive: true });
+    writeFileSync(`${cwd}/${path}`, text, { mode: 0o755 });
+  }
+  const env = { PATH: `${cwd}/bin:${process.env.PATH}`, CI_STATUS: "1" };
+  const commit = () =>
+    spawnSync("git init && git add -A && git -c user.name=a -c user.email=a@b commit -m a", {
+      cwd,
+      env,
+      shell: true,
+    });
+  const release = (...args: string[]) =>
+    spawnSync(process.execPath, [`${root}/scripts/release.js`, ...args], { cwd, env, encoding: "utf8" });
+  const refused = (reason: string) => ({ status: 1, stdout: "", stderr: expect.stringContaining(reason) });
+
+  commit();
+  expect(release("--dry-run", "--publish")).toMatchObject(refused("Usage"));
+  expect(release("--dry-run").stdout).toMatch(/publish .*--dry-run/);
+  expect(release("--publish")).toMatchObject(refused("no date"));
+  release("--prepare", "0.2.0-rc.1", "--repository", "https://example.com/a");
+  expect(JSON.parse(readFileSync(`${cwd}/packages/a/package.json`, "utf8"))).toMatchObject({
+    version: "0.2.0-rc.1",
+    repository: { url: "git+https://example.com/a.git", directory: "packages/a" },
+  });
+  expect(release("--publish")).toMatchObject(refused("uncommitted"));
+  commit();
+  expect(release("--publish")).toMatchObject(refused(".ci/run"));
+  env.CI_STATUS = "0";
+  expect(release("--publish").stdout.match(/npm publish .*/g)).toEqual([
+    "npm publish ./tarballs/quorate-sim-0.2.0-rc.1.tgz --access public --tag next",
+  ]);
+});

@@ -1,0 +1,3 @@
+import { runSeeds } from "../../harness/simulated/seedRuns.ts";
+
+runSeeds(101, 200);

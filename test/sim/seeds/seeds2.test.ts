@@ -1,3 +1,0 @@
-import { runSeeds } from "../harness/seedRuns.ts";
-
-runSeeds(101, 200);

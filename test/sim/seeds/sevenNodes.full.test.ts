@@ -1,0 +1,3 @@
+import { runSeeds } from "../../harness/simulated/seedRuns.ts";
+
+runSeeds(1, 16, 7);

@@ -1,3 +1,0 @@
-import { runSeeds } from "../harness/seedRuns.ts";
-
-runSeeds(1, 16, 7);

@@ -1,0 +1,115 @@
+/** Runs the `raft` layer under every fault. The runs are short, so they cover far more seeds than the other files. */
+import {
+  healthyProfile,
+  minimize,
+  readSchedule,
+  type SimulationOptions,
+  simulate,
+  writeSchedule,
+} from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { report } from "../../harness/simulated/seedRuns.ts";
+
+const durationMs = 1_000;
+
+/** Only every tenth seed runs the liveness phase, which takes longer than the fault phase. */
+function options(seed: number): SimulationOptions {
+  const nodes = [3, 5, 5, 5, 7][seed % 5] as number;
+  return { seed, nodes, layer: "raft", durationMs, checksLiveness: seed % 10 === 0 };
+}
+
+/** Runs 100 seeds, and repeats the first to check determinism. */
+async function runHundred(from: number): Promise<ReadonlySet<string>> {
+  const probes = new Set<string>();
+  for (let seed = from; seed < from + 100; seed += 1) {
+    const result = await simulate(options(seed));
+    if (result.violations.length > 0) expect.fail(report(result));
+    for (const mark of result.probes.keys()) probes.add(mark);
+  }
+  const [first, second] = [await simulate(options(from)), await simulate(options(from))];
+  expect(second.traceHash).toBe(first.traceHash);
+  return probes;
+}
+
+describe("the raft layer under every fault", () => {
+  const probes = new Set<string>();
+
+  it.each(Array.from({ length: 3 }, (_, at) => at * 100 + 1))(
+    "has no violation in 100 seeds starting at %i",
+    async (from) => {
+      for (const mark of await runHundred(from)) probes.add(mark);
+    },
+  );
+
+  it("reaches every required probe", () => {
+    const wanted = [
+      "conflict truncated",
+      "crash with a write in flight",
+      "data loss detected",
+      "fast failover",
+      "leader crashed",
+      "leader paused",
+      "read by a follower",
+      "read by a leader",
+      "write in flight survived the crash",
+      "write in flight was lost",
+    ];
+    expect(wanted.filter((mark) => !probes.has(mark))).toEqual([]);
+  });
+});
+
+describe("a run of the raft layer", () => {
+  it.each([3, 14, 27])("replays identically from its schedule file, seed %i", async (seed) => {
+    const generated = await simulate({ ...options(seed), durationMs: 3_000 });
+    expect(generated.schedule.faults.length).toBeGreaterThan(0);
+    expect(generated.stats.acknowledged).toBeGreaterThan(0);
+    expect(generated.stats.reads).toBeGreaterThan(0);
+    const replayed = await simulate({ schedule: readSchedule(writeSchedule(generated.schedule)) });
+    expect(replayed.traceHash).toBe(generated.traceHash);
+    expect(replayed.schedule).toEqual(generated.schedule);
+  });
+
+  it("is not affected by a trace listener", async () => {
+    const lines: string[] = [];
+    const quiet = await simulate(options(3));
+    const watched = await simulate({ ...options(3), onLine: (line) => lines.push(line), keptLines: 1 });
+    expect(watched.traceHash).toBe(quiet.traceHash);
+    expect(lines.length).toBeGreaterThan(200);
+  });
+
+  it("never generates a fault that needs autopilot", async () => {
+    const { schedule } = await simulate({ ...options(1), profile: { faults: { scaleDown: 1, crash: 1 } } });
+    expect(schedule.profile.faults).toEqual({ crash: 1 });
+  });
+
+  it.each([
+    [0.001, true],
+    [0, false],
+  ])("with lateReplay %d delivers frames from before a restart: %s", async (lateReplay, expected) => {
+    const lines: string[] = [];
+    const link = { ...healthyProfile.link, lateReplay };
+    const profile = { ...healthyProfile, link, faults: { crashAll: 1 }, meanFaultGapMs: 500 };
+    const onLine = (line: string): number => lines.push(line);
+    const result = await simulate({ ...options(1), durationMs: 3_000, profile, onLine });
+    expect(result.violations).toEqual([]);
+    expect(lines.some((line) => line.includes("sent before the restart"))).toBe(expected);
+  });
+
+  it("can be minimized", async () => {
+    let run = await simulate({ ...options(1), durationMs: 2_000 });
+    for (let seed = 2; seed < 50 && !run.probes.has("leader crashed"); seed += 1)
+      run = await simulate({ ...options(seed), durationMs: 2_000 });
+    const small = await minimize(
+      run.schedule,
+      async (tried) => {
+        const { probes } = await simulate({ schedule: tried });
+        return probes.has("leader crashed")
+          ? { invariant: "liveness", atMs: 60_000, message: "the leader crashed" }
+          : undefined;
+      },
+      { maxRuns: 200 },
+    );
+    expect(small?.schedule.layer).toBe("raft");
+    expect(small?.schedule.faults).toHaveLength(1);
+  });
+});
