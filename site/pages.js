@@ -5,9 +5,13 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
+import { openSources } from "../test/harness/openSources.js";
 
 export const root = fileURLToPath(new URL("..", import.meta.url));
 export const pagesFolder = `${root}site/dist/pages`;
+
+const sources = await openSources();
+const { mutantTable } = await sources.load("test/mutants/page.ts").finally(sources.close);
 
 const read = (path) => readFileSync(root + path, "utf8");
 const renamed = {
@@ -84,9 +88,14 @@ function withSiteLinks(markdown, path) {
   return markdown.replace(codeOrLink, (code, link) => (link ? `](${linkFrom(path, link)})` : code));
 }
 
-/** Replaces `<!-- example: PATH -->` with the first TypeScript block of that file, which the tests run. */
+/**
+ * Replaces `<!-- example: PATH -->` with the first TypeScript block of that file, which the tests run, and
+ * `<!-- mutants -->` with the table of mutants.
+ */
 function withIncludes(markdown) {
-  return markdown.replace(/<!-- example: (\S+) -->/g, (_, path) => /^```ts[\s\S]*?^```/m.exec(read(path))[0]);
+  return markdown
+    .replace(/<!-- example: (\S+) -->/g, (_, path) => /^```ts[\s\S]*?^```/m.exec(read(path))[0])
+    .replace("<!-- mutants -->", () => mutantTable);
 }
 
 /** Turns each section of docs/README.md into a group of the sidebar. */

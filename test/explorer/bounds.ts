@@ -1,5 +1,5 @@
 /**
- * Bounds for the Raft explorer. The quick ones are explored exhaustively within seconds. `QUORATE_TEST_DEEP=1`
+ * Bounds for the Raft explorer. The quick ones are explored exhaustively within seconds. The nightly run
  * adds the nightly ones, which may stop at `maxStates`.
  */
 import type { Bound } from "./explore.ts";

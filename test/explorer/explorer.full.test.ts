@@ -1,5 +1,6 @@
 import * as core from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { isNightly } from "../harness/settings.ts";
 import { mutants } from "../mutants/catalogue.ts";
 import { loadMutated } from "../mutants/loadMutated.ts";
 import { deepBounds, type Named, quickBounds } from "./bounds.ts";
@@ -25,7 +26,7 @@ describe("every reachable state of three nodes is safe", () => {
     expect(holds(bound).isComplete).toBe(true);
   });
 
-  if (process.env.QUORATE_TEST_DEEP !== undefined) {
+  if (isNightly) {
     it.each(deepBounds)("within $name", { timeout: 7_200_000 }, (bound) => {
       holds(bound);
     });

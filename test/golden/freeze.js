@@ -1,7 +1,7 @@
 /** The entry point of `pnpm freeze`. */
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
-import { openSources } from "../mutants/openSources.js";
+import { openSources } from "../harness/openSources.js";
 
 // The default `holder` of a lease contains the host name.
 os.hostname = () => "host";

@@ -1,23 +1,24 @@
+import { existsSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { mutants } from "./catalogue.ts";
-import { pageFile, pageOf } from "./page.ts";
-import { recordedSeeds } from "./search.ts";
-import { occurrences } from "./sources.ts";
-
-const searched = mutants.filter(({ search }) => search.kind === "seeds");
+import { mutantByGuarantee, mutants } from "./catalogue.ts";
+import { occurrences, root } from "./sources.ts";
 
 describe("the catalogue", () => {
-  it.each(mutants)("has a patch that matches exactly once: $name", (mutant) => {
+  it.each(mutants)("has a patch that matches exactly once, and a test file: $id", (mutant) => {
     expect(occurrences(mutant)).toBe(1);
+    if (mutant.also !== undefined) expect(occurrences({ ...mutant, ...mutant.also })).toBe(1);
+    expect(existsSync(`${root}/${mutant.killedBy}`), mutant.killedBy).toBe(true);
   });
 
-  it("has unique names and ids, and a recorded seed for exactly the mutants that the simulator finds", () => {
+  it("has unique names and ids", () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
     expect(new Set(mutants.map(({ id }) => id)).size).toBe(mutants.length);
-    expect(searched.map(({ id }) => id)).toEqual(Object.keys(recordedSeeds));
   });
 
-  it("matches the reference page", async () => {
-    await expect(pageOf(mutants)).toMatchFileSnapshot(pageFile);
+  it("has a mutant for every guarantee in the README", () => {
+    const section = /^## Guarantees\n(.*?)^## /ms.exec(readFileSync(`${root}/README.md`, "utf8"))?.[1] ?? "";
+    const guarantees = [...section.matchAll(/^- \**([^.*\n]+)/gm)].map(([, name]) => name);
+    expect(Object.keys(mutantByGuarantee)).toEqual(guarantees);
+    expect(mutants.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.values(mutantByGuarantee)));
   });
 });

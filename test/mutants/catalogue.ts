@@ -9,11 +9,13 @@ import { accessControl } from "./catalogue/access.ts";
 import { autopilot } from "./catalogue/autopilot.ts";
 import { batches } from "./catalogue/batches.ts";
 import { cache } from "./catalogue/cache.ts";
+import { checks, falseAlarms } from "./catalogue/checks.ts";
 import { disk } from "./catalogue/disk.ts";
 import { etcd } from "./catalogue/etcd.ts";
 import { fences } from "./catalogue/fencing.ts";
 import { holders } from "./catalogue/holders.ts";
 import { keyIndex } from "./catalogue/keyIndex.ts";
+import { leaseRaces } from "./catalogue/leaseRaces.ts";
 import { leases } from "./catalogue/leases.ts";
 import { links } from "./catalogue/links.ts";
 import { membership } from "./catalogue/membership.ts";
@@ -45,9 +47,27 @@ export const mutants: readonly Mutant[] = [
   ...leases,
   ...sharing,
   ...holders,
+  ...leaseRaces,
   ...cache,
   ...schedules,
   ...etcd,
   ...links,
   ...fences,
+  ...checks,
+  ...falseAlarms,
 ];
+
+/** The gate runs these mutants. */
+export const mutantByGuarantee = {
+  "Durable writes": "ack-before-sync",
+  "Linearizable reads": "read-without-quorum",
+  "Exactly-once writes": "no-deduplication",
+  "Call order": "batches-retry-alone",
+  "Ordered revisions": "revision-reused",
+  "Complete watches": "watch-skips-revision",
+  "Exclusive leases": "deadline-from-response",
+  "Takeover after a crash": "witness-never-reports",
+  "No split brain": "half-is-quorum",
+  "One cluster": "cluster-forgotten",
+  "Corruption detection": "no-entry-checksum",
+};

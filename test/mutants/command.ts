@@ -2,33 +2,27 @@
  * Prints the test and the seed that kill each mutant. Exits with 1 if a mutant survives, and 2 on invalid
  * arguments.
  *
- *   npx --yes pnpm@12 mutants [NAME] [--shard=I/N] [--minimize | --search] [--refresh]
+ *   npx --yes pnpm@12 mutants [NAME] [--minimize | --search]
  *
  *   NAME         selects the mutants whose id or name contains this text
- *   --shard=I/N  selects every Nth mutant, starting with the Ith
  *   --minimize   prints the smallest schedule that reproduces the bug
  *   --search     runs only the seeds
- *   --refresh    records the seeds and test titles that it finds
  */
 import { writeFileSync } from "node:fs";
 import { writeSchedule } from "@quorate/sim";
 import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
 import { mutants } from "./catalogue.ts";
-import { cacheTitles, runKillingTests, survivalReason } from "./killingTests.ts";
+import { runKillingTests, survivalReason } from "./killingTests.ts";
 import type { Mutant } from "./mutant.ts";
-import { recordedSeeds, seedsFile } from "./search.ts";
 import { searchAll } from "./searchPool.ts";
 import { shrink } from "./shrink.ts";
 
-const known = /^--(minimize|search|refresh|shard=\d+\/\d+)$/;
+const known = /^--(minimize|search)$/;
 
 export async function runCommand(args: readonly string[]): Promise<number> {
   const filter = args.filter((word) => !word.startsWith("--")).join(" ");
   const unexpected = args.find((word) => word.startsWith("--") && !known.test(word));
-  const [, shard = 1, shards = 1] = /--shard=(\d+)\/(\d+)/.exec(args.join(" "))?.map(Number) ?? [];
-  const chosen = mutants.filter(
-    ({ id, name }, at) => at % shards === shard - 1 && `${id} ${name}`.includes(filter),
-  );
+  const chosen = mutants.filter(({ id, name }) => `${id} ${name}`.includes(filter));
   if (unexpected !== undefined || chosen.length === 0) {
     const what =
       unexpected === undefined ? `No mutant has "${filter}" in its name` : `Unknown option ${unexpected}`;
@@ -36,15 +30,13 @@ export async function runCommand(args: readonly string[]): Promise<number> {
     return 2;
   }
   if (args.includes("--minimize")) return printSmallest(chosen);
-  const records = args.includes("--refresh");
-  const survivors =
-    (args.includes("--search") ? 0 : await runTests(chosen, records)) + (await search(chosen, records));
+  const survivors = (args.includes("--search") ? 0 : await runTests(chosen)) + (await search(chosen));
   process.stdout.write(`${chosen.length} mutants, ${survivors} survived\n`);
   return survivors === 0 ? 0 : 1;
 }
 
 /** Returns the number of survivors. */
-async function runTests(chosen: readonly Mutant[], records: boolean): Promise<number> {
+async function runTests(chosen: readonly Mutant[]): Promise<number> {
   const outcomes = await runKillingTests(chosen);
   for (const outcome of outcomes) {
     const reason = survivalReason(outcome);
@@ -52,20 +44,16 @@ async function runTests(chosen: readonly Mutant[], records: boolean): Promise<nu
       `${outcome.mutant.id}: ${reason ? `SURVIVES: ${reason}` : `test: ${outcome.title}`}\n`,
     );
   }
-  if (records) cacheTitles(outcomes);
   return outcomes.filter(survivalReason).length;
 }
 
 /** Returns the number of survivors. */
-async function search(chosen: readonly Mutant[], records: boolean): Promise<number> {
+async function search(chosen: readonly Mutant[]): Promise<number> {
   const isSearchable = ({ search }: Mutant): boolean => search.kind === "seeds";
-  const seeds = Object.fromEntries(mutants.filter(isSearchable).map(({ id }) => [id, recordedSeeds[id]]));
   let survivors = 0;
   await searchAll(chosen.filter(isSearchable), ({ id }, { schedule, description }) => {
     process.stdout.write(`${id}: ${description}\n`);
     if (schedule === undefined) survivors += 1;
-    seeds[id] = schedule?.seed;
-    if (records) writeFileSync(seedsFile, `${JSON.stringify(seeds, undefined, 2)}\n`);
   });
   return survivors;
 }

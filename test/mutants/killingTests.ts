@@ -2,15 +2,17 @@
  * Runs each mutant's test on mutated sources. One Vitest instance has a project per mutant, which avoids
  * starting a process for each.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+
 import { join } from "node:path";
 import { createVitest, type Reporter, type TestCase, type TestModule } from "vitest/node";
+import { randomTag } from "../harness/settings.ts";
+import { readCache, updateCache } from "./cache.ts";
 import type { Mutant } from "./mutant.ts";
 import { fromSources, mutation, root } from "./sources.ts";
 
 const batchSize = 24;
 /** The limit for one batch: ten times its duration on an idle machine. */
-const maxRunMs = 600_000;
+const maxRunMs = 1_800_000;
 
 export interface TestOutcome {
   readonly mutant: Mutant;
@@ -24,31 +26,25 @@ export interface TestOutcome {
   readonly wasApplied: boolean;
 }
 
-/** Caches the title of a test that kills each mutant, by id. A missing or outdated title only costs time. */
-const titlesFile = join(root, "test/mutants/titles.json");
-
-function readTitles(): Record<string, string> {
-  return JSON.parse(readFileSync(titlesFile, "utf8")) as Record<string, string>;
-}
-
-export function cacheTitles(outcomes: readonly TestOutcome[]): void {
-  const found = Object.fromEntries(outcomes.map(({ mutant, title }) => [mutant.id, title]));
-  writeFileSync(titlesFile, `${JSON.stringify({ ...readTitles(), ...found }, undefined, 2)}\n`);
-}
-
-/** Runs the cached test of each mutant. If that test does not fail, runs the mutant's whole test file. */
+/** Runs the cached test of each mutant. If that test does not fail, runs the mutant's file up to its first failure. */
 export async function runKillingTests(mutants: readonly Mutant[]): Promise<TestOutcome[]> {
   const outcomes: TestOutcome[] = [];
   for (let at = 0; at < mutants.length; at += batchSize) {
     const batch = mutants.slice(at, at + batchSize);
-    const killed = (await runTests(batch, readTitles())).filter(({ state }) => state === "failed");
+    const { titles } = readCache();
+    const cached = batch.filter(({ id }) => id in titles);
+    const killed = (await runTests(cached, titles)).filter(({ state }) => state === "failed");
     const rest = batch.filter((mutant) => !killed.some((outcome) => outcome.mutant === mutant));
-    outcomes.push(...killed, ...(rest.length === 0 ? [] : await runTests(rest, {})));
+    outcomes.push(...killed, ...(await runTests(rest, {})));
+    updateCache((cache) => {
+      for (const { mutant, title } of outcomes) if (title !== undefined) cache.titles[mutant.id] = title;
+    });
   }
   return outcomes;
 }
 
 async function runTests(mutants: readonly Mutant[], titles: Record<string, string>): Promise<TestOutcome[]> {
+  if (mutants.length === 0) return [];
   const applied = new Set<Mutant>();
   const running = new Set<string>();
   const reporter: Reporter = {
@@ -68,7 +64,8 @@ async function runTests(mutants: readonly Mutant[], titles: Record<string, strin
       test: {
         name: mutant.name,
         include: [mutant.killedBy],
-        setupFiles: ["test/harness/propertySeed.ts"],
+        setupFiles: ["test/harness/propertySeed.ts", "test/mutants/stopAtFailure.ts"],
+        tags: [{ name: randomTag }],
         pool: "threads",
         testTimeout: 60_000,
       },

@@ -14,6 +14,8 @@ export interface Mutant extends Patch {
   readonly killedBy: string;
   /** How to search for a seed that kills the mutant, or why no seed can. */
   readonly search: Search | Unsearched;
+  /** The index of the quick bound within which the lease explorer finds the bug, and the violation that it reports. */
+  readonly explorer?: { readonly within: number; readonly finds: RegExp };
 }
 
 export interface Search {
@@ -68,3 +70,8 @@ export const droppingPartitions = {
 export const narrowRace: Unsearched = unsearched(
   "the race is too narrow for random runs; the lease explorer covers it",
 );
+
+/** The violations that the lease explorer reports. */
+export const earlyExpiry: RegExp = /^an expiry ends no session/;
+export const twoHolders: RegExp = /^two clients pass/;
+export const endedSessionRenewed: RegExp = /^a session that has ended is not renewed/;

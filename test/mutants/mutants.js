@@ -1,5 +1,5 @@
 /** The entry point of `pnpm mutants`. */
-import { openSources } from "./openSources.js";
+import { openSources } from "../harness/openSources.js";
 
 const { load, close } = await openSources();
 try {

@@ -1,5 +1,6 @@
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
+import { readCache, updateCache } from "./cache.ts";
 import type { Mutant } from "./mutant.ts";
 import type { SearchResult } from "./search.ts";
 
@@ -14,7 +15,13 @@ export async function searchAll(
     () => new Worker(new URL("./searchWorker.js", import.meta.url)),
   );
   const work = async (worker: Worker): Promise<void> => {
-    for (const mutant of queue) onResult(mutant, await searchInWorker(worker, mutant.name));
+    for (const mutant of queue) {
+      const result = await searchInWorker(worker, mutant.name, readCache().seeds[mutant.id]);
+      updateCache(({ seeds }) => {
+        if (result.schedule !== undefined) seeds[mutant.id] = result.schedule.seed;
+      });
+      onResult(mutant, result);
+    }
   };
   try {
     await Promise.all(workers.map(work));
@@ -23,7 +30,7 @@ export async function searchAll(
   }
 }
 
-function searchInWorker(worker: Worker, name: string): Promise<SearchResult> {
+function searchInWorker(worker: Worker, name: string, firstSeed: number | undefined): Promise<SearchResult> {
   return new Promise((resolve, reject) => {
     const settle = (): void => {
       worker.off("message", succeed);
@@ -42,6 +49,6 @@ function searchInWorker(worker: Worker, name: string): Promise<SearchResult> {
     worker.on("message", succeed);
     worker.on("error", fail);
     worker.on("exit", exit);
-    worker.postMessage({ name });
+    worker.postMessage({ name, firstSeed });
   });
 }

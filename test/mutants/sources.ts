@@ -10,6 +10,8 @@ export interface Patch {
   /** Must occur exactly once. */
   readonly find: string;
   readonly replace: string;
+  /** A second replacement in the same file, for a rule that the product enforces twice. */
+  readonly also?: Pick<Patch, "find" | "replace">;
 }
 
 export const root: string = fileURLToPath(new URL("../..", import.meta.url));
@@ -34,7 +36,11 @@ export function mutation(mutant: Patch, onApplied: () => void): Plugin {
     transform(code, id) {
       if (id.split("?")[0] !== path) return undefined;
       onApplied();
-      return { code: code.replace(mutant.find, () => mutant.replace), map: null };
+      const edits = mutant.also === undefined ? [mutant] : [mutant, mutant.also];
+      return {
+        code: edits.reduce((text, { find, replace }) => text.replace(find, () => replace), code),
+        map: null,
+      };
     },
   };
 }

@@ -4,8 +4,6 @@ import type { Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import * as scenarios from "../harness/simulated/scenarios.ts";
 import * as sim from "../harness/simulated/simulator.ts";
-import { loadSources } from "../mutants/loadMutated.ts";
-import { occurrences, type Patch } from "../mutants/sources.ts";
 
 type Oracle = sim.StoreWorkload["oracle"];
 
@@ -163,46 +161,12 @@ describe("the client oracle", () => {
 });
 
 describe("the linearizability check of a run", () => {
-  const mutants: readonly (Patch & { readonly name: string; readonly pattern: RegExp })[] = [
-    {
-      name: "a read that returns the previous value",
-      file: "packages/sim/src/workload/kv/clients.ts",
-      find: 'call.ok({ kind: "value", value: serial });',
-      replace: 'call.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
-      pattern: /^Not linearizable/,
-    },
-    {
-      name: "a search that exceeds its step limit",
-      file: "packages/sim/src/workload/clientHistory.ts",
-      find: "const maxSteps = 2_000_000;",
-      replace: "const maxSteps = 3;",
-      pattern: /^Could not decide/,
-    },
-  ];
-
-  async function historyOf({ healthyCluster, operateFor }: typeof scenarios): Promise<sim.History> {
-    const simulation = await healthyCluster({ seed: 4, nodes: 3, layer: "store" });
-    await operateFor(simulation, 500);
+  it("accepts the history of a correct cluster", async () => {
+    const simulation = await scenarios.healthyCluster({ seed: 4, nodes: 3, layer: "store" });
+    await scenarios.operateFor(simulation, 500);
     await sim.runFor(simulation, 1_000);
     expect(simulation.workload.checkHistory?.()).toBeGreaterThan(50);
-    return simulation.history;
-  }
-
-  it("accepts the history of a correct cluster", async () => {
-    expect((await historyOf(scenarios)).violations).toEqual([]);
-  });
-
-  it.each(mutants)("detects $name", { timeout: 60_000 }, async (patch) => {
-    expect(occurrences(patch)).toBe(1);
-    const { load, close } = await loadSources(patch);
-    try {
-      const mutated = (await load("test/harness/simulated/scenarios.ts")) as typeof scenarios;
-      const [violation] = (await historyOf(mutated)).violations;
-      expect(violation).toMatchObject({ invariant: "linearizability" });
-      expect(violation?.message).toMatch(patch.pattern);
-    } finally {
-      await close();
-    }
+    expect(simulation.history.violations).toEqual([]);
   });
 
   it.each([1, 2, 3])("runs for seed %i", async (seed) => {

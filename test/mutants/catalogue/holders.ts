@@ -1,5 +1,5 @@
 /** Bugs in lease holders and their sessions. */
-import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
+import { earlyExpiry, leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
 const scenarios = "test/client/leases/knownBugs.test.ts";
 
@@ -80,6 +80,7 @@ export const holders: readonly Mutant[] = [
     replace: "",
     killedBy: "test/kv/machine/leaseEnds.test.ts",
     search,
+    explorer: { within: 0, finds: earlyExpiry },
   },
   {
     id: "expiry-not-retried",
@@ -100,6 +101,7 @@ export const holders: readonly Mutant[] = [
     replace: "tracker.expiring.has(session)",
     killedBy: batchRenewals,
     search,
+    explorer: { within: 0, finds: earlyExpiry },
   },
   {
     id: "batch-renews-expiring",
@@ -110,6 +112,7 @@ export const holders: readonly Mutant[] = [
     replace: "found.idleMs > 0 ||",
     killedBy: batchRenewals,
     search: narrowRace,
+    explorer: { within: 0, finds: earlyExpiry },
   },
   {
     id: "batch-renews-omitted",

@@ -1,5 +1,5 @@
 /** Bugs in lease grants and deadlines. */
-import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
+import { leaseRuns, type Mutant, narrowRace, type Search, twoHolders, unsearched } from "../mutant.ts";
 
 const machine = "test/kv/machine/leases.test.ts";
 const ends = "test/kv/machine/leaseEnds.test.ts";
@@ -34,6 +34,7 @@ export const leases: readonly Mutant[] = [
     replace: 'if (what === "passOn")',
     killedBy: machine,
     search: narrowRace,
+    explorer: { within: 3, finds: twoHolders },
   },
   {
     id: "grant-to-ended-session",
@@ -114,6 +115,7 @@ export const leases: readonly Mutant[] = [
     replace: "dueMs: Math.min(nowMs, ttlMs + nowMs) };",
     killedBy: leaseTimers,
     search,
+    explorer: { within: 2, finds: twoHolders },
   },
   {
     id: "renewal-not-logged",
@@ -154,6 +156,7 @@ export const leases: readonly Mutant[] = [
     replace: "const deadlineMs = Math.max(sentMs, nowMs) + this.params.allowanceMs;",
     killedBy: mutualExclusion,
     search,
+    explorer: { within: 0, finds: twoHolders },
   },
   {
     id: "deadline-from-retry",
@@ -196,6 +199,7 @@ export const leases: readonly Mutant[] = [
     replace: "",
     killedBy: holders,
     search,
+    explorer: { within: 3, finds: twoHolders },
   },
   {
     id: "witness-never-reports",

@@ -185,7 +185,7 @@ export const votes: readonly Mutant[] = [
     find: "      becomeFollower(state, state.currentTerm, undefined);\n      return;",
     replace: "      leaderState.quorumCheckMs = nowMs + state.options.electionTimeoutMaxMs;",
     killedBy: liveness,
-    search: unsearched("it only delays clients until the followers time out"),
+    search: { kind: "seeds", layer: "raft", nodes: 5, durationMs: 4_000, as: ["stable leader"] },
   },
   {
     id: "recovering-node-votes",
