@@ -5,7 +5,7 @@
  */
 import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
-import { isNightly } from "./test/harness/isNightly.ts";
+import { hasFixedSeeds, isNightly, randomTag } from "./test/harness/settings.ts";
 
 const named = (suffix: string): string => `test/**/*.${suffix}.test.ts`;
 const installed = "**/node_modules/**";
@@ -42,6 +42,8 @@ export default defineConfig({
     setupFiles: ["test/harness/propertySeed.ts"],
     testTimeout: 180_000,
     hookTimeout: 60_000,
+    // The failure of a new seed is shrunk within its test.
+    tags: [{ name: randomTag, timeout: hasFixedSeeds ? 180_000 : 1_800_000 }],
     projects: projects.map((project, groupOrder) => ({
       extends: true,
       test: { ...project, sequence: { groupOrder } },

@@ -82,7 +82,7 @@ function release(isDryRun) {
   try {
     run("git", "clone", "--quiet", process.cwd(), ".");
     if (isDryRun) pnpm("install", "--frozen-lockfile");
-    else run(".ci/run");
+    else run(".ci/run", "--full");
     pnpm("tarballs");
     const tag = version.includes("-") ? "next" : "latest";
     for (const name of readdirSync(`${clone}/tarballs`).sort()) {

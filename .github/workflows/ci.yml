@@ -23,14 +23,9 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      # .ci/install uses micromamba to install the other Node.js versions.
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      # The system tests need root to mount file systems and create network namespaces.
-      - run: sudo env "PATH=$PATH" .ci/run
+      - run: .ci/run
 
-  # The job above runs everything on Node.js 20, and the tarballs on these versions too.
+  # The job above runs on Node.js 20. The full run of the nightly workflow also runs the tarballs on these versions.
   lts:
     strategy:
       fail-fast: false

@@ -9,6 +9,23 @@ permissions:
   contents: read
 
 jobs:
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      # .ci/install uses micromamba to install the other Node.js versions.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # Some tests need root to mount file systems and create network namespaces.
+      - run: sudo env "PATH=$PATH" .ci/run --full
+
   list:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
@@ -24,7 +41,7 @@ jobs:
   part:
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
@@ -48,6 +65,6 @@ jobs:
         with:
           name: ${{ matrix.part }}
           path: |
-            quorate-sim-*.json
+            search-results
             jepsen-results
           if-no-files-found: ignore

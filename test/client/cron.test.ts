@@ -1,10 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { parseCron } from "../../packages/client/src/recipes/schedule/cron.ts";
+import { isNightly } from "../harness/settings.ts";
 
 const stepMs = 15 * 60_000;
 const dayMs = 86_400_000;
 
-/** Each zone has an unusual change in its year. QUORATE_TEST_ALL_ZONES adds every zone that Node.js knows. */
+/** Each zone has an unusual change in its year. The nightly run adds every zone that Node.js knows. */
 const years: [zone: string, year: number][] = [
   ["America/Nuuk", 2030],
   ["America/Santiago", 2030],
@@ -19,9 +20,7 @@ const years: [zone: string, year: number][] = [
   ["Europe/Berlin", 2030],
   ["Pacific/Apia", 2011],
   ["Pacific/Chatham", 2030],
-  ...(process.env.QUORATE_TEST_ALL_ZONES ? Intl.supportedValuesOf("timeZone") : []).map(
-    (zone): [string, number] => [zone, 2028],
-  ),
+  ...(isNightly ? Intl.supportedValuesOf("timeZone") : []).map((zone): [string, number] => [zone, 2028]),
 ];
 
 /** Returns what the wall clocks of a zone show, as a UTC date. */

@@ -18,7 +18,7 @@ describe("the bank example", () => {
   >;
 
   it("passes its property test", async () => {
-    const check = new Example("bank/check.js", {}, [process.env.QUORATE_TEST_BANK_RUNS ?? "5"]);
+    const check = new Example("bank/check.js", {}, ["5"]);
     expect(await check.exited, check.output).toBe(0);
   });
 

@@ -17,7 +17,7 @@ import { startEtcd } from "./differential/compare.ts";
 const missing = missingRequirement(["etcd", "etcdctl"], false);
 beforeEach(({ skip }) => skip(missing !== undefined, missing));
 
-const batches = Number(process.env.QUORATE_TEST_IMPORT_KEYS ?? 4_000) / 100;
+const batches = 40;
 const base64 = (bytes: string): string => Buffer.from(bytes, "latin1").toString("base64");
 const startNode = () =>
   join({ id: "a", listen: "ws://127.0.0.1:0", memory: true, smallRevisions: true, requestTimeoutMs: 30_000 });

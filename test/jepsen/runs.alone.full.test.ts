@@ -5,7 +5,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Verdict } from "@quorate/jepsen-lite/history";
 import { describe, expect, it, type TestContext } from "vitest";
-import { isNightly } from "../harness/isNightly.ts";
+import { isNightly } from "../harness/settings.ts";
 
 const root = join(import.meta.dirname, "../..");
 const timeout = 400_000;

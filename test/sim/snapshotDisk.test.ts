@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { SimulatedDirectory } from "../../packages/sim/src/disk/directory.ts";
 import { type DiskPorts, healthyDisk, openDirectory } from "../../packages/sim/src/disk/stores.ts";
 import { World } from "../../packages/sim/src/world.ts";
+import { itWithSeeds } from "../harness/seeds.ts";
 import { bootstrapRecordOf, entry, persist } from "../storage/builders.ts";
 import { snapshotFilesSuite } from "../storage/conformance.ts";
 
@@ -127,13 +128,19 @@ async function crashRepeatedly(seed: number): Promise<string> {
 }
 
 describe("A log with snapshots on a simulated disk", () => {
-  it("recovers deterministically from random crashes with all acknowledged entries", async () => {
-    const trails = new Set<string>();
-    for (let seed = 1; seed <= 40; seed += 1) {
+  const trails = new Set<string>();
+
+  itWithSeeds(
+    "recovers deterministically from random crashes with all acknowledged entries",
+    { count: 40 },
+    async (seed) => {
       const trail = await crashRepeatedly(seed);
       trails.add(trail);
       if (seed % 10 === 0) expect(await crashRepeatedly(seed)).toBe(trail);
-    }
+    },
+  );
+
+  it("reaches different states", () => {
     // Two seeds can end at the same indexes by chance.
     expect(trails.size).toBeGreaterThan(35);
     expect([...trails].join()).toMatch(/[1-9]\d\/[1-9]\d/);

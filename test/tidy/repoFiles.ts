@@ -19,6 +19,7 @@ const ignoredFolders = new Set([
   "dist",
   "quorate-data",
   "jepsen-results",
+  "search-results",
   "coverage",
 ]);
 const ignoredFiles = new Set(["pnpm-lock.yaml", "LICENSE"]);

@@ -1,5 +1,7 @@
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
+import { hasFixedSeeds } from "../../harness/settings.ts";
 import { allOrders, play } from "./interleavings.ts";
 import { runRandomWorkload, violations } from "./randomWorkload.ts";
 import { rowFenceCases } from "./rowFenceCases.ts";
@@ -59,16 +61,17 @@ describe("the guard row on SQLite", () => {
     ]);
   });
 
-  it.each([1, 2, 3])(
-    "never lets an older term write after a newer one (random workload, seed %i)",
-    async (seed) => {
+  itWithSeeds(
+    "never lets an older term write after a newer one",
+    { count: 3, sizes: [40] },
+    async (seed, operations) => {
       const report = await runRandomWorkload(world, fence, connections, {
         seed,
-        operations: 40,
+        operations,
         isRetryable: isBusy,
       });
       expect(violations(report)).toEqual([]);
-      expect(report.refused).toBeGreaterThan(5);
+      if (hasFixedSeeds) expect(report.refused).toBeGreaterThan(5);
     },
   );
 

@@ -2,15 +2,16 @@
  * Injects faults into a lease holder while other clients wait, with the maximum allowed clock drift. At no
  * instant may two clients pass `check()`. Afterwards the store must reject writes with the old holder's term.
  */
+
 import { QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { createRandom, type DeterministicRandom } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { killLeader, type Leases, ttlMs, withLeases } from "../../harness/simulated/leases.ts";
 import { within } from "../../harness/simulated/stage.ts";
 
-/** The nightly run uses 100 trials. */
-const trials = Number(process.env.QUORATE_TEST_LEASE_TRIALS ?? 6);
+const trials = { count: 6 };
 
 interface Trial extends Leases {
   readonly holder: Cluster;
@@ -162,13 +163,8 @@ const faults: Readonly<Record<string, Fault>> = {
 };
 
 describe("lease mutual exclusion", () => {
-  it.each(Object.entries(faults))(
-    "holds if %s",
-    async (title, fault) => {
-      for (let trial = 1; trial <= trials; trial += 1) await runTrial(trial * 31 + title.length, fault);
-    },
-    600_000,
-  );
+  for (const [title, fault] of Object.entries(faults))
+    itWithSeeds(`holds if ${title}`, trials, (seed) => runTrial(seed + 100 * title.length, fault));
 
   it("does not hold after a forced break, but fencing does", async () => {
     for (let trial = 1; trial <= 3; trial += 1) {
@@ -188,22 +184,20 @@ describe("lease mutual exclusion", () => {
 });
 
 describe("an acquire that is retried after a lost response", () => {
-  it("never results in two holders", async () => {
-    for (let seed = 1; seed <= trials; seed += 1) {
-      await withDrift(seed, false, async ({ world, holder, waiter, grants, random }) => {
-        await holder.kv.put("warm", 1);
-        const acquiring = holder.lease.acquire("x", { timeoutMs: 3 * ttlMs });
-        acquiring.catch((error: unknown) => expect(error).toBeInstanceOf(QuorateError));
-        await world.sleep(3 * random.fraction());
-        for (const node of world.nodes) world.cut(node, "holder");
-        await world.sleep(ttlMs * 2 * random.fraction());
-        if (random.happens(0.3)) killLeader(world);
-        world.heal();
-        const other = waiter.lease.acquire("x");
-        await world.sleep(ttlMs * 4);
-        for (const { lease } of grants) void lease.release();
-        await other;
-      });
-    }
-  }, 600_000);
+  itWithSeeds("never results in two holders", trials, async (seed) => {
+    await withDrift(seed, false, async ({ world, holder, waiter, grants, random }) => {
+      await holder.kv.put("warm", 1);
+      const acquiring = holder.lease.acquire("x", { timeoutMs: 3 * ttlMs });
+      acquiring.catch((error: unknown) => expect(error).toBeInstanceOf(QuorateError));
+      await world.sleep(3 * random.fraction());
+      for (const node of world.nodes) world.cut(node, "holder");
+      await world.sleep(ttlMs * 2 * random.fraction());
+      if (random.happens(0.3)) killLeader(world);
+      world.heal();
+      const other = waiter.lease.acquire("x");
+      await world.sleep(ttlMs * 4);
+      for (const { lease } of grants) void lease.release();
+      await other;
+    });
+  });
 });

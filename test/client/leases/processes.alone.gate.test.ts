@@ -2,6 +2,7 @@
  * Pauses, blocks and kills real lease holders. All processes use the host's monotonic clock, so the test can
  * detect whether the old holder passed a check after the new one did.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -9,11 +10,12 @@ import type { Cluster } from "@quorate/client";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import { pause, until } from "../../harness/real/waiting.ts";
+import { isNightly } from "../../harness/settings.ts";
 import { root } from "../../tidy/repoFiles.ts";
 
 const ttlMs = 1_500;
 /** The nightly run uses five rounds. */
-const rounds = Number(process.env.QUORATE_TEST_LEASE_ROUNDS ?? 1);
+const rounds = isNightly ? 5 : 1;
 const program = join(root, "test", "harness", "real", "leaseHolder.js");
 
 interface Line {

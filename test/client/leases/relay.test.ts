@@ -1,8 +1,10 @@
 /** Clients that can reach only one node. QUORATE_TEST_RELAY_SEEDS sets the number of runs under faults. */
+
 import type { Cluster, Lease } from "@quorate/client";
 import { LeaseLostError } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
 
 /** Connects a client whose packets to all other nodes are dropped. */
 function behind(world: VirtualWorld, node: string, name: string, knowsAll = false): Cluster {
@@ -17,7 +19,6 @@ function behind(world: VirtualWorld, node: string, name: string, knowsAll = fals
 
 const followerOf = (world: VirtualWorld): string =>
   world.nodes.find((node) => node !== world.leader) as string;
-const seeds = Array.from({ length: Number(process.env.QUORATE_TEST_RELAY_SEEDS ?? 2) }, (_, at) => at + 1);
 
 describe("a client that reaches only a follower", () => {
   it.each([false, true])("writes, holds a lease and administers (all nodes listed: %s)", async (knowsAll) => {
@@ -45,7 +46,7 @@ describe("a client that reaches only a follower", () => {
     });
   });
 
-  it.each(seeds)("writes exactly once and never shares a lease while nodes fail (seed %i)", async (seed) => {
+  itWithSeeds("writes exactly once and never shares a lease while nodes fail", { count: 2 }, async (seed) => {
     await virtualCluster({ seed }, async (world) => {
       const leases = new Map<string, Lease>();
       world.always(

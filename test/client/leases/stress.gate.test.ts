@@ -7,14 +7,14 @@
 import { AbortScope, QuorateError } from "@quorate/base";
 import type { Cluster, Lease, LeaseOptions } from "@quorate/client";
 import type { VirtualWorld } from "@quorate/sim";
-import { describe, expect, it } from "vitest";
+import { describe, expect } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { killLeader, type Leases, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin } from "../../harness/simulated/stage.ts";
 
 const names = ["a", "b", "c"];
 const sessionTtlMs = 2_000;
 const fast = { ttlMs: 2_500, renewDeadlineMs: 1_800, renewIntervalMs: 500 };
-const steps = 150;
 
 type LeaseClient = Cluster & { readonly name: string };
 
@@ -151,7 +151,7 @@ class LeaseStress {
 }
 
 describe("random concurrent lease operations", () => {
-  it.each([1, 2, 3, 4])("leak nothing, seed %s", { timeout: 60_000 }, (seed) =>
+  itWithSeeds("leak nothing", { count: 4, sizes: [150] }, (seed, steps) =>
     withLeases({ seed, withinMs: 120_000 }, async (leases) => {
       const { world, connect } = leases;
       const stress = new LeaseStress(leases);

@@ -1,9 +1,9 @@
-/** QUORATE_TEST_QUEUE_KILLS and QUORATE_TEST_QUEUE_RETENTION set the number of messages. */
 import { createRandom, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { isNightly } from "../../harness/settings.ts";
 
-const killMessages = Number(process.env.QUORATE_TEST_QUEUE_KILLS ?? 100);
-const retentionMessages = Number(process.env.QUORATE_TEST_QUEUE_RETENTION ?? 300);
+const killMessages = isNightly ? 10_000 : 100;
+const retentionMessages = isNightly ? 100_000 : 300;
 const long = { timeout: 3_600_000 };
 const times = <T>(length: number, make: (at: number) => T): T[] =>
   Array.from({ length }, (_, at) => make(at));

@@ -2,6 +2,7 @@ import type { Cluster, RunRecord, ScheduleOptions, ScheduleRun } from "@quorate/
 import { listSchedules } from "@quorate/client/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
+import { isNightly } from "../../harness/settings.ts";
 import { itUnderFaults } from "../../harness/simulated/recipes.ts";
 
 const everySecond = "* * * * * *";
@@ -324,7 +325,7 @@ describe("a schedule", () => {
       expect([...ran].filter((name) => name.startsWith("b"))).toHaveLength(200);
     }));
 
-  const occurrences = Number(process.env.QUORATE_TEST_SCHEDULE_RUNS ?? 300);
+  const occurrences = isNightly ? 100_000 : 300;
   it(`keeps only its history limit after ${occurrences} occurrences`, { timeout: 1_800_000 }, () =>
     inWorld(async (world, a) => {
       let count = 0;

@@ -56,7 +56,7 @@ async function runBoth(operations: readonly Operation[]): Promise<Step[]> {
   return steps;
 }
 
-const shrinkMs = Number(process.env.QUORATE_TEST_SHRINK_MS ?? 60_000);
+const shrinkMs = 60_000;
 
 /** Returns etcd's transcript as JSON lines. On a difference, removes ever smaller blocks of operations and fails. */
 export async function expectSameAsEtcd(operations: readonly Operation[]): Promise<string> {
@@ -71,7 +71,7 @@ export async function expectSameAsEtcd(operations: readonly Operation[]): Promis
     }
   }
   const last = remaining()
-    .slice(shrinkMs > 0 ? -20 : -1)
+    .slice(-20)
     .map((each) => JSON.stringify(each));
   expect(steps.at(-1)?.quorate, `step ${steps.length}, after\n${last.join("\n")}\n`).toEqual(
     steps.at(-1)?.etcd,

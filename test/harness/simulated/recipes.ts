@@ -9,11 +9,9 @@ import {
   type VirtualWorld,
   virtualCluster,
 } from "@quorate/sim";
-import { it } from "vitest";
+import { itWithSeeds } from "../seeds.ts";
 
 export const sessionTtlMs = 1_500;
-/** A test stops after this many seeds have failed. */
-const maxFailures = Number(process.env.QUORATE_TEST_RECIPE_FAILURES ?? 1);
 
 /** One incarnation of a client process. */
 export interface RecipeClient {
@@ -59,7 +57,7 @@ export interface RecipeRunOptions {
   readonly clients?: number;
   /** How long faults are injected. Default: 8,000 ms. */
   readonly faultsMs?: number;
-  /** The number of seeds, unless QUORATE_TEST_RECIPE_SEEDS gives a count or a range such as 17..17. Default: 6. */
+  /** The number of seeds. Default: 6. */
   readonly seeds?: number;
   /** The options of `virtualCluster`. */
   readonly cluster?: (seed: number) => VirtualClusterOptions;
@@ -69,31 +67,36 @@ export interface RecipeRunOptions {
 
 type Setup = (run: RecipeRun) => RecipeWorkload | Promise<RecipeWorkload>;
 
-/** Defines a test that runs the workload once for each seed. QUORATE_TEST_RECIPE_TRACE=1 prints the trace. */
-export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOptions = {}): void {
-  const range = (process.env.QUORATE_TEST_RECIPE_SEEDS ?? String(options.seeds ?? 6)).split("..").map(Number);
-  const [firstSeed = 1, lastSeed = 1] = range.length === 1 ? [1, ...range] : range;
-  const onLine = (line: string): void => void process.stdout.write(`${line}\n`);
-  const trace = process.env.QUORATE_TEST_RECIPE_TRACE ? { onLine } : {};
-  it(title, { timeout: 180_000 + 5_000 * (lastSeed - firstSeed) }, async ({ task }) => {
-    if (!(firstSeed <= lastSeed))
-      throw new Error("QUORATE_TEST_RECIPE_SEEDS must be a count or a range A..B.");
-    const failures: Error[] = [];
-    for (let seed = firstSeed; seed <= lastSeed && failures.length < maxFailures; seed += 1) {
-      await virtualCluster({ profile: "swarm", ...options.cluster?.(seed), ...trace, seed }, (world) =>
-        runSeed(world, seed, setup, options),
-      ).catch((cause) => {
-        const command = `npx vitest run ${task.file.name} -t "${title}"`;
-        const replay = `QUORATE_TEST_RECIPE_SEEDS=${seed}..${seed} ${command}`;
-        failures.push(new Error(`Seed ${seed}: ${cause}\nReplay: ${replay}`, { cause }));
-      });
-    }
-    if (failures.length > 0) throw new Error(failures.map(({ message }) => message).join("\n"), failures[0]);
-  });
+/** How long each kind of fault is injected. A failure is shrunk by shortening them. */
+interface FaultTimes {
+  readonly nodesMs: number;
+  readonly clientsMs: number;
+  readonly partitionsMs: number;
 }
 
-async function runSeed(world: VirtualWorld, seed: number, setup: Setup, options: RecipeRunOptions) {
-  const { clients: count = 3, faultsMs = 8_000, ttlMs = sessionTtlMs } = options;
+/** Defines a test for each seed. QUORATE_TEST_TRACE=1 prints the trace. */
+export function itUnderFaults(title: string, setup: Setup, options: RecipeRunOptions = {}): void {
+  const { seeds: count = 6, faultsMs = 8_000 } = options;
+  const onLine = (line: string): void => void process.stdout.write(`${line}\n`);
+  const trace = process.env.QUORATE_TEST_TRACE ? { onLine } : {};
+  itWithSeeds(
+    title,
+    { count, sizes: [faultsMs, faultsMs, faultsMs] },
+    (seed, nodesMs, clientsMs, partitionsMs) =>
+      virtualCluster({ profile: "swarm", ...options.cluster?.(seed), ...trace, seed }, (world) =>
+        runSeed(world, seed, setup, options, { nodesMs, clientsMs, partitionsMs }),
+      ),
+  );
+}
+
+async function runSeed(
+  world: VirtualWorld,
+  seed: number,
+  setup: Setup,
+  options: RecipeRunOptions,
+  times: FaultTimes,
+) {
+  const { clients: count = 3, ttlMs = sessionTtlMs } = options;
   let hasProgressed = false;
   world.stopFaults();
   const observer = world.connect("observer");
@@ -109,7 +112,7 @@ async function runSeed(world: VirtualWorld, seed: number, setup: Setup, options:
   const names = Array.from({ length: count }, (_, at) => `c${at + 1}`);
   const clients = new Clients(world, workload, names, ttlMs);
   for (const name of names) clients.start(name);
-  await injectFaults(world, createRandom(seed, "faults"), clients, faultsMs);
+  await injectFaults(world, createRandom(seed, "faults"), clients, times);
   hasProgressed = false;
   const withinMs = 30_000;
   const deadlineMs = world.nowMs + withinMs;
@@ -207,11 +210,11 @@ async function injectFaults(
   world: VirtualWorld,
   random: DeterministicRandom,
   clients: Clients,
-  faultsMs: number,
+  { nodesMs, clientsMs, partitionsMs }: FaultTimes,
 ): Promise<void> {
   const { names } = clients;
-  const endMs = world.nowMs + faultsMs;
-  const series = async (maxGapMs: number, inject: () => () => void): Promise<void> => {
+  const series = async (forMs: number, maxGapMs: number, inject: () => () => void): Promise<void> => {
+    const endMs = world.nowMs + forMs;
     for (let gapMs = random.below(maxGapMs); world.nowMs + gapMs < endMs; gapMs = random.below(maxGapMs)) {
       await world.sleep(gapMs);
       const undo = inject();
@@ -232,9 +235,9 @@ async function injectFaults(
   };
   world.startFaults();
   await Promise.all([
-    world.sleep(faultsMs).then(() => world.stopFaults()),
-    series(1_200, () => pauseOrCrash(random.pick(names))),
-    series(4_000, () => {
+    world.sleep(nodesMs).then(() => world.stopFaults()),
+    series(clientsMs, 1_200, () => pauseOrCrash(random.pick(names))),
+    series(partitionsMs, 4_000, () => {
       const partition = world.partition([random.pick(names), ...random.pick([[], [world.leader ?? "n1"]])]);
       return () => world.heal(partition);
     }),

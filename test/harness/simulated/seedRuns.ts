@@ -1,43 +1,67 @@
-/** Runs seeds under every fault. They are spread over several files, so that they run in parallel. */
+/** Runs random simulations. */
 
-import { type ProfileName, type SimulationOptions, type SimulationResult, simulate } from "@quorate/sim";
-import { expect, it } from "vitest";
+import { mkdirSync, writeFileSync } from "node:fs";
+import {
+  minimize,
+  type SimulationOptions,
+  type SimulationResult,
+  simulate,
+  writeSchedule,
+} from "@quorate/sim";
+import { expect } from "vitest";
+import { failuresFolder, hasFixedSeeds } from "../settings.ts";
 
-/** The length of the safety phase in virtual time. */
-const durationMs = 4_000;
+/** Fails if the run has a violation. For a new seed, first shrinks the schedule and saves it. */
+export async function simulateSafely(options: SimulationOptions): Promise<SimulationResult> {
+  const result = await simulate(options);
+  if (result.violations.length === 0) return result;
+  const lines = result.violations.map(({ invariant, message }) => `${invariant}: ${message}`);
+  lines.push(...result.lastLines.slice(-40));
+  if (!hasFixedSeeds) {
+    const { schedule } = (await minimize(result.schedule)) ?? result;
+    const file = `${failuresFolder}/schedule-${result.seed}-${result.traceHash}.json`;
+    mkdirSync(failuresFolder, { recursive: true });
+    writeFileSync(file, writeSchedule(schedule));
+    lines.push(`Shrunk: node_modules/.bin/quorate sim --replay ${file}`);
+  }
+  expect.fail(lines.join("\n"));
+}
 
 export function seedOptions(seed: number, nodes: number = 5): SimulationOptions {
   // Every fourth seed runs the Raft layer alone, whose simple state machine exposes the order of entries.
-  return { seed, nodes, layer: seed % 4 === 0 ? "raft" : "store", durationMs };
+  return { seed, nodes, layer: seed % 4 === 0 ? "raft" : "store", durationMs: 4_000 };
 }
 
-/** Formats a failure: the violations, the end of the trace, and the command that reproduces it. */
-export function report(result: SimulationResult, profile: ProfileName = "swarm"): string {
-  const { seed, nodes, violations, lastLines, schedule } = result;
-  const found = violations.map(({ invariant, message }) => `${invariant}: ${message}`);
-  const { layer, durationMs: timeMs } = schedule;
-  const again =
-    `npx --yes pnpm@12 quorate sim --seed ${seed} --nodes ${nodes} ` +
-    `--layer ${layer} --profile ${profile} --time ${timeMs}ms`;
-  return [...found, ...lastLines.slice(-40), "To reproduce the run and save its schedule:", again].join("\n");
+/** Runs one seed under every fault. Every tenth seed also checks determinism. */
+export async function swarmRun(seed: number, nodes: number = 5): Promise<SimulationResult> {
+  const options = seedOptions(seed, nodes);
+  const result = await simulateSafely(options);
+  expect(result.checkedOperations).toBeGreaterThan(0);
+  if (seed % 10 === 0 && nodes === 5) expect(await simulate(options)).toEqual(result);
+  return result;
 }
 
-/** Returns the number of seeds that reach each probe. The map fills as the tests run. */
-export function runSeeds(from: number, to: number, nodes: number = 5): ReadonlyMap<string, number> {
-  const probes = new Map<string, number>();
-  for (let seed = from; seed <= to; seed += 1) {
-    it(`seed ${seed} of ${nodes} nodes has no violation`, { timeout: 120_000 }, async () => {
-      const result = await simulate(seedOptions(seed, nodes));
-      if (result.violations.length > 0) expect.fail(report(result));
-      expect(result.checkedOperations).toBeGreaterThan(0);
-      for (const probe of result.probes.keys()) probes.set(probe, (probes.get(probe) ?? 0) + 1);
-      // Twenty of the 200 seeds also check determinism.
-      if (seed % 10 === 0 && nodes === 5) expect(await simulate(seedOptions(seed))).toEqual(result);
-    });
+/** Collects the probes of a random suite, so that a test can check what the suite reaches. */
+export class Coverage {
+  /** The number of seeds that reach each probe. */
+  readonly seeds: Map<string, number> = new Map();
+  readonly #simulate: (seed: number) => Promise<SimulationResult>;
+  #lastSeed = 0;
+
+  constructor(run: (seed: number) => Promise<SimulationResult>) {
+    this.#simulate = run;
   }
-  it("checks liveness and convergence in at least 95% of the seeds", () => {
-    for (const probe of ["checked liveness", "checked convergence"])
-      expect(probes.get(probe)).toBeGreaterThanOrEqual(Math.floor(0.95 * (to - from + 1)));
-  });
-  return probes;
+
+  readonly run = async (seed: number): Promise<void> => {
+    this.#lastSeed = seed;
+    const { probes } = await this.#simulate(seed);
+    for (const probe of probes.keys()) this.seeds.set(probe, (this.seeds.get(probe) ?? 0) + 1);
+  };
+
+  /** Any change of timing changes which seeds reach a rare probe, so this runs further seeds if one is missing. */
+  async expectToReach(wanted: readonly string[], maxSeeds: number): Promise<void> {
+    const missing = (): string[] => wanted.filter((probe) => !this.seeds.has(probe));
+    for (let left = maxSeeds; left > 0 && missing().length > 0; left -= 1) await this.run(this.#lastSeed + 1);
+    expect(missing()).toEqual([]);
+  }
 }

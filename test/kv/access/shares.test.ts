@@ -1,4 +1,7 @@
-/** One user cannot take more than its share of a limit. See also `test/node/processes/sharedLimits.alone.full.test.ts`. */
+/**
+ * One user cannot take more than its share of a limit.
+ * See also `test/node/processes/sharedLimits.alone.full.test.ts`.
+ */
 
 import { QuorateError } from "@quorate/base";
 import { defaultServerLimits } from "@quorate/kv";

@@ -65,7 +65,7 @@ it("finds the same conflicting writes as running every path through a transactio
       );
       expect(writesKeyTwice(given)).toBe(expected);
     }),
-    { numRuns: 1_000, seed: 1 },
+    { numRuns: 1_000 },
   );
 });
 

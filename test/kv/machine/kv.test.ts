@@ -2,6 +2,7 @@ import { createStore, getPair, hashState, listPairs, revision } from "@quorate/k
 import { decodeProposal, keyAfter, prefixRange, type StoredKeyValue } from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { hasFixedSeeds } from "../../harness/settings.ts";
 import { byteStrings } from "../../protocol/arbitraries.ts";
 import { createLog, ifAbsent, ifRevision, put, remove } from "./harness/log.ts";
 
@@ -95,6 +96,7 @@ describe("non-command and arbitrary entries", () => {
       }),
       { numRuns: 50_000 },
     );
+    if (!hasFixedSeeds) return;
     expect([...kinds]).toEqual(
       expect.arrayContaining(["malformed", "put", "sessionOpened", "sessionClosed"]),
     );

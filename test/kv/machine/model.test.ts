@@ -11,6 +11,7 @@ import type { Proposal } from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { recordOf } from "../../../packages/kv/src/machine/mvcc/pairRecord.ts";
+import { hasFixedSeeds } from "../../harness/settings.ts";
 import { histories } from "./harness/histories.ts";
 import { replay } from "./harness/log.ts";
 import { StoreModel } from "./harness/storeModel.ts";
@@ -36,6 +37,7 @@ describe("the state machine", () => {
       }),
       { numRuns: 1_000 },
     );
+    if (!hasFixedSeeds) return;
     const all = ["put", "deleted", "conflict", "sessionOpened", "sessionClosed", "nothing", "transacted"];
     expect([...kinds]).toEqual(
       expect.arrayContaining([...all, "sessionEnded", "alreadyAcknowledged", "outOfOrder"]),
@@ -55,6 +57,7 @@ describe("the state machine", () => {
       }),
       { numRuns: 300 },
     );
+    if (!hasFixedSeeds) return;
     expect(detected).toBeGreaterThan(30);
   });
 

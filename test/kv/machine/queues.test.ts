@@ -1,4 +1,5 @@
 /** Compares the queue's indexes with a model that scans one list of messages. */
+
 import { comparableDigest, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
 import {
   type Command,
@@ -11,6 +12,7 @@ import {
 } from "@quorate/protocol";
 import { createRandom } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { anonymous, createLog, restoredCopy } from "./harness/log.ts";
 
 const name = "q";
@@ -222,10 +224,10 @@ const steps = [
   operatorStep,
 ];
 
-it.each([1, 2, 3, 4])("behaves like the model, also after a restore, with seed %i", (seed) => {
+itWithSeeds("behaves like the model, also after a restore", { count: 4, sizes: [1_500] }, (seed, length) => {
   const [fixture, model, random] = [new Fixture(), new Model(), createRandom(seed, "queues")];
   const { state } = fixture.log;
-  for (; model.step < 1_500; model.step += 1) {
+  for (; model.step < length; model.step += 1) {
     const view = model.step % 7 === 0 ? viewOf(state) : undefined;
     const hash = view && hashState(view);
     random.pick(steps)(fixture, model, random);

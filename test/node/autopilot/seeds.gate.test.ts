@@ -1,6 +1,6 @@
 /**
  * The `autopilot` profile concentrates the faults of a deployment, which the default profile mixes with all others.
- * For a longer run, use `pnpm nightly autopilot`.
+ * For a longer run, use `quorate sim --profile autopilot --nodes 5 --seeds 1..1000`.
  */
 
 import {
@@ -16,16 +16,14 @@ import {
 import { describe, expect, it } from "vitest";
 import type { AutopilotProfile } from "../../../packages/sim/src/cluster/deployment.ts";
 import { scheduleVersion } from "../../../packages/sim/src/schedule/schedule.ts";
-import { report } from "../../harness/simulated/seedRuns.ts";
+import { itWithSeeds } from "../../harness/seeds.ts";
+import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 
 describe("the autopilot profile", () => {
   const { profile } = namedProfiles.autopilot;
-  for (let seed = 1; seed <= 10; seed += 1) {
-    it(`seed ${seed} has no violation`, { timeout: 120_000 }, async () => {
-      const result = await simulate({ seed, nodes: 5, profile, durationMs: 4_000 });
-      if (result.violations.length > 0) expect.fail(report(result, "autopilot"));
-    });
-  }
+  itWithSeeds("has no violation", { count: 10 }, (seed) =>
+    simulateSafely({ seed, nodes: 5, profile, durationMs: seed % 2 === 0 ? 4_000 : 8_000 }),
+  );
 });
 
 const timing = { deadAfterMs: 1_500, replaceAfterMs: 300, stableAfterMs: 300 };

@@ -3,12 +3,12 @@
  * `pnpm bench failover` checks the latency of a failover, and that a full load causes no election.
  */
 import { expect, it } from "vitest";
-import { isNightly } from "../../harness/isNightly.ts";
 import { tally } from "../../harness/real/history.ts";
 import { Load } from "../../harness/real/load.ts";
 import type { NodeProcess } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import { expectDurable } from "../../harness/real/verification.ts";
+import { isNightly } from "../../harness/settings.ts";
 
 interface LeaderFault {
   inject(leader: NodeProcess): Promise<void>;

@@ -1,4 +1,4 @@
-/** One user fills each row of the table of shared limits. The slow rows are in `test/node/soak/sharedLimits.nightly.test.ts`. */
+/** One user fills each row of the table of shared limits. The slow rows are in the soak tests. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { connect } from "@quorate/client";

@@ -1,4 +1,5 @@
 /** Real nodes with default timeouts behind links of 5 Mbit/s. The nightly suite sends a larger snapshot. */
+
 import { randomBytes } from "node:crypto";
 import dns from "node:dns";
 import { once } from "node:events";
@@ -9,9 +10,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { RealCluster } from "../../harness/real/realCluster.ts";
+import { isNightly } from "../../harness/settings.ts";
 
 const slowBytesPerMs = 625;
-const snapshotMB = Number(process.env.QUORATE_TEST_SNAPSHOT_MB ?? 3);
+const snapshotMB = isNightly ? 20 : 3;
 const port = (address: string): number => Number(new URL(address).port);
 
 async function startBehindLinks(cluster: RealCluster) {

@@ -1,12 +1,14 @@
 /** Each run kills different nodes at different times. Set QUORATE_TEST_SEED to the printed seed to repeat a run. */
+
 import { describe, expect, it } from "vitest";
 import { median, tally } from "../../harness/real/history.ts";
 import { killUnderLoad } from "../../harness/real/killing.ts";
 import { Load } from "../../harness/real/load.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import { expectDurable } from "../../harness/real/verification.ts";
+import { firstSeed, hasFixedSeeds } from "../../harness/settings.ts";
 
-const seed = Number(process.env.QUORATE_TEST_SEED ?? Date.now() % 1_000_000);
+const seed = hasFixedSeeds ? Date.now() % 1_000_000 : firstSeed;
 
 describe("kills under load", () => {
   it("lose no acknowledged write and no voter in 200 kills, 50 of them of all nodes", async () => {

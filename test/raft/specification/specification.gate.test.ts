@@ -1,5 +1,6 @@
 import { asTerm } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { mutants } from "../../mutants/catalogue.ts";
 import { loadMutated } from "../../mutants/loadMutated.ts";
 import { idOf } from "../core/harness/cluster.ts";
@@ -11,22 +12,15 @@ import { explain } from "./shadow.ts";
 const seeds = 60;
 const steps = 600;
 
-function countAll(run: typeof runShadowed): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (let seed = 1; seed <= seeds; seed += 1) {
-    try {
-      for (const [name, times] of run(seed, steps)) counts.set(name, (counts.get(name) ?? 0) + times);
-    } catch (error) {
-      throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
-    }
-  }
-  return counts;
-}
-
 describe("the core refines the specification", () => {
-  it("each step is at most three actions, and every action occurs", () => {
-    const counts = countAll(runShadowed);
-    expect([...counts.keys()].sort()).toEqual([...Object.keys(actions), "Restart", "Stutter"].sort());
+  const seen = new Set<string>();
+
+  itWithSeeds("each step is at most three actions", { count: seeds, sizes: [steps] }, (seed, length) => {
+    for (const name of runShadowed(seed, length).keys()) seen.add(name);
+  });
+
+  it("every action occurs", () => {
+    expect([...seen].sort()).toEqual([...Object.keys(actions), "Restart", "Stutter"].sort());
   });
 });
 
@@ -73,7 +67,10 @@ describe("the refinement check detects a mutant", () => {
       const mutated = (await loaded.load("test/raft/specification/randomRun.ts")) as {
         runShadowed: typeof runShadowed;
       };
-      expect(() => countAll(mutated.runShadowed)).toThrow(/^seed \d+: (No 3 actions|a match is)/);
+      const search = (): void => {
+        for (let seed = 1; seed <= 10 * seeds; seed += 1) mutated.runShadowed(seed, steps);
+      };
+      expect(search).toThrow(/^(No 3 actions|a match is)/);
     } finally {
       await loaded.close();
     }

@@ -1,8 +1,8 @@
 /**
- * Replays each annotated transcript against the core and compares the output. Set `QUORATE_REWRITE=1` to
+ * Replays each annotated transcript against the core and compares the output. Run Vitest with `-u` to
  * update the files, and review the diff before committing it.
  */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createInterpreter, perform } from "./interpreter.ts";
@@ -23,12 +23,9 @@ function replay(text: string): string {
 const files = readdirSync(folder).filter((file) => file.endsWith(".txt"));
 
 describe("transcripts", () => {
-  it.each(files)("%s", (file) => {
+  it.each(files)("%s", async (file) => {
     const path = join(folder, file);
-    const text = readFileSync(path, "utf8");
-    const now = replay(text);
-    if (process.env.QUORATE_REWRITE === "1") writeFileSync(path, now);
-    else expect(now).toBe(text);
+    await expect(replay(readFileSync(path, "utf8"))).toMatchFileSnapshot(path);
   });
 
   it("a changed line is detected", () => {

@@ -10,7 +10,7 @@ import { increments } from "./machines.ts";
 function smallestOf<T>(arbitrary: Arbitrary<T>, predicate: (value: T) => boolean = () => true): T {
   const { counterexample } = fc.check(
     fc.property(arbitrary, (value) => !predicate(value)),
-    { seed: 5, numRuns: 1_000 },
+    { numRuns: 1_000 },
   );
   if (counterexample === null) throw new Error("no generated value satisfies the predicate");
   return counterexample[0];

@@ -1,14 +1,17 @@
 /** Runs the `raft` layer under every fault. The runs are short, so they cover far more seeds than the other files. */
+
 import {
   healthyProfile,
   minimize,
   readSchedule,
   type SimulationOptions,
+  type SimulationResult,
   simulate,
   writeSchedule,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { report } from "../../harness/simulated/seedRuns.ts";
+import { itWithSeeds } from "../../harness/seeds.ts";
+import { Coverage, simulateSafely } from "../../harness/simulated/seedRuns.ts";
 
 const durationMs = 1_000;
 
@@ -18,30 +21,19 @@ function options(seed: number): SimulationOptions {
   return { seed, nodes, layer: "raft", durationMs, checksLiveness: seed % 10 === 0 };
 }
 
-/** Runs 100 seeds, and repeats the first to check determinism. */
-async function runHundred(from: number): Promise<ReadonlySet<string>> {
-  const probes = new Set<string>();
-  for (let seed = from; seed < from + 100; seed += 1) {
-    const result = await simulate(options(seed));
-    if (result.violations.length > 0) expect.fail(report(result));
-    for (const mark of result.probes.keys()) probes.add(mark);
-  }
-  const [first, second] = [await simulate(options(from)), await simulate(options(from))];
-  expect(second.traceHash).toBe(first.traceHash);
-  return probes;
+/** Every hundredth seed also checks determinism. */
+async function shortRun(seed: number): Promise<SimulationResult> {
+  const result = await simulateSafely(options(seed));
+  if (seed % 100 === 1) expect((await simulate(options(seed))).traceHash).toBe(result.traceHash);
+  return result;
 }
 
 describe("the raft layer under every fault", () => {
-  const probes = new Set<string>();
+  const coverage = new Coverage(shortRun);
 
-  it.each(Array.from({ length: 3 }, (_, at) => at * 100 + 1))(
-    "has no violation in 100 seeds starting at %i",
-    async (from) => {
-      for (const mark of await runHundred(from)) probes.add(mark);
-    },
-  );
+  itWithSeeds("has no violation", { count: 300 }, coverage.run);
 
-  it("reaches every required probe", () => {
+  it("reaches every required probe", async () => {
     const wanted = [
       "conflict truncated",
       "crash with a write in flight",
@@ -54,7 +46,7 @@ describe("the raft layer under every fault", () => {
       "write in flight survived the crash",
       "write in flight was lost",
     ];
-    expect(wanted.filter((mark) => !probes.has(mark))).toEqual([]);
+    await coverage.expectToReach(wanted, 1_000);
   });
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { isNightly } from "../../harness/isNightly.ts";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { applications, checkApplication } from "./applications.ts";
 
 describe.each(applications)("%s", { timeout: 1_800_000 }, (file) => {
@@ -8,8 +8,10 @@ describe.each(applications)("%s", { timeout: 1_800_000 }, (file) => {
     await expect(checkApplication(file, "buggy")).rejects.toThrow(story);
   });
 
-  it.each([false, true])("has a twin that passes with embedded: %s", async (embedded) => {
-    const runs = isNightly ? 300 : 4;
-    expect(await checkApplication(file, "correct", { runs, embedded })).toMatchObject({ runs });
-  });
+  for (const embedded of [false, true]) {
+    itWithSeeds(`has a twin that passes with embedded: ${embedded}`, { count: 1 }, async (seed) => {
+      const runs = 4;
+      expect(await checkApplication(file, "correct", { seed, runs, embedded })).toMatchObject({ runs });
+    });
+  }
 });

@@ -85,8 +85,8 @@ export const excuses: Excuses = {
   },
 
   /**
-   * Raft keeps a leader for as long as its heartbeats arrive. If that leader is starved of CPU or reads its disk slowly,
-   * every request and every lagging follower waits for it.
+   * Raft keeps a leader for as long as its heartbeats arrive. If that leader is starved of CPU or reads its disk
+   * slowly, every request and every lagging follower waits for it.
    */
   "slow leader"({ cluster }, { outside }) {
     const leader = outside.find((host) => host === cluster.leader());

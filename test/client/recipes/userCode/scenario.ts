@@ -57,11 +57,16 @@ export function randomFaults(create: Create): Options {
   return { ...service(create, { faultOf }), nodes: 3, heartbeatMs: 250, durationMs: 20_000 };
 }
 
-export function* lastingFaults(recipe: string, create: Create, seed: number): Generator<[string, Options]> {
-  const run = (script: Script, initial: Partial<Application> = {}, faults = ""): Options => ({
-    ...service(create, initial, script),
-    replay: `${seed}/12000${faults}`,
-  });
+export function* lastingFaults(
+  recipe: string,
+  create: Create,
+): Generator<[string, (seed: number) => Options]> {
+  const run =
+    (script: Script, initial: Partial<Application> = {}, faults = "") =>
+    (seed: number): Options => ({
+      ...service(create, initial, script),
+      replay: `${seed}/12000${faults}`,
+    });
   const isEndless = recipe === "lead" || recipe === "shards";
   const isJob = isEndless || recipe === "schedule" || recipe === "queue";
   const noQuorum = "/clusterCrash:30000:a:10000";

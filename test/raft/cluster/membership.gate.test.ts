@@ -2,24 +2,21 @@
 
 import { type MemberId, nodeIdOf } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { followerOf, healthyCluster, isolate, leaderOf } from "../../harness/simulated/scenarios.ts";
-import { report } from "../../harness/simulated/seedRuns.ts";
+import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 import { healthyLink, namedProfiles, runFor, simulate } from "../../harness/simulated/simulator.ts";
 
 const { profile } = namedProfiles.membership;
 const durationMs = 4_000;
 
 describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer) => {
-  for (let seed = 1; seed <= 14; seed += 1) {
-    const nodes = 1 + (seed % 7);
-    it(`seed ${seed} with ${nodes} initial nodes has no violation`, { timeout: 120_000 }, async () => {
-      const result = await simulate({ seed, nodes, layer, profile, durationMs });
-      if (result.violations.length > 0) expect.fail(report(result, "membership"));
-      if (seed % 5 !== 0) return;
-      const replayed = await simulate({ schedule: result.schedule });
-      expect(replayed.traceHash).toBe(result.traceHash);
-    });
-  }
+  itWithSeeds("one to seven initial nodes have no violation", { count: 14 }, async (seed) => {
+    const result = await simulateSafely({ seed, nodes: 1 + (seed % 7), layer, profile, durationMs });
+    if (seed % 5 !== 0) return;
+    const replayed = await simulate({ schedule: result.schedule });
+    expect(replayed.traceHash).toBe(result.traceHash);
+  });
 });
 
 describe("a member that was partitioned while another node joined", () => {

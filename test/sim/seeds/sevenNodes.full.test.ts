@@ -1,3 +1,0 @@
-import { runSeeds } from "../../harness/simulated/seedRuns.ts";
-
-runSeeds(1, 16, 7);
