@@ -7,8 +7,9 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { connect } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { shareOfOneCore } from "./cpuTime.ts";
-import { freePort, startNodes } from "./localNodes.ts";
+import { startNodes } from "./localNodes.ts";
 
 async function measureQuorate(seconds: number): Promise<number> {
   const { endpoints, nodes, stop } = await startNodes();
@@ -27,7 +28,8 @@ async function measureQuorate(seconds: number): Promise<number> {
 }
 
 async function measureBare(seconds: number): Promise<number> {
-  const ports = [await freePort(), await freePort(), await freePort()];
+  const first = await freePortBlock(3);
+  const ports = [first, first + 1, first + 2];
   const program = fileURLToPath(new URL("./bareProcess.js", import.meta.url));
   const children: ChildProcess[] = ports.map((port) => {
     const others = ports.filter((other) => other !== port && other !== ports[0]);

@@ -11,8 +11,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { type Cluster, type Isolation, type JoinOptions, join } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { processorSeconds } from "./cpuTime.ts";
-import { freePort } from "./localNodes.ts";
 
 type Row = Record<string, number>;
 
@@ -60,7 +60,7 @@ async function application(options: JoinOptions, seconds: number): Promise<void>
 async function measure(isolation: Isolation, seconds: string): Promise<Row> {
   const directory = mkdtempSync(`${tmpdir()}/quorate-bench-`);
   const peers: Record<string, string> = {};
-  for (const id of "abc") peers[id] = `ws://127.0.0.1:${await freePort()}`;
+  for (const id of "abc") peers[id] = `ws://127.0.0.1:${await freePortBlock(1)}`;
   const children = Object.keys(peers).map((id) => {
     const options = {
       id,

@@ -12,8 +12,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RequestBody } from "@quorate/protocol";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { loads } from "./limitLoads.ts";
-import { freePort } from "./localNodes.ts";
 import { execute, RawClient } from "./rawClient.ts";
 
 interface NodeState {
@@ -66,7 +66,7 @@ async function longestGap(client: RawClient, request: RequestBody, signal: Abort
 
 async function measure(name: string, directory: string, children: ChildProcess[]): Promise<void> {
   const peers: Record<string, string> = {};
-  for (const id of ["a", "b", "c"]) peers[id] = `ws://127.0.0.1:${await freePort()}`;
+  for (const id of ["a", "b", "c"]) peers[id] = `ws://127.0.0.1:${await freePortBlock(1)}`;
   const states: NodeState[] = [];
   let leader = "";
   for (const [id, listen] of Object.entries(peers)) {

@@ -2,10 +2,10 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { freePortBlock } from "quorate/internal/freePorts";
 
 export interface LocalNodes {
   readonly endpoints: readonly string[];
@@ -13,21 +13,11 @@ export interface LocalNodes {
   stop(): Promise<void>;
 }
 
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const address = server.address();
-  server.close();
-  await once(server, "close");
-  if (address === null || typeof address === "string") throw new Error("Failed to allocate a port.");
-  return address.port;
-}
-
 export async function startNodes(size = 3): Promise<LocalNodes> {
   const command = fileURLToPath(new URL("bin/quorate.js", import.meta.resolve("quorate/package.json")));
   const directory = mkdtempSync(join(tmpdir(), "quorate-bench-"));
   const addresses: [string, string][] = [];
-  for (const id of "abcdefg".slice(0, size)) addresses.push([id, `ws://127.0.0.1:${await freePort()}`]);
+  for (const id of "abcdefg".slice(0, size)) addresses.push([id, `ws://127.0.0.1:${await freePortBlock(1)}`]);
   const peers = addresses.map(([id, address]) => `${id}=${address}`).join(",");
   const nodes = addresses.map(([id, address]) => {
     const options = ["--id", id, "--listen", address, "--peers", peers, "--data-dir", join(directory, id)];

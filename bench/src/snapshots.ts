@@ -20,7 +20,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { nodeEnvironment, nodeExecArgv } from "@quorate/node/internal/tuning";
 import { connect } from "quorate";
-import { freePort } from "./localNodes.ts";
+import { freePortBlock } from "quorate/internal/freePorts";
 
 interface Report {
   readonly kind: string;
@@ -86,7 +86,7 @@ const acknowledgedMs: number[] = [];
 
 const ids = ["a", "b", "c"];
 const addresses = new Map<string, string>();
-for (const id of [...ids, "d"]) addresses.set(id, `ws://127.0.0.1:${await freePort()}`);
+for (const id of [...ids, "d"]) addresses.set(id, `ws://127.0.0.1:${await freePortBlock(1)}`);
 const peers = Object.fromEntries(ids.map((id) => [id, addresses.get(id) as string]));
 const endpoints = Object.values(peers);
 const nodes = new Map(ids.map((id) => [id, start(id, { peers, listen: peers[id] })]));

@@ -66,13 +66,6 @@ export async function isListening(port: number): Promise<boolean> {
   return isOpen;
 }
 
-/** Returns the first of `length` consecutive free ports, below the ephemeral range that outgoing connections use. */
-export async function freePorts(length: number): Promise<number> {
-  const first = 20_000 + Math.floor(Math.random() * 10_000);
-  const used = await Promise.all(Array.from({ length }, (_, offset) => isListening(first + offset)));
-  return used.includes(true) ? freePorts(length) : first;
-}
-
 export async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
   const endMs = performance.now() + 60_000;
   while (!(await condition())) {

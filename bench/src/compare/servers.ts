@@ -2,8 +2,9 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { connectTo } from "./clients.ts";
-import { Child, freePorts, isListening, scratch, script, until } from "./processes.ts";
+import { Child, isListening, scratch, script, until } from "./processes.ts";
 
 /** "gateway" is Quorate with its etcd port open. */
 export type ServerKind = "quorate" | "gateway" | "etcd" | "redis" | "postgresql" | "bare";
@@ -85,7 +86,7 @@ export class Servers {
   }
 
   async start(): Promise<void> {
-    this.#base = await freePorts(2 * proxyPort);
+    this.#base = await freePortBlock(2 * proxyPort);
     if (this.#setup.slow) {
       const ports = this.indexes.flatMap((index) => [this.#base + index, this.#base + index + secondPort]);
       this.#proxy = new Child(script("slowLinks", ...ports.map((port) => `${port + proxyPort}:${port}`)));
