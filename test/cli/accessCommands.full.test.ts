@@ -4,8 +4,8 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/node";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it, onTestFinished } from "vitest";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 

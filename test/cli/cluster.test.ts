@@ -1,7 +1,7 @@
 /** Runs the built CLI against one real three-node cluster. */
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { type SupervisedNode, SupervisorProcess } from "../harness/real/supervisorProcess.ts";

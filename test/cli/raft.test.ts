@@ -1,6 +1,7 @@
 /** The examples in docs/guide/raft.md cover snapshots, restarts and the core. */
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+
 import { websocketNetwork } from "@quorate/transport";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { type Entry, startNode } from "quorate/raft";
 import { describe, expect, it } from "vitest";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { closeSync, constants, openSync, readdirSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { within } from "../harness/real/waiting.ts";

@@ -5,7 +5,7 @@ import { cpSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { promisify } from "node:util";
 import { release } from "@quorate/base";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it } from "vitest";
 import { run } from "../etcd/programs.ts";
 import { missingRequirement } from "../harness/real/requirements.ts";

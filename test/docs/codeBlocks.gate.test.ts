@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
@@ -20,10 +20,7 @@ let folder: string;
 let basePort: number;
 let supervisor: SupervisorProcess;
 
-/**
- * Replaces the ports 7101 to 7103 with those of this test's cluster. A program listens on the next five itself. They
- * are chosen just before it runs, because nothing reserves them.
- */
+/** Replaces the ports 7101 to 7103 with those of this test's cluster. A program listens on the next five itself. */
 async function onOwnPorts(text: string): Promise<string> {
   const free = await freePortBlock(5);
   const portOf = (last: number): number => (last <= 3 ? basePort + last - 1 : free + last - 4);

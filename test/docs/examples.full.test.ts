@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MachineDefinition } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it } from "vitest";
 import { call, Example, testDirectory } from "../harness/real/example.ts";
 import { until } from "../harness/real/waiting.ts";

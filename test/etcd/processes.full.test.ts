@@ -1,5 +1,5 @@
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it } from "vitest";
 import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
 import { until } from "../harness/real/waiting.ts";

@@ -2,7 +2,7 @@
 import { execFile, type SpawnOptions, spawn } from "node:child_process";
 import { once } from "node:events";
 import { promisify } from "node:util";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { onTestFailed, onTestFinished } from "vitest";
 import { killWithParent } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";

@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type Browser, chromium, type Locator, type Page } from "playwright-core";
 import { type Cluster, connect, join, type ScheduleRun } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import { chromiumOptions } from "../harness/real/browser.ts";
 import { missingRequirement } from "../harness/real/requirements.ts";

@@ -2,10 +2,10 @@
 
 import { type Clock, type Network, QuorateError, systemClock } from "@quorate/base";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
 import { memoryNetwork } from "@quorate/transport";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, vi } from "vitest";
 import { overTcp } from "../transport/tcp.ts";
 

@@ -3,10 +3,10 @@ import { request } from "node:http";
 import { join as pathOf } from "node:path";
 import { systemClock } from "@quorate/base";
 import { metricLines } from "@quorate/client/internal";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
 import type { HttpResponse } from "@quorate/transport";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { NodeRoutes } from "../../packages/node/src/routes.ts";
 

@@ -1,8 +1,8 @@
 import { symlinkSync } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { deferred, QuorateError, whenAborted } from "@quorate/base";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type Cluster, connect, type JoinOptions, join, type SharedCluster, shared } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";

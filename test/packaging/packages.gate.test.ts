@@ -2,8 +2,8 @@
 import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { beforeAll, describe, expect, it } from "vitest";
 import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";

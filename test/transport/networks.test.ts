@@ -1,18 +1,12 @@
-import { createServer } from "node:net";
 import { websocketNetwork } from "@quorate/transport";
 import { memoryNetwork } from "@quorate/transport/internal";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, it } from "vitest";
 import { type NetworkUnderTest, networkConformance } from "./conformance.ts";
 import { deadline } from "./harness.ts";
 
-/** Returns an address whose port was free a moment ago. */
-async function deadAddress(): Promise<string> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise((resolve) => server.close(resolve));
-  return `ws://127.0.0.1:${port}`;
-}
+/** Returns an address at which nothing listens. */
+const deadAddress = async (): Promise<string> => `ws://127.0.0.1:${await freePortBlock(1)}`;
 
 const subjects: Record<string, () => Promise<NetworkUnderTest>> = {
   "the memory network": async () => ({

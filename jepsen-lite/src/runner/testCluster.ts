@@ -1,10 +1,10 @@
 /** The nodes under test: one process, data directory and TCP proxy each. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { freePortBlock } from "quorate/internal/freePorts";
 import type { Database, NodeAddress, NodeStatus } from "../database.ts";
 import { LinkProxy } from "./linkProxy.ts";
 import type { RunOptions } from "./options.ts";
-import { freePortBlock } from "./ports.ts";
 import { poll, type Recorder, retry } from "./recorder.ts";
 import type { Child, Environment, Sandbox } from "./sandbox.ts";
 

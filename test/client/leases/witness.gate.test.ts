@@ -2,8 +2,8 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { connect as connectTcp, type Socket } from "node:net";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it, onTestFinished } from "vitest";
-import { freePortBlock } from "../../../packages/cli/src/cluster/freePorts.ts";
 import { until } from "../../harness/real/waiting.ts";
 import { endOf, settledState, startHolder } from "../../harness/real/witnesses.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";

@@ -1,7 +1,7 @@
 /** A Kubernetes control plane keeps its state in Quorate while nodes, a scheduler and the API server are killed. */
 import { writeFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it } from "vitest";
 import { quorateCommand } from "../../harness/real/nodeProcess.ts";
 import { missingRequirement } from "../../harness/real/requirements.ts";

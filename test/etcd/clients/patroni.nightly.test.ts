@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { chownSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it, onTestFinished } from "vitest";
 import {
   missingRequirement,

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { isDeepStrictEqual } from "node:util";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, vi } from "vitest";
 import { startQuorate, type Target } from "../cluster.ts";
 import type { Operation } from "./operations.ts";

@@ -4,26 +4,16 @@
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { chownSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Connection, createConnection } from "mysql2/promise";
 import { Client } from "pg";
+import { freePortBlock } from "quorate/internal/freePorts";
 import type { OpenConnection, Row, SqlWorld } from "../../client/fencing/sqlWorld.ts";
 import { nobody, postgresqlIsMissing, postgresqlPrograms } from "./requirements.ts";
 import { until, within } from "./waiting.ts";
 
 export interface DatabaseServer extends SqlWorld, AsyncDisposable {}
-
-function systemChosenPort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer().once("error", reject);
-    server.listen(0, "127.0.0.1", () => {
-      const { port } = server.address() as { port: number };
-      server.close(() => resolve(port));
-    });
-  });
-}
 
 interface Started {
   readonly child: ChildProcess;
@@ -69,7 +59,7 @@ export async function startPostgresql(): Promise<DatabaseServer> {
   const data = join(folder, "data");
   const init = ["-A", "trust", "-U", "postgres", "-E", "UTF8", "--no-sync", "-D", data];
   execFileSync(join(bin, "initdb"), init, { ...identity, cwd: folder, stdio: "pipe" });
-  const port = await systemChosenPort();
+  const port = await freePortBlock(1);
   const settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off"];
   const server = start(
     join(bin, "postgres"),
@@ -110,7 +100,7 @@ function postgresqlConnection(client: Client, observer: Client): OpenConnection 
 export async function startMariadb(): Promise<DatabaseServer> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-mariadb-"));
   mkdirSync(join(folder, "data"));
-  const port = await systemChosenPort();
+  const port = await freePortBlock(1);
   const server = start(
     "mariadbd",
     [

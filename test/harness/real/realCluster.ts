@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Cluster, connect } from "@quorate/client";
 import { LinkProxy } from "@quorate/jepsen-lite/runner/linkProxy";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { DirectClient, type NodeView } from "./directClient.ts";
 import type { FoundPair } from "./history.ts";
 import { NodeProcess } from "./nodeProcess.ts";

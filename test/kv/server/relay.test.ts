@@ -2,13 +2,13 @@
 import { connect as connectTcp } from "node:net";
 import type { Channel, ChannelHandlers, Hello, Network } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { defaultServerLimits } from "@quorate/kv";
 import { createStore } from "@quorate/kv/machine";
 import { join, type NodeCluster } from "@quorate/node";
 import { Scheduler } from "@quorate/raft";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { clientHello } from "@quorate/transport/links";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { Relays } from "../../../packages/kv/src/server/connections/relays.ts";

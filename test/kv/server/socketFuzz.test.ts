@@ -5,12 +5,12 @@
 import { connect as connectTcp } from "node:net";
 import { type Channel, type Logger, type Network, QuorateError, silentLogger } from "@quorate/base";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/node";
 import { encodeProposal, type Request } from "@quorate/protocol";
 import { websocketNetwork } from "@quorate/transport";
 import { clientHello, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
 import fc from "fast-check";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it } from "vitest";
 import { encodeFrame } from "../../../packages/transport/src/codec/frame.ts";
 import { proposals, requests, responses } from "../../protocol/arbitraries.ts";

@@ -1,7 +1,7 @@
 import { relative } from "node:path";
 import { silentLogger } from "@quorate/base";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { nodeOptions } from "../../../packages/cli/src/node/options.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";

@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { requestsToWire } from "@quorate/protocol";
 import { pack } from "msgpackr";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { withChecksum } from "../../harness/real/directClient.ts";

@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { NodeProcess, quorateCommand } from "../../harness/real/nodeProcess.ts";
 import { missingRequirement } from "../../harness/real/requirements.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it, onTestFinished } from "vitest";
 import { quorateCommand } from "../../harness/real/nodeProcess.ts";
 

@@ -1,7 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { inspectDirectory, type Report } from "@quorate/storage";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it } from "vitest";
 import { tally } from "../../harness/real/history.ts";
 import { Load } from "../../harness/real/load.ts";

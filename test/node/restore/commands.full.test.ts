@@ -4,7 +4,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { NodeProcess, quorateCommand } from "../../harness/real/nodeProcess.ts";
 import { until } from "../../harness/real/waiting.ts";

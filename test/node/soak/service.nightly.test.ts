@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it, onTestFinished } from "vitest";
 import { call, Example, testDirectory } from "../../harness/real/example.ts";
 import { pause, until } from "../../harness/real/waiting.ts";
