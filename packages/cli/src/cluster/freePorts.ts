@@ -77,8 +77,8 @@ export async function freePortBlock(count: number): Promise<number> {
 }
 
 /**
- * Binds the UDP port of the same number as a lock. It leaves the TCP port usable, and the system releases it however the
- * process ends. Returns undefined if the port is taken or, as some ranges are on Windows, forbidden.
+ * Binds the UDP port of the same number as a lock. It leaves the TCP port usable, and the system releases it however
+ * the process ends. Returns undefined if the port is taken or, as some ranges are on Windows, forbidden.
  */
 function reserve(port: number): Promise<Socket | undefined> {
   return new Promise((resolve, reject) => {
