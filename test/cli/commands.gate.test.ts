@@ -1,12 +1,12 @@
 /** Tests the output and exit codes of one-shot commands against a real node. */
 import { execFile, spawn } from "node:child_process";
-import { mkdtemp, open, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { open, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { connect } from "@quorate/client";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { NodeProcess, quorateCommand } from "../harness/real/nodeProcess.ts";
+import { type NodeProcess, quorateCommand } from "../harness/real/nodeProcess.ts";
+import { RealCluster } from "../harness/real/realCluster.ts";
 import { authority, certificate, key } from "../transport/certificates.ts";
 
 interface Result {
@@ -15,27 +15,19 @@ interface Result {
   readonly stderr: string;
 }
 
+let realCluster: RealCluster;
 let directory: string;
 let endpoint: string;
 let node: NodeProcess;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), "quorate-commands-"));
-  endpoint = `ws://127.0.0.1:${await freePortBlock(1)}`;
-  node = new NodeProcess({
-    id: "a",
-    listen: endpoint,
-    peers: { a: endpoint },
-    dataDir: join(directory, "a"),
-    moreArguments: ["--small-revisions"],
-  });
-  node.start();
+  realCluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });
+  directory = realCluster.directory;
+  node = realCluster.node("a");
+  endpoint = node.spec.listen;
 });
 
-afterAll(async () => {
-  await node.kill();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => realCluster.dispose());
 
 interface RunOptions {
   readonly input?: Uint8Array | string;
@@ -183,14 +175,9 @@ describe("the basic commands", () => {
 
 it("health fails for a node that is not ready, although the cluster answers through it", async () => {
   // The running node does not list this node, and therefore never admits it.
-  const listen = `ws://127.0.0.1:${await freePortBlock(1)}`;
-  const outsider = new NodeProcess({
-    id: "x",
-    listen,
-    peers: { a: endpoint, x: listen },
-    dataDir: join(directory, "x"),
-  });
-  outsider.start();
+  const outsider = await realCluster.extraNode("x");
+  const { listen } = outsider.spec;
+  outsider.start({ peers: { a: endpoint, x: listen } });
   try {
     expect((await run(["member", "list", "--endpoints", listen, "--timeout", "1m"])).code).toBe(0);
     expect((await run(["health", "--endpoints", listen, "--timeout", "1s"])).code).toBe(3);
@@ -263,16 +250,10 @@ describe("node security", () => {
     const ca = await file("ca.pem", authority);
     const secret = await file("secret", "correct horse battery staple\n");
     const tls = ["--tls-cert", await file("node.pem", certificate), "--tls-key", await file("node.key", key)];
-    const listen = `wss://127.0.0.1:${await freePortBlock(1)}`;
     const moreArguments = [...tls, "--tls-ca", ca, "--secret-file", secret];
-    const secure = new NodeProcess({
-      id: "s",
-      listen,
-      peers: { s: listen },
-      dataDir: join(directory, "s"),
-      moreArguments,
-    });
-    secure.start();
+    const secure = await realCluster.extraNode("s", { moreArguments });
+    const listen = secure.spec.listen.replace("ws:", "wss:");
+    secure.start({ listen, peers: { s: listen } });
     try {
       const args = ["put", "k", "v", "--endpoints", listen];
       const known = await run([...args, "--timeout", "20s", "--tls-ca", ca, "--secret-file", secret]);

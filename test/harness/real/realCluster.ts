@@ -1,4 +1,4 @@
-/** A local cluster of node processes. `dispose` removes all its processes and directories. */
+/** The launcher of every test's cluster of node processes. `dispose` removes all its processes and directories. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,13 +7,16 @@ import { LinkProxy } from "@quorate/jepsen-lite/runner/linkProxy";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { DirectClient, type NodeView } from "./directClient.ts";
 import type { FoundPair } from "./history.ts";
-import { NodeProcess } from "./nodeProcess.ts";
+import type { NamespaceNetwork } from "./namespaceNetwork.ts";
+import { NodeProcess, type NodeSpec } from "./nodeProcess.ts";
 import { until, within } from "./waiting.ts";
 
 export interface RealClusterOptions {
   readonly size: 1 | 3 | 5;
   /** Routes all peer and client traffic through one proxy per node. */
   readonly proxies?: boolean;
+  /** Runs each node on the host of its id. Clients must run there too, so use `prepare` and no proxies. */
+  readonly network?: NamespaceNetwork;
   readonly moreArguments?: readonly string[];
 }
 
@@ -25,6 +28,7 @@ export class RealCluster implements AsyncDisposable {
   readonly #proxies: ReadonlyMap<string, LinkProxy>;
   readonly #directClients: ReadonlyMap<string, DirectClient>;
   readonly #clients: Cluster[] = [];
+  readonly #extraNodes: NodeProcess[] = [];
 
   private constructor(
     nodes: readonly NodeProcess[],
@@ -53,18 +57,25 @@ export class RealCluster implements AsyncDisposable {
 
   /** Sets up the cluster and its proxies without starting the nodes. */
   static async prepare(options: RealClusterOptions): Promise<RealCluster> {
-    const { size, proxies = false, moreArguments = [] } = options;
+    const { size, proxies = false, network, moreArguments = [] } = options;
     const directory = await mkdtemp(join(tmpdir(), "quorate-test-"));
     const firstPort = await freePortBlock(proxies ? 2 * size : size);
     const ids = names.slice(0, size);
-    const address = (port: number): string => `ws://127.0.0.1:${port}`;
-    const listen = (i: number): string => address(firstPort + i);
-    const reached = (i: number): string => address(firstPort + i + (proxies ? size : 0));
-    const peers = Object.fromEntries(ids.map((id, i) => [id, reached(i)]));
-    const nodes = ids.map(
-      (id, i) =>
-        new NodeProcess({ id, listen: listen(i), peers, dataDir: join(directory, id), moreArguments }),
+    const address = (id: string, port: number): string =>
+      `ws://${network?.addressOf(id) ?? "127.0.0.1"}:${port}`;
+    const peers = Object.fromEntries(
+      ids.map((id, i) => [id, address(id, firstPort + i + (proxies ? size : 0))]),
     );
+    const nodes = ids.map((id, i) => {
+      const spec = {
+        id,
+        listen: address(id, firstPort + i),
+        peers,
+        dataDir: join(directory, id),
+        moreArguments,
+      };
+      return new NodeProcess(network === undefined ? spec : { ...spec, wrap: network.on(id) });
+    });
     const links = new Map<string, LinkProxy>();
     for (const [i, id] of proxies ? ids.entries() : []) {
       const proxy = new LinkProxy(firstPort + i);
@@ -72,6 +83,18 @@ export class RealCluster implements AsyncDisposable {
       links.set(id, proxy);
     }
     return new RealCluster(nodes, directory, links);
+  }
+
+  /**
+   * Sets up another node without starting it. By default, it is its own only peer. It is killed with the cluster, but
+   * is not one of `nodes`.
+   */
+  async extraNode(id: string, changes: Partial<NodeSpec> = {}): Promise<NodeProcess> {
+    const listen = `ws://127.0.0.1:${await freePortBlock(1)}`;
+    const dataDir = join(this.directory, id);
+    const node = new NodeProcess({ id, listen, peers: { [id]: listen }, dataDir, ...changes });
+    this.#extraNodes.push(node);
+    return node;
   }
 
   node(id: string): NodeProcess {
@@ -193,7 +216,7 @@ export class RealCluster implements AsyncDisposable {
     await Promise.allSettled(
       this.#clients.map((client) => within("a client to close", client.close(), 5_000)),
     );
-    await Promise.allSettled(this.nodes.map((node) => node.kill()));
+    await Promise.allSettled([...this.nodes, ...this.#extraNodes].map((node) => node.kill()));
     await Promise.allSettled([...this.#proxies.values()].map((proxy) => proxy.close()));
     await rm(this.directory, { recursive: true, force: true });
   }

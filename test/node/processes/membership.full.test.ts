@@ -2,11 +2,10 @@
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Cluster, MemberList } from "@quorate/client";
-import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it } from "vitest";
 import { tally } from "../../harness/real/history.ts";
 import { Load } from "../../harness/real/load.ts";
-import { NodeProcess } from "../../harness/real/nodeProcess.ts";
+import type { NodeProcess } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import { expectDurable } from "../../harness/real/verification.ts";
 import { until } from "../../harness/real/waiting.ts";
@@ -32,35 +31,24 @@ describe("a cluster of real nodes", () => {
     const client = await cluster.client();
     const load = new Load({ clients: [client], prefix: "member/", perSecond: 100 });
     await load.progress(50);
-    const listen = `ws://127.0.0.1:${await freePortBlock(1)}`;
-    const d = new NodeProcess({
-      id: "d",
-      listen,
-      peers: {},
-      join: cluster.endpoints,
-      dataDir: join(cluster.directory, "d"),
-    });
-    try {
-      d.start();
-      await until("d is a spare", async () =>
-        (await client.members.list()).members.find(({ id }) => id === "d"),
-      );
-      await client.members.promote("d");
-      await untilVoters(client, "abcd");
-      const leader = await cluster.leader();
-      const leaver = cluster.nodes.find((node) => node !== leader) as NodeProcess;
-      await client.members.remove(leaver.id);
-      await untilVoters(client, ["a", "b", "c", "d"].filter((id) => id !== leaver.id).join(""));
-      expect(await leaver.exited).toEqual({ code: 6, signal: null });
-      expect(leaver.log).toContain("The node cannot rejoin with this data directory");
-      await load.progress(50);
-      const records = await load.stop();
-      expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
-      const status = await client.status();
-      expect(status.nodes.map((node) => node.id)).toContain("d");
-    } finally {
-      await d.kill();
-    }
+    const d = await cluster.extraNode("d", { join: cluster.endpoints });
+    d.start();
+    await until("d is a spare", async () =>
+      (await client.members.list()).members.find(({ id }) => id === "d"),
+    );
+    await client.members.promote("d");
+    await untilVoters(client, "abcd");
+    const leader = await cluster.leader();
+    const leaver = cluster.nodes.find((node) => node !== leader) as NodeProcess;
+    await client.members.remove(leaver.id);
+    await untilVoters(client, ["a", "b", "c", "d"].filter((id) => id !== leaver.id).join(""));
+    expect(await leaver.exited).toEqual({ code: 6, signal: null });
+    expect(leaver.log).toContain("The node cannot rejoin with this data directory");
+    await load.progress(50);
+    const records = await load.stop();
+    expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
+    const status = await client.status();
+    expect(status.nodes.map((node) => node.id)).toContain("d");
   });
 
   it("stops a removed node that restarts with its old directory, and admits it with an empty one", async () => {

@@ -1,11 +1,10 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { inspectDirectory, type Report } from "@quorate/storage";
-import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it } from "vitest";
 import { tally } from "../../harness/real/history.ts";
 import { Load } from "../../harness/real/load.ts";
-import { NodeProcess } from "../../harness/real/nodeProcess.ts";
+import type { NodeProcess } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import { expectDurable } from "../../harness/real/verification.ts";
 import { until } from "../../harness/real/waiting.ts";
@@ -66,29 +65,18 @@ describe("nodes that take snapshots", () => {
     const load = new Load({ clients: [client], prefix: "joined/", perSecond: 300 });
     await load.progress(4 * everyEntries);
     await logReaches(load, cluster, everyEntries);
-    const d = new NodeProcess({
-      id: "d",
-      listen: `ws://127.0.0.1:${await freePortBlock(1)}`,
-      peers: {},
-      join: cluster.endpoints,
-      dataDir: join(cluster.directory, "d"),
-      moreArguments,
+    const d = await cluster.extraNode("d", { join: cluster.endpoints, moreArguments });
+    await client.members.setTargetVoters(4);
+    d.start();
+    await until("d is a voter", async () => {
+      const { members } = await client.members.list();
+      return members.some(({ id, role }) => id === "d" && role === "voter") ? true : undefined;
     });
-    try {
-      await client.members.setTargetVoters(4);
-      d.start();
-      await until("d is a voter", async () => {
-        const { members } = await client.members.list();
-        return members.some(({ id, role }) => id === "d" && role === "voter") ? true : undefined;
-      });
-      expect(d.log).toContain("snapshotInstalled");
-      const [leaver] = cluster.nodes;
-      await client.members.remove(leaver?.id ?? "a");
-      await load.progress(50);
-      const records = await load.stop();
-      expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
-    } finally {
-      await d.kill();
-    }
+    expect(d.log).toContain("snapshotInstalled");
+    const [leaver] = cluster.nodes;
+    await client.members.remove(leaver?.id ?? "a");
+    await load.progress(50);
+    const records = await load.stop();
+    expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
   });
 });

@@ -1,15 +1,12 @@
 /** Unplugs the leader's host, so that packets are dropped without any connection being reset. */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { NamespaceNetwork } from "../../harness/real/namespaceNetwork.ts";
-import { NodeProcess, quorateCommand } from "../../harness/real/nodeProcess.ts";
+import { quorateCommand } from "../../harness/real/nodeProcess.ts";
+import { RealCluster } from "../../harness/real/realCluster.ts";
 import { missingRequirement } from "../../harness/real/requirements.ts";
 import { until } from "../../harness/real/waiting.ts";
 
-const port = 7101;
 /** Required on non-loopback addresses. */
 const secret = { QUORATE_SECRET: "a secret for three hosts" };
 const ids = ["a", "b", "c"] as const;
@@ -44,8 +41,12 @@ function statusSeenFrom(network: NamespaceNetwork, host: string, endpoints: stri
   return JSON.parse(out) as Status;
 }
 
-async function leaderAmong(network: NamespaceNetwork, among: readonly string[]): Promise<string> {
-  const endpoints = among.map((id) => `ws://${network.addressOf(id)}:${port}`).join(",");
+async function leaderAmong(
+  network: NamespaceNetwork,
+  cluster: RealCluster,
+  among: readonly string[],
+): Promise<string> {
+  const endpoints = among.map((id) => cluster.node(id).spec.listen).join(",");
   return until(`one of ${among.join(", ")} leads`, () => {
     const { nodes, leader } = statusSeenFrom(network, "switch", endpoints);
     const leads = nodes.some(
@@ -60,59 +61,42 @@ describe("an unplugged leader", () => {
     const missing = missingRequirement(["ip"], true);
     if (missing !== undefined) skip(missing);
     using network = new NamespaceNetwork(ids);
-    const directory = mkdtempSync(join(tmpdir(), "quorate-hosts-"));
-    const endpoint = (id: string): string => `ws://${network.addressOf(id)}:${port}`;
-    const peers = Object.fromEntries(ids.map((id) => [id, endpoint(id)]));
-    const nodes = ids.map(
-      (id) =>
-        new NodeProcess({
-          id,
-          listen: endpoint(id),
-          peers,
-          dataDir: join(directory, id),
-          wrap: network.on(id),
-          environment: secret,
-        }),
+    await using cluster = await RealCluster.prepare({ size: 3, network });
+    const endpoint = (id: string): string => cluster.node(id).spec.listen;
+    for (const node of cluster.nodes) node.start({ environment: secret });
+    const leader = await leaderAmong(network, cluster, ids);
+    const others = ids.filter((id) => id !== leader);
+    const endpoints = others.map(endpoint).join(",");
+    expect(quorate(network, "switch", "put", "k", "1", "--endpoints", endpoints).code).toBe(0);
+
+    network.unplug(leader);
+    const alone = quorate(
+      network,
+      leader,
+      "put",
+      "k",
+      "lost",
+      "--timeout",
+      "2s",
+      "--endpoints",
+      endpoint(leader),
     );
-    try {
-      for (const node of nodes) node.start();
-      const leader = await leaderAmong(network, ids);
-      const others = ids.filter((id) => id !== leader);
-      const endpoints = others.map(endpoint).join(",");
-      expect(quorate(network, "switch", "put", "k", "1", "--endpoints", endpoints).code).toBe(0);
+    expect(alone.code).toBe(3);
+    const stale = quorate(network, leader, "get", "k", "--timeout", "2s", "--endpoints", endpoint(leader));
+    expect(stale).toEqual({ code: 3, out: "" });
+    await leaderAmong(network, cluster, others);
+    expect(quorate(network, "switch", "put", "k", "2", "--endpoints", endpoints).code).toBe(0);
 
-      network.unplug(leader);
-      const alone = quorate(
-        network,
-        leader,
-        "put",
-        "k",
-        "lost",
-        "--timeout",
-        "2s",
-        "--endpoints",
-        endpoint(leader),
-      );
-      expect(alone.code).toBe(3);
-      const stale = quorate(network, leader, "get", "k", "--timeout", "2s", "--endpoints", endpoint(leader));
-      expect(stale).toEqual({ code: 3, out: "" });
-      await leaderAmong(network, others);
-      expect(quorate(network, "switch", "put", "k", "2", "--endpoints", endpoints).code).toBe(0);
-
-      network.plug(leader);
-      await until("all three agree", () => {
-        const { nodes: seen } = statusSeenFrom(network, "switch", Object.values(peers).join(","));
-        const applied = new Set(seen.map((node) => node.appliedIndex));
-        const roles = seen.map((node) => node.role).sort();
-        return applied.size === 1 && roles.join() === "follower,follower,leader";
-      });
-      expect(quorate(network, leader, "get", "k", "--endpoints", endpoint(leader))).toEqual({
-        code: 0,
-        out: "2",
-      });
-    } finally {
-      await Promise.all(nodes.map((node) => node.kill()));
-      rmSync(directory, { recursive: true, force: true });
-    }
+    network.plug(leader);
+    await until("all three agree", () => {
+      const { nodes: seen } = statusSeenFrom(network, "switch", cluster.endpoints.join(","));
+      const applied = new Set(seen.map((node) => node.appliedIndex));
+      const roles = seen.map((node) => node.role).sort();
+      return applied.size === 1 && roles.join() === "follower,follower,leader";
+    });
+    expect(quorate(network, leader, "get", "k", "--endpoints", endpoint(leader))).toEqual({
+      code: 0,
+      out: "2",
+    });
   });
 });

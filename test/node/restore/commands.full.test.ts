@@ -1,12 +1,11 @@
 /** Tests backup, restore and the rebuild after a lost majority with the CLI and real nodes. */
 import { execFile } from "node:child_process";
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { connect } from "@quorate/client";
-import { freePortBlock } from "quorate/internal/freePorts";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { NodeProcess, quorateCommand } from "../../harness/real/nodeProcess.ts";
+import { describe, expect, it } from "vitest";
+import { quorateCommand } from "../../harness/real/nodeProcess.ts";
+import { RealCluster } from "../../harness/real/realCluster.ts";
 import { until } from "../../harness/real/waiting.ts";
 
 interface Result {
@@ -23,34 +22,6 @@ function quorate(...args: readonly string[]): Promise<Result> {
     };
     execFile(process.execPath, [quorateCommand, ...args], done);
   });
-}
-
-let directory: string;
-const nodes: NodeProcess[] = [];
-
-beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), "quorate-rebuild-"));
-});
-
-afterEach(async () => {
-  await Promise.all(nodes.splice(0).map((node) => node.kill()));
-  await rm(directory, { recursive: true, force: true });
-});
-
-async function endpointsOf(...ids: readonly string[]): Promise<Readonly<Record<string, string>>> {
-  const port = await freePortBlock(ids.length);
-  return Object.fromEntries(ids.map((id, at) => [id, `ws://127.0.0.1:${port + at}`]));
-}
-
-function startNode(
-  id: string,
-  peers: Readonly<Record<string, string>>,
-  dataDir = join(directory, id),
-): NodeProcess {
-  const node = new NodeProcess({ id, listen: peers[id] as string, peers, dataDir });
-  nodes.push(node);
-  node.start();
-  return node;
 }
 
 /** Writes `count` keys, each `key/N` with the text `value N`. */
@@ -77,12 +48,13 @@ const filled = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`key/${n
 
 describe("quorate snapshot", () => {
   it("saves and inspects a backup, and restores it as a new cluster that other nodes can join", async () => {
-    const peers = await endpointsOf("a", "z", "y");
-    const old = startNode("a", { a: peers.a as string });
-    await fill(peers.a as string, 20);
+    await using old = await RealCluster.start({ size: 1 });
+    const [a, directory] = [old.node("a"), old.directory];
+    const [y, z] = [await old.extraNode("y"), await old.extraNode("z")];
+    await fill(a.spec.listen, 20);
     const file = join(directory, "backup.snapshot");
     const running = join(directory, "running.snapshot");
-    const live = await quorate("snapshot", "save", running, "--endpoints", peers.a as string, "--json");
+    const live = await quorate("snapshot", "save", running, "--endpoints", a.spec.listen, "--json");
     expect(live).toMatchObject({ code: 0, stderr: "" });
     const { revision } = JSON.parse(live.stdout) as { revision: number };
     expect(revision % 100).toBe(20);
@@ -90,7 +62,7 @@ describe("quorate snapshot", () => {
     expect(JSON.parse(live.stdout)).toMatchObject({ pairs: 20, members: ["a"] });
     const early = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
     expect([early.code, early.stderr]).toEqual([1, expect.stringContaining("has")]);
-    await old.stop();
+    await a.stop();
 
     const saved = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"), "--json");
     expect(saved).toMatchObject({ code: 0, stderr: "" });
@@ -102,7 +74,7 @@ describe("quorate snapshot", () => {
     expect(inspected.stdout).toMatch(/digest [\da-f]{16}\n {2}20 keys, .* 0 messages/);
 
     const data = join(directory, "z");
-    const args = ["--data-dir", data, "--id", "z", "--listen", peers.z as string];
+    const args = ["--data-dir", data, "--id", "z", "--listen", z.spec.listen];
     const earliest = (Date.now() - Date.UTC(2026, 0)) * 100;
     const restored = await quorate("snapshot", "restore", running, ...args, "--json");
     expect(restored).toMatchObject({ code: 0, stderr: "" });
@@ -112,12 +84,13 @@ describe("quorate snapshot", () => {
     const twice = await quorate("snapshot", "restore", file, ...args);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 
-    startNode("z", { y: peers.y as string, z: peers.z as string });
-    expect(await keysOf(peers.z as string)).toEqual(filled);
-    const put = await quorate("put", "more", "value", "--endpoints", peers.z as string);
+    const peers = { y: y.spec.listen, z: z.spec.listen };
+    z.start({ peers });
+    expect(await keysOf(z.spec.listen)).toEqual(filled);
+    const put = await quorate("put", "more", "value", "--endpoints", z.spec.listen);
     expect(Number(put.stdout)).toBe(cluster.revision + 1);
 
-    const reachZ = ["--endpoints", peers.z as string];
+    const reachZ = ["--endpoints", z.spec.listen];
     expect(await quorate("lease", "skip-grace-period", ...reachZ)).toMatchObject({ code: 0, stderr: "" });
     expect(await quorate("lock", "job", "--try", ...reachZ, "--", "true")).toMatchObject({
       code: 0,
@@ -126,55 +99,48 @@ describe("quorate snapshot", () => {
     const late = await quorate("lease", "skip-grace-period", ...reachZ);
     expect([late.code, late.stderr]).toEqual([5, expect.stringContaining("not in a grace period")]);
 
-    const joining = new NodeProcess({
-      id: "y",
-      listen: peers.y as string,
-      peers: {},
-      join: [peers.z as string],
-      dataDir: join(directory, "y"),
-    });
-    nodes.push(joining);
-    joining.start();
+    y.start({ join: [z.spec.listen] });
     const list = await until("node y is a voter", async () => {
-      const { stdout } = await quorate("member", "list", "--json", "--endpoints", peers.z as string);
+      const { stdout } = await quorate("member", "list", "--json", "--endpoints", z.spec.listen);
       const { members } = JSON.parse(stdout) as { members: { id: string; role: string }[] };
       return members.some(({ id, role }) => id === "y" && role === "voter") ? members : undefined;
     });
     expect(list).toHaveLength(2);
-    await nodes.find((node) => node.id === "z")?.stop();
-    nodes.find((node) => node.id === "z")?.start();
-    expect(await keysOf(peers.y as string)).toEqual(filled);
+    await z.stop();
+    z.start({ peers });
+    expect(await keysOf(y.spec.listen)).toEqual(filled);
   });
 
   it("shows progress on standard error", async () => {
-    const { a = "" } = await endpointsOf("a");
-    startNode("a", { a });
-    await fill(a, 1);
+    await using old = await RealCluster.start({ size: 1 });
+    const [a, directory] = [old.node("a"), old.directory];
+    await fill(a.spec.listen, 1);
     const file = join(directory, "backup.snapshot");
-    const saved = await quorate("snapshot", "save", file, "--endpoints", a);
+    const saved = await quorate("snapshot", "save", file, "--endpoints", a.spec.listen);
     expect(saved.stderr).toMatch(/^Saving: [\d.]+ MiB\n.*Verifying: [\d.]+ MiB \(100%\)\n$/s);
-    const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", a];
+    const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", a.spec.listen];
     const restored = await quorate("snapshot", "restore", file, ...args);
     expect(restored.stderr).toMatch(/^Verifying: .*\nRestoring: .*%/s);
   });
 
   it("restores a cluster that grants no lease until the old cluster's leases have expired", async () => {
-    const peers = await endpointsOf("a", "z");
-    const old = startNode("a", { a: peers.a as string });
-    const holding = connect({ endpoints: [peers.a as string], sessionTtlMs: 18_000 });
+    await using old = await RealCluster.start({ size: 1 });
+    const [a, directory] = [old.node("a"), old.directory];
+    const z = await old.extraNode("z");
+    const holding = connect({ endpoints: [a.spec.listen], sessionTtlMs: 18_000 });
     const held = await holding.lease.acquire("job");
     const file = join(directory, "backup.snapshot");
-    expect(await quorate("snapshot", "save", file, "--endpoints", peers.a as string)).toMatchObject({
+    expect(await quorate("snapshot", "save", file, "--endpoints", a.spec.listen)).toMatchObject({
       code: 0,
     });
-    await old.kill();
+    await a.kill();
 
-    const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", peers.z as string];
+    const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", z.spec.listen];
     const restored = await quorate("snapshot", "restore", file, ...args);
     expect(restored.stdout).toContain("The cluster grants no lease until 18 s after it elects a leader");
     const startedMs = performance.now();
-    startNode("z", { z: peers.z as string });
-    const reach = ["--endpoints", peers.z as string];
+    z.start();
+    const reach = ["--endpoints", z.spec.listen];
     const status = await until("z reports its grace period", async () => {
       const { stdout } = await quorate("status", ...reach);
       return stdout.includes("No lease is granted until the grace period ends") ? stdout : undefined;
@@ -207,10 +173,10 @@ describe("quorate snapshot", () => {
   });
 
   it("rejects a corrupt backup without creating a directory", async () => {
-    const peers = await endpointsOf("a");
-    const node = startNode("a", peers);
-    await fill(peers.a as string, 5);
-    await node.stop();
+    await using old = await RealCluster.start({ size: 1 });
+    const [a, directory] = [old.node("a"), old.directory];
+    await fill(a.spec.listen, 5);
+    await a.stop();
     const file = join(directory, "backup.snapshot");
     await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
     const bytes = await readFile(file);
@@ -228,15 +194,15 @@ describe("quorate snapshot", () => {
 
 describe("quorate rebuild", () => {
   it("turns one node into a new cluster after confirmation, and records the rebuild", async () => {
-    const peers = await endpointsOf("a", "b", "c");
-    const [a] = ["a", "b", "c"].map((id) => startNode(id, peers));
-    await fill(peers.a as string, 20);
+    await using old = await RealCluster.start({ size: 3 });
+    const [a, directory] = [old.node("a"), old.directory];
+    await fill(a.spec.listen, 20);
     await until("node a has caught up", async () => {
-      const { stdout } = await quorate("status", "--json", "--endpoints", Object.values(peers).join(","));
+      const { stdout } = await quorate("status", "--json", "--endpoints", old.endpoints.join(","));
       const { nodes: views } = JSON.parse(stdout) as { nodes: { id: string; appliedIndex: number }[] };
       return new Set(views.map(({ appliedIndex }) => appliedIndex)).size === 1;
     });
-    await Promise.all(nodes.map((node) => node.kill()));
+    await Promise.all(old.nodes.map((node) => node.kill()));
     const data = join(directory, "a");
 
     const asked = await quorate("rebuild", data);
@@ -245,13 +211,13 @@ describe("quorate rebuild", () => {
     expect(asked.stderr).toContain("are permanently lost");
     expect(asked.stderr).toContain("No lease is granted until 15 s after");
     expect((await quorate("rebuild", data, "--confirm", "b")).code).toBe(2);
-    a?.start();
+    a.start();
     await until("node a has opened its directory", async () => {
       const holder = await readFile(join(data, "lock"), "utf8");
-      return Number(holder) === a?.pid;
+      return Number(holder) === a.pid;
     });
     expect((await quorate("rebuild", data, "--confirm", "a")).stderr).toContain("Stop it");
-    await a?.kill();
+    await a.kill();
 
     const done = await quorate(
       "rebuild",
@@ -273,13 +239,11 @@ describe("quorate rebuild", () => {
     expect(record.to.clusterId).not.toBe(record.from.clusterId);
     expect(await readdir(record.from.directory)).toContain("superblock");
 
-    a?.start();
-    expect(await keysOf(peers.a as string)).toEqual(filled);
-    const put = await quorate("put", "after", "it", "--endpoints", peers.a as string);
+    a.start();
+    expect(await keysOf(a.spec.listen)).toEqual(filled);
+    const put = await quorate("put", "after", "it", "--endpoints", a.spec.listen);
     expect(put).toMatchObject({ code: 0, stdout: `${7e15 + 1}\n` });
-    expect(
-      await quorate("lock", "job", "--try", "--endpoints", peers.a as string, "--", "true"),
-    ).toMatchObject({
+    expect(await quorate("lock", "job", "--try", "--endpoints", a.spec.listen, "--", "true")).toMatchObject({
       code: 0,
       stderr: "",
     });
