@@ -23,12 +23,6 @@ it("systemd rates the exposure of the unit at 2.0 or less", async ({ skip }) => 
 
 const read = (file: string): string => readFileSync(`${root}/${file}`, "utf8");
 
-it("git ignores credentials in every directory, and the Docker build gets only the tarballs", () => {
-  for (const pattern of ["certs", "*.key", "*.token", "*.secret", "secret", ".env"])
-    expect(read(".gitignore").split(/\/?\n/)).toContain(pattern);
-  expect(read("deploy/Dockerfile.dockerignore")).toBe("*\n!tarballs/*.tgz\n");
-});
-
 it("Docker and systemd install the tarball, and run a node from it", async ({ onTestFinished }) => {
   const host = emptyProject();
   const packed = await tarball("quorate");

@@ -21,12 +21,8 @@ beforeEach(({ skip }) => {
   if (missing !== undefined) skip(missing);
 });
 
-it("tests each alert, and has a runbook entry for each", async () => {
+it("passes the tests of its alerts", async () => {
   await run("promtool", ["test", "rules", "alerts.test.yml"], { cwd: folder });
-  const alerts = read("alerts.yml").match(/(?<=alert: )\w+/g) ?? [];
-  expect(read("alerts.test.yml").match(/\w+(?= fires$)/gm)).toEqual(alerts);
-  expect(read("alerts.test.yml").match(/\w+(?= does not fire$)/gm)).toEqual(alerts);
-  expect(read("../../docs/guide/monitoring.md").match(/(?<=^### )\w+/gm)).toEqual(alerts);
 });
 
 /** Starts three nodes with a running schedule, and returns a token for Prometheus. */

@@ -1,4 +1,5 @@
 /** Installs the tarballs in empty projects, and runs them. */
+
 import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
@@ -8,10 +9,10 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
-import { emptyProject, env, install, program, run as runIn, runtime, tarball } from "./project.ts";
+import { entryPoints, itRunsOn } from "./installed.ts";
+import { emptyProject, env, install, program, run as runIn, tarball } from "./project.ts";
 
 const project = emptyProject();
-const allIsolations = ["inline", "worker", "process"];
 const run = (command: string, args: readonly string[], cwd = project) => runIn(command, args, cwd);
 
 beforeAll(async () => {
@@ -19,56 +20,7 @@ beforeAll(async () => {
   await install(project, [await tarball("quorate"), await tarball("quorate-sim"), ...tools]);
 }, 300_000);
 
-function entryPoints(): string[] {
-  return ["quorate", "@quorate/sim"].flatMap((name) => {
-    const { exports } = JSON.parse(readFileSync(`${project}/node_modules/${name}/package.json`, "utf8"));
-    return Object.keys(exports).flatMap((path) => (path.endsWith(".json") ? [] : name + path.slice(1)));
-  });
-}
-
-describe.each(["node20", "node22", "node24", "node26"])("on %s", (name) => {
-  it.for(["mjs", "cjs"])("a .%s program runs a node in each isolation mode", async (extension, { skip }) => {
-    expect(await run(runtime(name, skip), [program(project, extension, "node", allIsolations)])).toBe("ok\n");
-  });
-
-  it("import and require load one copy of every entry point, and the CLI runs a node", async ({
-    skip,
-    onTestFinished,
-  }) => {
-    const node = runtime(name, skip);
-    const script = `for (const name of ${JSON.stringify(entryPoints())}) {
-      const required = require(name);
-      import(name).then((imported) => {
-        for (const key of Object.keys(required)) assert.equal(imported[key], required[key], name + " " + key);
-      });
-    }`;
-    expect(await run(node, ["--no-experimental-require-module", "-e", script])).toBe("");
-    const [quorate, address] = [
-      `${project}/node_modules/.bin/quorate`,
-      `ws://127.0.0.1:${await freePortBlock(1)}`,
-    ];
-    const options = [
-      "--id",
-      "a",
-      "--listen",
-      address,
-      "--peers",
-      `a=${address}`,
-      "--etcd-listen",
-      "http://127.0.0.1:0",
-      "--data-dir",
-      temporaryDirectory(),
-    ];
-    const server = promisify(execFile)(node, [quorate, "node", ...options], { env });
-    onTestFinished(() => void server.child.kill("SIGKILL"));
-    const put = until("a put succeeds", () =>
-      run(node, [quorate, "put", "key", "value", "--endpoints", address]),
-    );
-    const asset = put.then(() => fetch(`${address.replace("ws", "http")}/ui/app.js`));
-    await Promise.all([server, asset.then(() => server.child.kill())]);
-    expect((await asset).status).toBe(200);
-  });
-});
+describe("on this version of Node.js", () => itRunsOn(`node${process.versions.node.split(".")[0]}`, project));
 
 it("a node in a worker serves the dashboard", async () => {
   const script = `import { join } from "quorate";
@@ -80,7 +32,7 @@ it("a node in a worker serves the dashboard", async () => {
 });
 
 it.each(["mts", "cts"])("the public declarations compile in a .%s file", async (extension) => {
-  const names = entryPoints().filter((name) => !name.includes("/internal"));
+  const names = entryPoints(project).filter((name) => !name.includes("/internal"));
   const lines = [
     ...names.map((name, index) => `export * as m${index} from "${name}";`),
     'import { type Cluster, connect } from "quorate";',
@@ -97,7 +49,9 @@ it.each(["quorate", "quorate-sim", "quorate-nestjs"] as const)("publint and attw
   const path = await tarball(name);
   await run("node_modules/.bin/publint", ["--strict", path], root);
   const main = name.replace("quorate-", "@quorate/");
-  const subpaths = entryPoints().filter((each) => each.startsWith(`${main}/`) && !each.includes("/internal"));
+  const subpaths = entryPoints(project).filter(
+    (each) => each.startsWith(`${main}/`) && !each.includes("/internal"),
+  );
   await run("node_modules/.bin/attw", [path, "--entrypoints", main, ...subpaths], root);
   expect(await run("tar", ["tf", path])).not.toMatch(/(?<!\.d)\.ts$/m);
 });

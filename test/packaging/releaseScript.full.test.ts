@@ -12,7 +12,7 @@ it("the release script publishes only a prepared commit that passes CI", () => {
     "bin/npx":
       "#!/bin/sh\nmkdir -p tarballs\ntouch tarballs/quorate-0.2.0-rc.1.tgz tarballs/quorate-sim-0.2.0-rc.1.tgz\n",
     "bin/npm": '#!/bin/sh\necho "npm $*"\n[ "$1" != view ] || [ "$2" = quorate@0.2.0-rc.1 ]\n',
-    ".ci/run": "#!/bin/sh\nexit $CI_STATUS\n",
+    ".ci/run": '#!/bin/sh\n[ "$1" = --full ] && exit $CI_STATUS\n',
     "CHANGELOG.md": "# Changelog\n\n## 0.1.0, unreleased\n",
     "packages/protocol/README.md": "",
     "packages/protocol/package.json": '{ "name": "protocol", "version": "0.1.0", "private": true }',

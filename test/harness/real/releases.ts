@@ -150,6 +150,18 @@ export async function previousRelease(directory: string): Promise<Release> {
   return releaseIn(join(directory, "node_modules/quorate"));
 }
 
+/** Returns the new text of each file in `packages` that the next release changes. Throws if an edit does not apply. */
+export function patchedSources(): ReadonlyMap<string, string> {
+  const sources = new Map<string, string>();
+  for (const [file, find, replacement] of patch) {
+    const text = sources.get(file) ?? readFileSync(join(root, "packages", file), "utf8");
+    const patched = text.replace(find, replacement);
+    if (patched === text) throw new Error(`The patch is out of date: ${file} does not contain ${find}.`);
+    sources.set(file, patched);
+  }
+  return sources;
+}
+
 /** Patches a copy of the sources, and compiles and bundles it. */
 export async function buildNextRelease(directory: string): Promise<Release> {
   for (const name of ["packages", "scripts", "package.json", "tsconfig.base.json"])
@@ -159,13 +171,7 @@ export async function buildNextRelease(directory: string): Promise<Release> {
       preserveTimestamps: true,
     });
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
-  for (const [file, find, replacement] of patch) {
-    const path = join(directory, "packages", file);
-    const text = readFileSync(path, "utf8");
-    const patched = text.replace(find, replacement);
-    if (patched === text) throw new Error(`The patch is out of date: ${file} does not contain ${find}.`);
-    writeFileSync(path, patched);
-  }
+  for (const [file, text] of patchedSources()) writeFileSync(join(directory, "packages", file), text);
   await run(join(root, "node_modules/.bin/tsc"), ["-b", "packages/cli"], directory);
   await run(process.execPath, ["packages/cli/makeBundle.js"], directory);
   return releaseIn(join(directory, "packages/cli/dist/package"));

@@ -1,0 +1,18 @@
+import { readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { root } from "../tidy/repoFiles.ts";
+
+const read = (file: string): string => readFileSync(`${root}/${file}`, "utf8");
+
+it("git ignores credentials in every directory, and the Docker build gets only the tarballs", () => {
+  for (const pattern of ["certs", "*.key", "*.token", "*.secret", "secret", ".env"])
+    expect(read(".gitignore").split(/\/?\n/)).toContain(pattern);
+  expect(read("deploy/Dockerfile.dockerignore")).toBe("*\n!tarballs/*.tgz\n");
+});
+
+it("each alert has two tests and a runbook entry", () => {
+  const alerts = read("deploy/monitoring/alerts.yml").match(/(?<=alert: )\w+/g) ?? [];
+  expect(read("deploy/monitoring/alerts.test.yml").match(/\w+(?= fires$)/gm)).toEqual(alerts);
+  expect(read("deploy/monitoring/alerts.test.yml").match(/\w+(?= does not fire$)/gm)).toEqual(alerts);
+  expect(read("docs/guide/monitoring.md").match(/(?<=^### )\w+/gm)).toEqual(alerts);
+});
