@@ -1,3 +1,4 @@
+import { excuses } from "../../packages/sim/src/liveness/excuses.ts";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
@@ -40,6 +41,12 @@ describe("the documentation", () => {
     const links = localLinks();
     expect(links.length).toBeGreaterThan(20);
     expect(links.filter(({ target }) => !existsSync(join(root, target)))).toEqual([]);
+  });
+
+  it("lists every excuse of the liveness checks", () => {
+    const text = readFileSync(join(root, "docs/guide/simulation.md"), "utf8");
+    const table = /^\| Excuse .*?\n\n/ms.exec(text)?.[0] ?? "";
+    expect(table.match(/(?<=^\| `)[^`]+/gm)).toEqual(Object.keys(excuses));
   });
 
   it("lists the actual protocol limits", () => {

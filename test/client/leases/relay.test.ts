@@ -1,4 +1,4 @@
-/** Clients that can reach only one node. QUORATE_TEST_RELAY_SEEDS sets the number of runs under faults. */
+/** Clients that can reach only one node. */
 
 import type { Cluster, Lease } from "@quorate/client";
 import { LeaseLostError } from "@quorate/client";

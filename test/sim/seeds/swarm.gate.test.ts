@@ -18,7 +18,7 @@ it("checks liveness and convergence in most seeds", () => {
 /** The commands that no seed applies, and why. */
 const unsimulated: Partial<Record<CommandKind, string>> = {
   expireSession: "Only a restore applies it, outside the log.",
-  raiseVersion: "There is only one version. cluster/rollingUpgrade.test.ts simulates a second one.",
+  raiseVersion: "There is only one version. node/rollingUpgrade.test.ts simulates a second one.",
   skipGracePeriod: "It gives up the exclusion that the runs check after a restore.",
 };
 
