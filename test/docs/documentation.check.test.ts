@@ -1,10 +1,10 @@
-import { excuses } from "../../packages/sim/src/liveness/excuses.ts";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
 import * as protocol from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { nodeOptions } from "../../packages/node/src/options.ts";
+import { excuses } from "../../packages/sim/src/liveness/excuses.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { codeBlocksOf, localLinks } from "./codeBlocks.ts";
 

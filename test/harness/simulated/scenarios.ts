@@ -1,6 +1,6 @@
 /** Steps for tests of the simulator's own workloads, checkers and injectors, and of the bare Raft layer. */
 
-import { haveLeader } from "../../../packages/sim/src/liveness/pending.ts";
+import { haveLeader, pending } from "../../../packages/sim/src/liveness/pending.ts";
 import type { SimulatedHost, Simulation } from "./simulator.ts";
 import * as sim from "./simulator.ts";
 
@@ -41,7 +41,8 @@ export const autopilot = {
 /** Starts the voters n1 to n3 under autopilot, and waits until the other nodes are spares. */
 export async function autopilotCluster(nodes: number): Promise<Simulation> {
   const simulation = idleCluster({ seed: 1, nodes, layer: "store", autopilot });
-  await converge(simulation);
+  simulation.cluster.startAll();
+  await reach(simulation, () => pending(simulation, sim.allNodes(simulation)) === undefined);
   return simulation;
 }
 

@@ -4,9 +4,11 @@ import type { HealthySet } from "../../../packages/sim/src/liveness/healthySet.t
 import { leasesPassedOn, restlessLeaders } from "../../harness/simulated/livenessScenarios.ts";
 import {
   autopilotCluster,
+  followerOf,
   healthyCluster,
   leaderOf,
   makeLeader,
+  operateFor,
   verdict,
 } from "../../harness/simulated/scenarios.ts";
 import * as sim from "../../harness/simulated/simulator.ts";
@@ -14,9 +16,20 @@ import * as sim from "../../harness/simulated/simulator.ts";
 describe("without an excuse, the checks", () => {
   it("accept that a leader hands over to a node with the code of a machine", async () => {
     const simulation = await healthyCluster({ seed: 1, nodes: 3, layer: "store", workloads: ["machines"] });
-    const withoutCode = simulation.cluster.host("n3");
+    const { cluster, world } = simulation;
+    const [updated, withoutCode] = [cluster.host("n1"), cluster.host("n3")];
+    const code = updated.machines;
+    const restartWith = (machines: typeof code): void => {
+      updated.machines = machines;
+      cluster.crash(updated, false);
+      cluster.start(updated);
+    };
+    restartWith([]);
+    await sim.checkSettled(simulation, sim.allNodes(simulation));
     await makeLeader(simulation, withoutCode);
-    await sim.checkHealthySet(simulation, sim.allNodes(simulation));
+    // A quorum gets the code while the set is observed for its idle period.
+    world.scheduler.schedule(3_000, undefined, () => restartWith(code));
+    await sim.checkHealthySet(simulation, sim.healthySetOf(simulation, ["n2", "n3"]));
     expect(verdict(simulation)).toBe("nothing violated");
     expect(simulation.history.probes.get("idle period interrupted: stable leader")).toBe(1);
     expect(leaderOf(simulation)).not.toBe(withoutCode);
@@ -32,6 +45,31 @@ describe("without an excuse, the checks", () => {
     expect(verdict(simulation)).toBe("nothing violated");
     expect(simulation.history.probes.get("lease failover in the healthy set")).toBe(1);
     expect(lateMs).toBeGreaterThan(3_000);
+  });
+
+  it("wait for a follower that receives one entry at a time from a slow disk", async () => {
+    const options = { maxCachedBytes: 1, maxAppendBytes: 1 };
+    const simulation = await healthyCluster({
+      seed: 1,
+      nodes: 3,
+      layer: "raft",
+      readShare: 0,
+      noSnapshotShare: 1,
+      options,
+    });
+    const { cluster, nemesis, world } = simulation;
+    const leader = leaderOf(simulation);
+    cluster.crash(followerOf(simulation), false);
+    await operateFor(simulation, 5_000);
+    nemesis.inject({ kind: "slowReads", node: leader.name, meanLatencyMs: 100, forMs: Infinity });
+    const followers = sim.healthySetOf(
+      simulation,
+      cluster.hosts.flatMap((host) => (host === leader ? [] : host.name)),
+    );
+    const startMs = world.scheduler.nowMs;
+    sim.healSet(simulation, followers);
+    expect(await sim.checkSettled(simulation, followers)).toBe(true);
+    expect(world.scheduler.nowMs - startMs).toBeGreaterThan(60_000);
   });
 
   it("wait for voters that wait for a spare before they stop", async () => {

@@ -181,20 +181,7 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
     ],
   ],
 
-  "slow leader": [
-    [
-      "a follower catches up from a slow disk",
-      /^convergence/,
-      async () => {
-        const options = { maxCachedBytes: 1, maxAppendBytes: 1 };
-        const simulation = await healthyCluster({ ...raftNodes, readShare: 0, noSnapshotShare: 1, options });
-        simulation.cluster.crash(followerOf(simulation), false);
-        await operateFor(simulation, 2_000);
-        const node = leaderOf(simulation).name;
-        simulation.nemesis.inject({ kind: "slowReads", node, meanLatencyMs: 5_000, forMs: Infinity });
-        return checked(simulation, followersOf(simulation));
-      },
-    ],
+  "starved leader": [
     [
       "requests time out at a starved leader",
       /^(service|convergence)/,

@@ -11,8 +11,8 @@ import type { Pending } from "./pending.ts";
 
 const defaultElectionTimeoutMaxMs = 300;
 const deadlineTimeouts = 200;
-/** A follower may receive the whole log one entry at a time. */
-const perEntryMs = 50;
+/** A follower may receive the whole log one entry at a time, from a disk that needs 100 ms for a read. */
+const perEntryMs = 200;
 
 /** Returns `timeouts` times the longest election timeout of any running node, or the default if that is longer. */
 export function timeoutsMs({ cluster, profile }: Simulation, timeouts: number): number {
@@ -74,7 +74,7 @@ export function failUnlessExcused(
 ): false {
   const { history, world } = simulation;
   if (history.violations.length > 0) return false;
-  const names = ["damaged bootstrap", "no quorum", "slow leader"] as const;
+  const names = ["damaged bootstrap", "no quorum", "starved leader"] as const;
   const excuse = names.find((name) => isExcused(simulation, name, healthy));
   if (excuse === undefined)
     history.fail(invariant, `${message}; healed: ${namesOf(healthy)}; ${describeCluster(simulation)}`);

@@ -25,7 +25,7 @@ interface Subjects {
   // The healthy set may miss its deadline.
   "no quorum": [healthy: HealthySet];
   "damaged bootstrap": [healthy: HealthySet];
-  "slow leader": [healthy: HealthySet];
+  "starved leader": [healthy: HealthySet];
   // A check of a lost cluster does not apply.
   "unknown loss": [wipedVoters: Hosts];
   "clock ahead": [lastRevision: number, wallMs: number];
@@ -84,14 +84,9 @@ export const excuses: Excuses = {
     return hosts.some((host) => awaitsLostDirectory(host) || (isUnrecovered(host) && !host.isUp));
   },
 
-  /**
-   * Raft keeps a leader for as long as its heartbeats arrive. If that leader is starved of CPU or reads its disk
-   * slowly, every request and every lagging follower waits for it.
-   */
-  "slow leader"({ cluster }, { outside }) {
-    const leader = outside.find((host) => host === cluster.leader());
-    return leader !== undefined && (leader.process?.eventMs !== 0 || leader.diskProfile.meanReadMs > 0);
-  },
+  /** Raft keeps a leader for as long as its heartbeats arrive. If it is starved of CPU, every request waits for it. */
+  "starved leader": ({ cluster }, { outside }) =>
+    outside.some((host) => host === cluster.leader() && host.process?.eventMs !== 0),
 
   /** Wiped voters learn of a lost quorum only from a running member that knows them as at least half of the voters. */
   "unknown loss"({ cluster, history: { configuration: committed } }, wipedVoters) {
