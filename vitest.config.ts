@@ -5,7 +5,7 @@
  */
 import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
-import { hasFixedSeeds, isNightly, randomTag } from "./test/harness/settings.ts";
+import { fullTag, hasFixedSeeds, isNightly, randomTag } from "./test/harness/settings.ts";
 
 const named = (suffix: string): string => `test/**/*.${suffix}.test.ts`;
 const installed = "**/node_modules/**";
@@ -43,7 +43,7 @@ export default defineConfig({
     testTimeout: 180_000,
     hookTimeout: 60_000,
     // The failure of a new seed is shrunk within its test.
-    tags: [{ name: randomTag, timeout: hasFixedSeeds ? 180_000 : 1_800_000 }],
+    tags: [{ name: randomTag, timeout: hasFixedSeeds ? 180_000 : 1_800_000 }, { name: fullTag }],
     projects: projects.map((project, groupOrder) => ({
       extends: true,
       test: { ...project, sequence: { groupOrder } },

@@ -17,10 +17,19 @@ function lineOf(test) {
 }
 
 export default class {
+  #tagsFilter;
+
+  onInit(vitest) {
+    this.#tagsFilter = String(vitest.config.tagsFilter);
+  }
+
+  /** The files of the gate run in two stages, and each stage skips the tests of the other. */
+  #belongsToStage = ({ tags }) => this.#tagsFilter !== (tags.includes("full") ? "not full" : "full");
+
   onTestRunEnd(modules) {
     const lines = modules.flatMap((module) => [
       ...module.errors().map(({ message }) => `FAILED ${module.relativeModuleId}: ${message?.slice(0, 700)}`),
-      ...Array.from(module.children.allTests(), lineOf),
+      ...Array.from(module.children.allTests()).filter(this.#belongsToStage).map(lineOf),
     ]);
     const file = process.env.QUORATE_TEST_RESULTS;
     if (file) appendFileSync(file, lines.map((line) => `${line.replaceAll("\n", " ")}\n`).join(""));

@@ -1,13 +1,16 @@
-/** Compiles the code in the documentation, and runs the blocks marked `run` against a real cluster. */
+/** Runs the blocks of the documentation that are marked `run` against a real cluster. */
+
 import { execFile } from "node:child_process";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
+import { fullTag } from "../harness/settings.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
 import { allCodeBlocks, type CodeBlock } from "./codeBlocks.ts";
+import { compile, fileOf } from "./compile.ts";
 
 const run = promisify(execFile);
 const blocks = allCodeBlocks();
@@ -27,31 +30,15 @@ async function onOwnPorts(text: string): Promise<string> {
   return text.replace(/127\.0\.0\.1:710([1-8])/g, (_, last) => `127.0.0.1:${portOf(Number(last))}`);
 }
 
-function fileOf(block: CodeBlock): string {
-  return block.place.replace(/[^\w]+/g, "-");
+/** The blocks that run the simulator take longer than all others together. */
+function optionsOf({ text }: CodeBlock): { tags: string[] } {
+  return { tags: /@quorate\/sim|quorate sim/.test(text) ? [fullTag] : [] };
 }
 
 beforeAll(async () => {
   basePort = await freePortBlock(3);
   supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
-  // Inside test/, so that the packages resolve as ordinary dependencies.
-  folder = await mkdtemp(join(root, "test", "dist", "documentation-"));
-  await writeFile(join(folder, "package.json"), JSON.stringify({ type: "module" }));
-  await writeFile(
-    join(folder, "tsconfig.json"),
-    JSON.stringify({
-      extends: "../../../tsconfig.base.json",
-      compilerOptions: {
-        composite: false,
-        declaration: false,
-        declarationMap: false,
-        isolatedDeclarations: false,
-        outDir: "out",
-      },
-      include: ["*.ts"],
-    }),
-  );
-  for (const block of programs) await writeFile(join(folder, `${fileOf(block)}.ts`), block.text);
+  ({ folder } = await compile(programs));
   await supervisor.ready();
 }, 60_000);
 
@@ -67,15 +54,8 @@ describe("the code in the documentation", () => {
     expect(blocks.filter((block) => block.language === "sh" && block.run).length).toBeGreaterThan(1);
   });
 
-  it("compiles with the project's strict options", async () => {
-    const tsc = join(root, "node_modules", ".bin", "tsc");
-    const { stdout } = await run(tsc, ["-p", folder]).catch((error: { stdout: string }) => error);
-    expect(stdout).toBe("");
-  });
-
-  it.each(programs.filter((block) => block.run).map((block) => [block.place, block] as const))(
-    "runs and exits: %s",
-    async (_place, block) => {
+  for (const block of programs.filter(({ run }) => run))
+    it(`runs and exits: ${block.place}`, optionsOf(block), async () => {
       const program = join(folder, "out", `${fileOf(block)}.js`);
       await writeFile(program, await onOwnPorts(await readFile(program, "utf8")));
       const running = run(process.execPath, ["--enable-source-maps", program], {
@@ -89,8 +69,7 @@ describe("the code in the documentation", () => {
       // The name of a timeline is a hash of the whole run.
       const unnamed = (text: string): string => text.replace(/[\w-]+\.(ts:|html)/g, "$1");
       if (next?.isOutput) expect(unnamed(stdout)).toBe(unnamed(next.text));
-    },
-  );
+    });
 
   it.each(examples.map(({ path, text }) => [path, text] as const))(
     "runs the example %s",
@@ -102,18 +81,15 @@ describe("the code in the documentation", () => {
     },
   );
 
-  it.each(
-    blocks
-      .filter((block) => block.language === "sh" && block.run)
-      .map((block) => [block.place, block] as const),
-  )("runs in a shell: %s", async (_place, block) => {
-    const endpoints = [0, 1, 2].map((i) => `ws://127.0.0.1:${basePort + i}`).join(",");
-    const environment = { ...process.env, QUORATE_ENDPOINTS: endpoints };
-    const { stdout } = await run("bash", ["-euo", "pipefail", "-c", await onOwnPorts(block.text)], {
-      cwd: root,
-      env: environment,
-      timeout: 60_000,
+  for (const block of blocks.filter(({ language, run }) => language === "sh" && run))
+    it(`runs in a shell: ${block.place}`, optionsOf(block), async () => {
+      const endpoints = [0, 1, 2].map((i) => `ws://127.0.0.1:${basePort + i}`).join(",");
+      const environment = { ...process.env, QUORATE_ENDPOINTS: endpoints };
+      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", await onOwnPorts(block.text)], {
+        cwd: root,
+        env: environment,
+        timeout: 60_000,
+      });
+      expect(stdout).not.toBe("");
     });
-    expect(stdout).not.toBe("");
-  });
 });

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
 import * as protocol from "@quorate/protocol";
@@ -6,7 +6,8 @@ import { describe, expect, it } from "vitest";
 import { nodeOptions } from "../../packages/node/src/options.ts";
 import { excuses } from "../../packages/sim/src/liveness/excuses.ts";
 import { root } from "../tidy/repoFiles.ts";
-import { codeBlocksOf, localLinks } from "./codeBlocks.ts";
+import { allCodeBlocks, codeBlocksOf, localLinks } from "./codeBlocks.ts";
+import { compile } from "./compile.ts";
 
 interface DocumentedOption {
   readonly option: string;
@@ -41,6 +42,12 @@ describe("the documentation", () => {
     const links = localLinks();
     expect(links.length).toBeGreaterThan(20);
     expect(links.filter(({ target }) => !existsSync(join(root, target)))).toEqual([]);
+  });
+
+  it("has code that compiles with the project's strict options", async () => {
+    const { folder, errors } = await compile(allCodeBlocks().filter(({ language }) => language === "ts"));
+    rmSync(folder, { recursive: true });
+    expect(errors).toBe("");
   });
 
   it("lists every excuse of the liveness checks", () => {

@@ -1,11 +1,11 @@
 /** Defines random tests. They run fixed seeds in CI, and new seeds in `pnpm test:search`. */
 import { it } from "vitest";
-import { firstSeed, hasFixedSeeds, randomTag, replayedSizes } from "./settings.ts";
+import { firstSeed, fullTag, hasFixedSeeds, randomTag, replayedSizes } from "./settings.ts";
 
 export interface Seeds {
   readonly count: number;
-  /** The number of seeds that another file runs. Default: 0. */
-  readonly after?: number;
+  /** How many of them a file of the gate runs there. The full run adds the others. Default: a third. */
+  readonly inGate?: number;
   /** The lengths of a run, such as a number of steps or a duration of faults. Each may be as low as 0. */
   readonly sizes?: readonly number[];
 }
@@ -18,12 +18,14 @@ interface Failure {
 }
 
 /** Defines a test for each seed. A failure ends with a command that replays it. On new seeds, it is shrunk first. */
-export function itWithSeeds(title: string, { count, after = 0, sizes = [] }: Seeds, run: Run): void {
+export function itWithSeeds(title: string, seeds: Seeds, run: Run): void {
+  const { count, inGate = Math.ceil(count / 3), sizes = [] } = seeds;
   const isReplay = replayedSizes.length > 0;
   let hasFailed = false;
-  for (let seed = firstSeed + after; seed < firstSeed + after + count; seed += 1) {
+  for (let seed = firstSeed; seed < firstSeed + count; seed += 1) {
     const name = `${title}, seed ${seed}`;
-    it(name, { tags: [randomTag] }, async ({ task, skip }) => {
+    const tags = seed < firstSeed + inGate ? [randomTag] : [randomTag, fullTag];
+    it(name, { tags }, async ({ task, skip }) => {
       // One bug often fails many seeds, and shrinking each would use up the search.
       skip(hasFailed && !hasFixedSeeds, "an earlier seed has failed");
       const first = await failureOf(run, seed, isReplay ? replayedSizes : sizes);
@@ -31,7 +33,7 @@ export function itWithSeeds(title: string, { count, after = 0, sizes = [] }: See
       hasFailed = true;
       const failure = hasFixedSeeds || isReplay ? first : await shrink(run, seed, first);
       const pattern = `${name.replace(/[^\w ,-]/g, ".")}$`;
-      const variable = `QUORATE_TEST_SEED=${[seed - after, ...failure.sizes].join("/")}`;
+      const variable = `QUORATE_TEST_SEED=${[seed, ...failure.sizes].join("/")}`;
       const replay = `${variable} node_modules/.bin/vitest run ${task.file.name} -t '${pattern}'`;
       throw new Error(`${failure.error}\nReplay: ${replay}`, { cause: failure.error });
     });

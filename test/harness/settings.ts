@@ -18,5 +18,7 @@ export const replayedSizes: readonly number[] = sizes;
 
 /** The Vitest tag of the tests that take their seed from `firstSeed`. */
 export const randomTag = "random";
+/** The Vitest tag of a test in a file of the gate that only the full run includes. */
+export const fullTag = "full";
 /** The folder in which a search saves its failures. */
 export const failuresFolder = "search-results";

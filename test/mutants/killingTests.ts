@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { createVitest, type Reporter, type TestCase, type TestModule } from "vitest/node";
-import { randomTag } from "../harness/settings.ts";
+import { fullTag, randomTag } from "../harness/settings.ts";
 import { readCache, updateCache } from "./cache.ts";
 import type { Mutant } from "./mutant.ts";
 import { fromSources, mutation, root } from "./sources.ts";
@@ -65,7 +65,7 @@ async function runTests(mutants: readonly Mutant[], titles: Record<string, strin
         name: mutant.name,
         include: [mutant.killedBy],
         setupFiles: ["test/harness/propertySeed.ts", "test/mutants/stopAtFailure.ts"],
-        tags: [{ name: randomTag }],
+        tags: [{ name: randomTag }, { name: fullTag }],
         pool: "threads",
         testTimeout: 60_000,
       },

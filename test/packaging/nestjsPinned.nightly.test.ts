@@ -1,4 +1,4 @@
-/** A default NestJS 11 project with the tarballs. `nestjs.test.ts` covers other versions. */
+/** A default NestJS 11 project with the tarballs. `nestjs.nightly.test.ts` covers other versions. */
 import { beforeAll, it } from "vitest";
 import { expectFailover, expectTestsToPass, nestProject } from "./nestProject.ts";
 

@@ -10,6 +10,7 @@ import {
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
+import { fullTag } from "../../harness/settings.ts";
 import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 import { leases } from "../../mutants/catalogue/leases.ts";
 import { loadMutated } from "../../mutants/loadMutated.ts";
@@ -43,7 +44,7 @@ describe("lease clients in random runs", () => {
     expect(again.traceHash).toBe(result.traceHash);
   });
 
-  it.each(broken)("violate %s with the mutant %s", { timeout: 120_000 }, async (invariant, name) => {
+  it.each(broken)("violate %s with the mutant %s", { tags: [fullTag] }, async (invariant, name) => {
     const mutant = leases.find((one) => one.id === name);
     expect(mutant, "it is in the catalogue").toBeDefined();
     const { sim, close } = await loadMutated(mutant);

@@ -45,6 +45,7 @@ export async function swarmRun(seed: number, nodes: number = 5): Promise<Simulat
 export class Coverage {
   /** The number of seeds that reach each probe. */
   readonly seeds: Map<string, number> = new Map();
+  runs = 0;
   readonly #simulate: (seed: number) => Promise<SimulationResult>;
   #lastSeed = 0;
 
@@ -54,6 +55,7 @@ export class Coverage {
 
   readonly run = async (seed: number): Promise<void> => {
     this.#lastSeed = seed;
+    this.runs += 1;
     const { probes } = await this.#simulate(seed);
     for (const probe of probes.keys()) this.seeds.set(probe, (this.seeds.get(probe) ?? 0) + 1);
   };

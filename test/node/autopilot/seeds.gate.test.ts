@@ -21,7 +21,7 @@ import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 
 describe("the autopilot profile", () => {
   const { profile } = namedProfiles.autopilot;
-  itWithSeeds("has no violation", { count: 10 }, (seed) =>
+  itWithSeeds("has no violation", { count: 10, inGate: 3 }, (seed) =>
     simulateSafely({ seed, nodes: 5, profile, durationMs: seed % 2 === 0 ? 4_000 : 8_000 }),
   );
 });

@@ -11,7 +11,7 @@ const { profile } = namedProfiles.membership;
 const durationMs = 4_000;
 
 describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer) => {
-  itWithSeeds("one to seven initial nodes have no violation", { count: 14 }, async (seed) => {
+  itWithSeeds("one to seven initial nodes have no violation", { count: 14, inGate: 2 }, async (seed) => {
     const result = await simulateSafely({ seed, nodes: 1 + (seed % 7), layer, profile, durationMs });
     if (seed % 5 !== 0) return;
     const replayed = await simulate({ schedule: result.schedule });

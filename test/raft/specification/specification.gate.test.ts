@@ -1,6 +1,7 @@
 import { asTerm } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
+import { fullTag } from "../../harness/settings.ts";
 import { mutants } from "../../mutants/catalogue.ts";
 import { loadMutated } from "../../mutants/loadMutated.ts";
 import { idOf } from "../core/harness/cluster.ts";
@@ -15,9 +16,13 @@ const steps = 600;
 describe("the core refines the specification", () => {
   const seen = new Set<string>();
 
-  itWithSeeds("each step is at most three actions", { count: seeds, sizes: [steps] }, (seed, length) => {
-    for (const name of runShadowed(seed, length).keys()) seen.add(name);
-  });
+  itWithSeeds(
+    "each step is at most three actions",
+    { count: seeds, inGate: seeds, sizes: [steps] },
+    (seed, length) => {
+      for (const name of runShadowed(seed, length).keys()) seen.add(name);
+    },
+  );
 
   it("every action occurs", () => {
     expect([...seen].sort()).toEqual([...Object.keys(actions), "Restart", "Stutter"].sort());
@@ -61,7 +66,7 @@ describe("the specification rejects", () => {
 
 describe("the refinement check detects a mutant", () => {
   const found = ["commit-old-term", "ack-before-sync", "append-always-truncates"];
-  it.each(found)("%s", { timeout: 120_000 }, async (name) => {
+  it.each(found)("%s", { tags: [fullTag] }, async (name) => {
     const loaded = await loadMutated(mutants.find((mutant) => mutant.id === name));
     try {
       const mutated = (await loaded.load("test/raft/specification/randomRun.ts")) as {

@@ -194,7 +194,7 @@ describe("checkSafety", () => {
       /^n\d stops: apply throws at entry \d+ \(command \{ by: 5 \}\): no fives$/,
     );
     expect(error.cause).toBe(error.violation.cause);
-    expect((error.cause as Error).stack).toContain("checkSafety.test.ts");
+    expect((error.cause as Error).stack).toContain(import.meta.filename);
     expect(error.schedule.operations).toMatchObject([{ operation: { command: { by: 5 } } }]);
   });
 

@@ -2,7 +2,7 @@
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { simulateSafely, swarmRun } from "../../harness/simulated/seedRuns.ts";
 
-itWithSeeds("seven nodes have no violation", { count: 2 }, (seed) => swarmRun(seed, 7));
+itWithSeeds("seven nodes have no violation", { count: 16, inGate: 1 }, (seed) => swarmRun(seed, 7));
 itWithSeeds("three nodes have no violation", { count: 3 }, (seed) => simulateSafely({ seed, nodes: 3 }));
 
 for (const profile of [

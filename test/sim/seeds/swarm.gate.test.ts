@@ -2,17 +2,17 @@ import { type CommandKind, commandSpecs } from "@quorate/protocol";
 import { expect, it } from "vitest";
 import { actionWeights } from "../../../packages/sim/src/workload/operation.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
+import { fullTag } from "../../harness/settings.ts";
 import { Coverage, swarmRun } from "../../harness/simulated/seedRuns.ts";
 
-const count = 40;
 const coverage = new Coverage(swarmRun);
-const further = { timeout: 1_800_000 };
+const further = { tags: [fullTag], timeout: 1_800_000 };
 
-itWithSeeds("five nodes have no violation", { count }, coverage.run);
+itWithSeeds("five nodes have no violation", { count: 200, inGate: 20 }, coverage.run);
 
-it("checks liveness and convergence in most seeds", () => {
+it("checks liveness and convergence in at least 95% of the seeds", further, () => {
   for (const probe of ["checked liveness", "checked convergence"])
-    expect(coverage.seeds.get(probe)).toBeGreaterThanOrEqual(0.85 * count);
+    expect(coverage.seeds.get(probe)).toBeGreaterThanOrEqual(Math.floor(0.95 * coverage.runs));
 });
 
 /** The commands that no seed applies, and why. */

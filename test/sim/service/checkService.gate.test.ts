@@ -41,7 +41,7 @@ it("tells the story of the smallest failure, writes its timeline, and replays it
     /holds "billing".*has\(0\) returns false.*PAUSED.*holds "billing".*charge\(0\) .*resumes/s,
   );
   expect(message).toMatch(
-    new RegExp(`charge\\(0\\), .* s after its lease ended +checkService.test.ts:${line}\n`),
+    new RegExp(`charge\\(0\\), .* s after its lease ended +checkService.gate.test.ts:${line}\n`),
   );
   expect(message.split("\n").length).toBeLessThan(20);
   expect(readFileSync(timeline, "utf8")).toContain("after its lease ended");
@@ -129,13 +129,13 @@ it.each<[string, Partial<typeof billing>, RegExp]>([
   [
     "one seed gives two runs",
     { replica: ({ cluster }) => cluster.kv.put("k", ++leaked) },
-    /first difference is:\s+.*kv.put\("k", \d\).*checkService.test.ts:\d+/,
+    /first difference is:\s+.*kv.put\("k", \d\).*checkService.gate.test.ts:\d+/,
   ],
   ["the replicas do nothing", { replica() {} }, /No call of a replica succeeded/],
   [
     "a job is never due",
     { replica: ({ cluster }) => cluster.schedule("s", "0 3 * * *", () => {}) },
-    /callback of schedule\(\) at checkService.test.ts:\d+ never ran/,
+    /callback of schedule\(\) at checkService.gate.test.ts:\d+ never ran/,
   ],
   [
     "a job always throws",
