@@ -180,7 +180,7 @@ export const falseAlarms: readonly Mutant[] = [
     file: "packages/sim/src/disk/stores.ts",
     find: "currentError(diskProfile, needsSpace) ?? failed;",
     replace: 'diskProfile.isFull && needsSpace ? "ENOSPC" : failure(false);',
-    killedBy: "test/sim/processFaults.gate.test.ts",
+    killedBy: "test/sim/processFaults.full.test.ts",
   },
   {
     ...excuses,

@@ -2,7 +2,7 @@
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const logStore = "test/storage/logStore.test.ts";
-const recovery = "test/storage/recovery.gate.test.ts";
+const recovery = "test/storage/recovery.full.test.ts";
 
 const writeOrder = "test/storage/writeOrder.test.ts";
 

@@ -134,7 +134,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "  if (recordsEarly(tracker, session, ttlMs)) return nextRecordMs(sinceMs, lastMs);\n",
     replace: "",
-    killedBy: "test/client/leases/leaderChanges.gate.test.ts",
+    killedBy: "test/client/leases/leaderChanges.full.test.ts",
     search: { ...search, as: ["lease failover"] },
   },
   {

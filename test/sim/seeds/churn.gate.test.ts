@@ -6,7 +6,7 @@
 import { namedProfiles, readSchedule, simulate, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
-import { hasFixedSeeds } from "../../harness/settings.ts";
+import { fullTag, hasFixedSeeds } from "../../harness/settings.ts";
 import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 
 const { profile } = namedProfiles.churn;
@@ -20,7 +20,7 @@ describe("the churn profile", () => {
   });
 
   it("crashes a node during snapshot installation, and replays the schedule", {
-    timeout: 120_000,
+    tags: [fullTag],
   }, async () => {
     const faults = { member: 3, crashAtSnapshot: 10 };
     const options = { nodes: 3, layer: "raft", durationMs: 6_000, profile: { ...profile, faults } } as const;

@@ -1,9 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
+import { fullTag } from "../../harness/settings.ts";
 import { applications, checkApplication } from "./applications.ts";
 
 describe.each(applications)("%s", { timeout: 1_800_000 }, (file) => {
-  it("fails with default options, and shrinks to at most one fault", async () => {
+  it("fails with default options, and shrinks to at most one fault", { tags: [fullTag] }, async () => {
     const story = new RegExp(`^".*" fails (with 1|without any) fault.*${file}.mjs:\\d+`, "s");
     await expect(checkApplication(file, "buggy")).rejects.toThrow(story);
   });
