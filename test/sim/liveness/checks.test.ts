@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
 import type { HealthySet } from "../../../packages/sim/src/liveness/healthySet.ts";
 import { leasesPassedOn, restlessLeaders } from "../../harness/simulated/livenessScenarios.ts";
@@ -38,6 +38,29 @@ describe("without an excuse, the checks", () => {
   it("reject a leader that keeps changing", async () => {
     const { simulation } = await restlessLeaders("raft");
     expect(verdict(simulation)).toMatch(/^stable leader: .*the leader keeps changing/);
+  });
+
+  it("reject a leader that changes only under load", async () => {
+    const simulation = await healthyCluster({ seed: 1, nodes: 3, layer: "raft" });
+    const { cluster, workload } = simulation;
+    const write = workload.write.bind(workload);
+    vi.spyOn(workload, "write").mockImplementation(async (host, timeoutMs) => {
+      const isWritten = await write(host, timeoutMs);
+      if (isWritten && host === cluster.leader()) cluster.transfer(host, undefined);
+      return isWritten;
+    });
+    await sim.checkHealthySet(simulation, { ...sim.allNodes(simulation), withinMs: 10_000 });
+    expect(verdict(simulation)).toMatch(/^stable leader: .*requests keep causing elections/);
+  });
+
+  it("reject failing reads under a starved leader", async () => {
+    const simulation = await healthyCluster({ seed: 1, nodes: 3, layer: "raft" });
+    const { cluster, nemesis, workload } = simulation;
+    await makeLeader(simulation, cluster.host("n1"));
+    nemesis.inject({ kind: "starvation", node: "n1", eventMs: 1, forMs: Infinity });
+    vi.spyOn(workload, "read").mockResolvedValue(false);
+    await sim.checkHealthySet(simulation, sim.healthySetOf(simulation, ["n2", "n3"]));
+    expect(verdict(simulation)).toMatch(/^service: .*serves no read/);
   });
 
   it("accept that a lease expires late if the leader's clock runs at half speed", async () => {

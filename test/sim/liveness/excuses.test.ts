@@ -106,6 +106,27 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
     ],
   ],
 
+  "starved leader": [
+    [
+      "the leader is overloaded too",
+      /^service/,
+      async () => {
+        // With these timeouts, the leader's heartbeats are never too late.
+        const options = { heartbeatMs: 100, electionTimeoutMinMs: 900, electionTimeoutMaxMs: 1_000 };
+        const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "store", options });
+        const { cluster, nemesis } = simulation;
+        const host = followerOf(simulation);
+        // Every second start of a node is overloaded.
+        cluster.crash(host, false);
+        cluster.start(host);
+        await sim.checkSettled(simulation, sim.allNodes(simulation));
+        await makeLeader(simulation, host);
+        nemesis.inject({ kind: "starvation", node: host.name, eventMs: 20, forMs: Infinity });
+        return checked(simulation, followersOf(simulation));
+      },
+    ],
+  ],
+
   "damaged node": [
     [
       "the peers refuse an older copy of a directory",
@@ -177,30 +198,6 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
         const simulation = await stalledBootstrap();
         simulation.cluster.wipe(simulation.cluster.host("n1"));
         return checked(simulation);
-      },
-    ],
-  ],
-
-  "starved leader": [
-    [
-      "requests time out at a starved leader",
-      /^(service|convergence)/,
-      async () => {
-        // With these timeouts, the leader's heartbeats are not too late.
-        const options = {
-          heartbeatMs: 5_000,
-          electionTimeoutMinMs: 50_000,
-          electionTimeoutMaxMs: 60_000,
-          diskStallMs: 600_000,
-        };
-        const simulation = await healthyCluster({ ...raftNodes, options });
-        const node = leaderOf(simulation).name;
-        simulation.nemesis.inject({ kind: "starvation", node, eventMs: 400, forMs: Infinity });
-        await sim.checkHealthySet(simulation, {
-          ...heal(simulation, followersOf(simulation)),
-          withinMs: 60_000,
-        });
-        return simulation;
       },
     ],
   ],

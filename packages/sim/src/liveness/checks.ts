@@ -3,6 +3,7 @@ import type { SimulatedHost } from "../cluster/host.ts";
 import type { InvariantName } from "../invariants/history.ts";
 import { runFor, type Simulation } from "../simulation.ts";
 import { Deadline } from "./deadline.ts";
+import { isExcused } from "./excuses.ts";
 import type { HealthySet } from "./healthySet.ts";
 import { intactHosts, pending } from "./pending.ts";
 import { observeActivity } from "./quiescence.ts";
@@ -14,7 +15,7 @@ const retryMs = 50;
 export async function checkHealthySet(simulation: Simulation, healthy: HealthySet): Promise<boolean> {
   const isLive =
     (await checkSettled(simulation, healthy)) &&
-    (await checkService(simulation, healthy, { each: 10 })) &&
+    (await checkSteadyService(simulation, healthy)) &&
     (await checkIdle(simulation, healthy));
   if (isLive) simulation.history.probe("checked liveness");
   return isLive;
@@ -36,6 +37,19 @@ export async function checkSettled(
     () => `${other?.name} and ${first?.name} have applied the same entries and hold different states`,
   );
   return other === undefined;
+}
+
+/** Checks that a round of requests passes without an election, at the latest the first round after the deadline. */
+async function checkSteadyService(simulation: Simulation, healthy: HealthySet): Promise<boolean> {
+  const { leaders } = simulation.history;
+  const deadline = new Deadline(simulation, healthy);
+  for (;;) {
+    const [elections, isLast] = [leaders.size, deadline.leftMs === 0];
+    if (!(await checkService(simulation, healthy, { each: 10 }))) return false;
+    if (leaders.size === elections) return true;
+    if (isLast)
+      return deadline.miss({ invariant: "stable leader", message: "requests keep causing elections" });
+  }
 }
 
 /** Checks that an idle period begins before the deadline. Until then, the leader and the members may change. */
@@ -95,6 +109,8 @@ async function succeeds(
 ): Promise<boolean> {
   let successes = 0;
   while (successes < times && deadline.leftMs > 0) {
+    const leader = simulation.cluster.leader();
+    if (leader !== undefined && isExcused(simulation, "starved leader", leader)) leader.process?.starve(0);
     let outcome: boolean | undefined;
     void attempt().then((worked) => {
       outcome = worked;

@@ -74,7 +74,7 @@ export function failUnlessExcused(
 ): false {
   const { history, world } = simulation;
   if (history.violations.length > 0) return false;
-  const names = ["damaged bootstrap", "no quorum", "starved leader"] as const;
+  const names = ["damaged bootstrap", "no quorum"] as const;
   const excuse = names.find((name) => isExcused(simulation, name, healthy));
   if (excuse === undefined)
     history.fail(invariant, `${message}; healed: ${namesOf(healthy)}; ${describeCluster(simulation)}`);

@@ -15,9 +15,10 @@ type Hosts = readonly SimulatedHost[];
 
 /** What each excuse examines. */
 interface Subjects {
-  // A faulty node is healed together with the healthy set, because the set may depend on it.
+  // A faulty node is healed, because the healthy set may depend on it.
   "unfinished bootstrap": [];
   "partly connected leader": [host: SimulatedHost, healthy: Hosts];
+  "starved leader": [leader: SimulatedHost];
   // One node is exempt from a check.
   "damaged node": [host: SimulatedHost];
   "pinned role": [host: SimulatedHost];
@@ -25,7 +26,6 @@ interface Subjects {
   // The healthy set may miss its deadline.
   "no quorum": [healthy: HealthySet];
   "damaged bootstrap": [healthy: HealthySet];
-  "starved leader": [healthy: HealthySet];
   // A check of a lost cluster does not apply.
   "unknown loss": [wipedVoters: Hosts];
   "clock ahead": [lastRevision: number, wallMs: number];
@@ -51,6 +51,12 @@ export const excuses: Excuses = {
       world.paths.isIntact(host.name, name) && world.paths.isIntact(name, host.name);
     return mayLead(simulation, host, healthy, spares) && !healthy.every(isReached);
   },
+
+  /**
+   * Raft keeps a leader for as long as its heartbeats arrive. If it is both overloaded and starved of CPU, every
+   * request can time out.
+   */
+  "starved leader": (_, { isOverloaded, process }) => isOverloaded && process?.eventMs !== 0,
 
   /** A node that lost data may refuse to start, and its peers may refuse it. It need not serve or converge. */
   "damaged node": (_, { damage }) => damage !== "none",
@@ -83,10 +89,6 @@ export const excuses: Excuses = {
       !cluster.hosts.some(({ member, damage }) => member?.member === promisedTo && damage === "none");
     return hosts.some((host) => awaitsLostDirectory(host) || (isUnrecovered(host) && !host.isUp));
   },
-
-  /** Raft keeps a leader for as long as its heartbeats arrive. If it is starved of CPU, every request waits for it. */
-  "starved leader": ({ cluster }, { outside }) =>
-    outside.some((host) => host === cluster.leader() && host.process?.eventMs !== 0),
 
   /** Wiped voters learn of a lost quorum only from a running member that knows them as at least half of the voters. */
   "unknown loss"({ cluster, history: { configuration: committed } }, wipedVoters) {

@@ -24,7 +24,7 @@ export async function checkLiveness(simulation: Simulation): Promise<void> {
   if ((await checkHealthySet(simulation, healthy)) && (await checkRestart(simulation, healthy, random)))
     await checkLeases(simulation, healthy, world.random("lease liveness"));
   if (history.violations.length > 0 || !(await checkConvergence(simulation))) return;
-  // Each of these checks leaves the cluster faulty.
+  // Each of these checks leaves the cluster faulty. Slow links would stay in effect during the replacements.
   const { profile, workload } = simulation;
   const hasSlowLinks = profile.faults.slowLink !== undefined && workload.leases !== undefined;
   if (hasSlowLinks && !profile.replacements?.length && random.happens(0.3)) await checkSlowLinks(simulation);
