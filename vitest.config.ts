@@ -39,7 +39,7 @@ export default defineConfig({
   ssr: { resolve: { conditions: ["quorate-source", "node", "module", "default"] } },
   test: {
     pool: "forks",
-    setupFiles: ["test/harness/propertySeed.ts"],
+    setupFiles: ["test/harness/propertySeed.ts", "test/search/skipWhenLate.ts"],
     testTimeout: 180_000,
     hookTimeout: 60_000,
     // The failure of a new seed is shrunk within its test.

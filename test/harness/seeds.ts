@@ -42,7 +42,8 @@ export function itWithSeeds(title: string, seeds: Seeds, run: Run): void {
 
 async function failureOf(run: Run, seed: number, sizes: readonly number[]): Promise<Failure | undefined> {
   try {
-    await run(seed, ...sizes);
+    // As in a property of fast-check.
+    if ((await run(seed, ...sizes)) === false) throw new Error("The test returned false.");
     return undefined;
   } catch (error) {
     return { sizes, error };

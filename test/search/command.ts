@@ -1,6 +1,6 @@
 /**
  * Runs every random suite on new seeds, in rounds, until the time is up. Saves each failure with the command that
- * replays it. Exits with 1 if a test failed, and 2 on invalid arguments.
+ * replays it. Exits with 1 if a test failed, and 2 on invalid arguments or if a suite ran no test.
  *
  *   npx --yes pnpm@12 test:search MINUTES [NAME]...
  *
@@ -25,20 +25,26 @@ type Errors = readonly { readonly message?: string; readonly cause?: unknown }[]
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 
 export async function runCommand([minutes, ...names]: readonly string[]): Promise<number> {
-  const suites = randomSuites().filter(
-    ({ file }) => names.length === 0 || names.some((name) => file.includes(name)),
-  );
-  if (!(Number(minutes) > 0) || suites.length === 0) {
-    const files = randomSuites().map(({ file }) => `  ${file}\n`);
-    process.stderr.write(`Usage: pnpm test:search MINUTES [NAME]...\nThe suites are:\n${files.join("")}`);
+  const all = randomSuites();
+  const unknown = names.find((name) => !all.some(({ file }) => file.includes(name)));
+  if (!(Number(minutes) > 0) || unknown !== undefined) {
+    const problem =
+      unknown === undefined
+        ? "MINUTES must be a positive number, such as 0.5."
+        : `No suite has "${unknown}" in its path. The suites are:\n  ${all.map(({ file }) => file).join("\n  ")}`;
+    process.stderr.write(`Usage: pnpm test:search MINUTES [NAME]...\n${problem}\n`);
     return 2;
   }
-  const endMs = performance.now() + Number(minutes) * 60_000;
+  const suites = all.filter(({ file }) => names.length === 0 || names.some((name) => file.includes(name)));
+  const endMs = Date.now() + Number(minutes) * 60_000;
   const tally: Tally = { failed: 0, passed: new Map(suites.map(({ file }) => [file, 0])) };
-  while (performance.now() < endMs) await runRound(suites, randomInt(1_000, 2 ** 31), endMs, tally);
+  while (Date.now() < endMs) await runRound(suites, randomInt(1_000, 2 ** 31), endMs, tally);
   for (const [file, count] of tally.passed) print(`${String(count).padStart(7)} ${file}`);
   print(`${[...tally.passed.values()].reduce((sum, count) => sum + count)} passed, ${tally.failed} failed`);
-  return tally.failed === 0 ? 0 : 1;
+  if (tally.failed > 0) return 1;
+  const missed = suites.filter(({ file }) => tally.passed.get(file) === 0).length;
+  if (missed > 0) print(`${missed} of the suites ran no test. Allow more time, or name fewer suites.`);
+  return missed > 0 ? 2 : 0;
 }
 
 /** A test that is running when the time is up may finish. */
@@ -51,7 +57,7 @@ async function runRound(
   print(`Running ${suites.length} suites from seed ${seed}.`);
   process.env.QUORATE_TEST_SEED = String(seed);
   const vitest = await createVitest("test", { root, watch: false, reporters: [reporterOf(seed, tally)] });
-  const timer = setTimeout(() => void vitest.cancelCurrentRun("keyboard-input"), endMs - performance.now());
+  vitest.provide("searchEndMs", endMs);
   try {
     const specifications = (await vitest.globTestSpecifications()).flatMap(({ project, moduleId }) => {
       const suite = suites.find(({ file }) => join(root, file) === join(moduleId));
@@ -60,7 +66,6 @@ async function runRound(
     });
     await vitest.runTestSpecifications(specifications);
   } finally {
-    clearTimeout(timer);
     await vitest.close();
   }
 }

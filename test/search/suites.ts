@@ -8,12 +8,13 @@ export interface RandomSuite {
   readonly hasProperties: boolean;
 }
 
-/** Finds the test files that define a property or a test with seeds. */
+/** Finds the test files that import fast-check or define a test with seeds. */
 export function randomSuites(): RandomSuite[] {
-  return filesBelow(join(root, "test"))
-    .filter(
-      ({ path, text }) =>
-        path.endsWith(".test.ts") && /\b(fc\.assert|itWithSeeds|itUnderFaults)\(/.test(text),
-    )
-    .map(({ path, text }) => ({ file: path, hasProperties: text.includes("fc.assert(") }));
+  return filesBelow(join(root, "test")).flatMap(({ path, text }) => {
+    // This file only passes arbitraries as arguments.
+    if (path === "test/arguments/functions.full.test.ts") return [];
+    const hasProperties = /^(import (?!type ).*|\}) from "fast-check";$/m.test(text);
+    const isRandom = hasProperties || /\b(itWithSeeds|itUnderFaults)\(/.test(text);
+    return path.endsWith(".test.ts") && isRandom ? [{ file: path, hasProperties }] : [];
+  });
 }

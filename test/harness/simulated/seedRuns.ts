@@ -22,7 +22,7 @@ export async function simulateSafely(options: SimulationOptions): Promise<Simula
     const file = `${failuresFolder}/schedule-${result.seed}-${result.traceHash}.json`;
     mkdirSync(failuresFolder, { recursive: true });
     writeFileSync(file, writeSchedule(schedule));
-    lines.push(`Shrunk: node_modules/.bin/quorate sim --replay ${file}`);
+    lines.push(`Replay the shrunk schedule: npx --yes pnpm@12 quorate sim --replay ${file}`);
   }
   expect.fail(lines.join("\n"));
 }

@@ -13,13 +13,14 @@ import fc from "fast-check";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it } from "vitest";
 import { encodeFrame } from "../../../packages/transport/src/codec/frame.ts";
+import { hasFixedSeeds } from "../../harness/settings.ts";
 import { proposals, requests, responses } from "../../protocol/arbitraries.ts";
 import { authority, certificate, key } from "../../transport/certificates.ts";
 import { until } from "../../transport/harness.ts";
 import { messages } from "../../transport/messageArbitraries.ts";
 import { closeAll, closeOf, dialOptions, secret, server, side, upgradeRequest } from "../../transport/tcp.ts";
 
-const runs = { numRuns: 400, seed: 1 };
+const runs = { numRuns: 400 };
 const errors: unknown[] = [];
 const logger: Logger = { ...silentLogger, error: (fields, message) => errors.push([message, fields]) };
 const listen = "ws://127.0.0.1:0";
@@ -96,7 +97,7 @@ describe("a node", () => {
       socket.write(text, "latin1", () => (ending === 0 ? socket.resetAndDestroy() : socket.end()));
       await closeOf(socket);
     }
-    if (!isTls)
+    if (!isTls && hasFixedSeeds)
       expect([...statuses]).toEqual(
         expect.arrayContaining(["400", "405", "secret" in options ? "401" : "101"]),
       );

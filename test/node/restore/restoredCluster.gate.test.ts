@@ -5,11 +5,12 @@
 
 import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import { bootstrapFromStore, type NewCluster } from "@quorate/node/restore";
-import { simulate } from "@quorate/sim";
 import { openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { openDirectory } from "../../../packages/sim/src/disk/stores.ts";
+import { itWithSeeds } from "../../harness/seeds.ts";
 import { type Leases, withLeases } from "../../harness/simulated/leases.ts";
+import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 import { within } from "../../harness/simulated/stage.ts";
 
 const holderTtlMs = 20_000;
@@ -48,12 +49,12 @@ function restored(
 }
 
 describe("a restored cluster", () => {
-  it.each([1, 6])(
-    "serves surviving clients through a wipe, two restores and a recovery (seed %i)",
+  itWithSeeds(
+    "serves surviving clients through a wipe, two restores and a recovery",
+    { count: 6, inGate: 1 },
     async (seed) => {
-      const result = await simulate({ seed, nodes: 3, durationMs: 100, profile: "restores" });
-      expect(result.violations).toEqual([]);
-      expect(result.probes.get("fault restoreBackup")).toBe(2);
+      const { probes } = await simulateSafely({ seed, nodes: 3, durationMs: 100, profile: "restores" });
+      expect(probes.get("fault restoreBackup")).toBe(2);
     },
   );
 

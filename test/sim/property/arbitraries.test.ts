@@ -4,6 +4,7 @@ import { clusters, commandWorkloads, faultLists, schedules } from "@quorate/sim/
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
 import { healthyLink } from "../../../packages/sim/src/network/paths.ts";
+import { hasFixedSeeds } from "../../harness/settings.ts";
 import { increments } from "./machines.ts";
 
 /** Returns the smallest value that satisfies the predicate. */
@@ -61,8 +62,8 @@ describe("schedule arbitraries", () => {
         events.push(result.events);
         expect(result.violations).toEqual([]);
       }),
-      { seed: 3, numRuns: 3 },
+      { numRuns: 3 },
     );
-    expect(Math.min(...events)).toBeGreaterThan(100);
+    if (hasFixedSeeds) expect(Math.min(...events)).toBeGreaterThan(100);
   });
 });

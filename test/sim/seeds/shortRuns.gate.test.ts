@@ -12,6 +12,7 @@ import {
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { Coverage, simulateSafely } from "../../harness/simulated/seedRuns.ts";
+import { createRandom } from "../../harness/simulated/simulator.ts";
 
 const durationMs = 1_000;
 
@@ -32,6 +33,16 @@ describe("the raft layer under every fault", () => {
   const coverage = new Coverage(shortRun);
 
   itWithSeeds("has no violation", { count: 300 }, coverage.run);
+
+  itWithSeeds("has no violation with limits of a few bytes", { count: 30, inGate: 6 }, (seed) => {
+    const random = createRandom(seed, "limits");
+    const limits = {
+      maxAppendBytes: random.between(1, 40),
+      maxInflightBytes: random.between(1, 200),
+      maxUncommittedBytes: random.between(1, 400),
+    };
+    return simulateSafely({ ...options(seed), checksLiveness: true, profile: { options: limits } });
+  });
 
   it("reaches every required probe", async () => {
     const wanted = [
