@@ -300,6 +300,7 @@ export class FakeCluster {
         lastIndex: this.#index,
         revision: revision(this.store),
         recovering: false,
+        jobs: "none",
         notReadyReason: "",
         members: this.members.map(({ id, endpoint }) => ({ id, endpoint })),
         warnings: [],

@@ -307,7 +307,7 @@ const results = examples<CommandResult>({
   staleFence: [{ term }],
   messageSent: [{ id: 3, duplicate: true }],
   queueFull: [{ messages: 9 }],
-  messagesReceived: [{ term, messages: [{ id: 3, attempt: 2, ...body }], more: true }],
+  messagesReceived: [{ term, messages: [{ id: 3, attempt: 2, hasCrashedRecently: true, ...body }], more: true }],
   messageChanged: [{ outcome: "dead" }],
   messagesChanged: [{ count: 1, next: 2, to: 3 }],
 });
@@ -401,6 +401,7 @@ export const responseExamples = examples<ResponseBody>({
         lastIndex: 10,
         revision,
         recovering: false,
+        jobs: "draining",
         notReadyReason: "no leader",
         members: [{ id: "a", endpoint }],
         warnings: ["c"],

@@ -382,6 +382,7 @@ const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   lastIndex: naturals,
   revision: naturals,
   recovering: fc.boolean(),
+  jobs: fc.constantFrom("none", "running", "draining", "closed"),
   notReadyReason: fc.string(),
   members: fc.array(fc.record({ id: fc.string(), endpoint: fc.webUrl() }), { maxLength: 5 }),
   warnings: fc.array(fc.string(), { maxLength: 3 }),

@@ -13,7 +13,7 @@ import {
   randomHex,
   within,
 } from "@quorate/base";
-import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
+import type { Command, CommandResult, ReportedStatus, RequestBody, ResponseBody } from "@quorate/protocol";
 import { accessMethods } from "./access.ts";
 import {
   clusterMembers,
@@ -55,7 +55,7 @@ import { Router, type RouterPorts } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter, type Writer } from "./session/writer.ts";
-import { Supervisor } from "./supervision/supervisor.ts";
+import { type EmbeddedNode, Supervisor } from "./supervision/supervisor.ts";
 
 export interface ClusterPorts {
   readonly network: Network;
@@ -68,6 +68,7 @@ export interface ClusterPorts {
   readonly holder?: string | undefined;
   /** See `processLifeline`. */
   readonly lifeline?: ((logger: Logger) => string | undefined) | undefined;
+  readonly node?: EmbeddedNode | undefined;
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {
@@ -110,16 +111,22 @@ export interface ClientCluster extends Cluster {
     execute(command: Command): Promise<CommandResult>;
     /** The request must be safe to repeat. */
     request(body: RequestBody): Promise<ResponseBody>;
+    /** Resolves with undefined if the node does not respond. Never rejects. */
+    status(endpoint: string): Promise<ReportedStatus | undefined>;
   };
 }
 
-function rawMethods(ports: RequestPorts, writer: Writer): ClientCluster["raw"] {
+function rawMethods(ports: RequestPorts, router: Router, writer: Writer): ClientCluster["raw"] {
   const policy = { target: "leader", resend: "always", hasEffect: false } as const;
   return {
     execute: async (command) =>
       (await runCall(ports, {}, (context) => writer.execute(command, context))).result,
     request: async (body) =>
       (await runCall(ports, {}, (context) => ports.retrier.call(body, policy, context))).body,
+    async status(endpoint) {
+      const response = await router.fetchStatus(endpoint);
+      return response.kind === "answered" ? response.status : undefined;
+    },
   };
 }
 
@@ -147,12 +154,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     if (settling !== undefined) await settling;
     const undoing = hasFailed ? undefined : closeHooks.run();
     if (undoing !== undefined) await undoing;
-    calls.close(reason);
-    watches.close(reason);
+    calls.close(reason, hasFailed);
+    watches.close(reason, hasFailed);
     workTracker.giveUpSessions();
     await writer.close();
     router.close();
-    supervisor.closed.resolve();
+    supervisor.closed.abort();
     release();
   }
 
@@ -181,7 +188,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     machine: (definition) => machineClient({ ...shared, writer }, definition),
     onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
-    raw: rawMethods(requestPorts, writer),
+    raw: rawMethods(requestPorts, router, writer),
     status: async (given = {}) => fetchClusterStatus(router, calls, checkOptions("cluster.status", given)),
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
     health: (given = {}) => checkHealth(cluster, { losses, supervisor }, preferredEndpoint, given),

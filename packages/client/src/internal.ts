@@ -45,3 +45,4 @@ export { listSchedules } from "./recipes/schedule/control.ts";
 export { holdProcess } from "./rpc/context.ts";
 export { lifelineName, lifelinePath, processLifeline } from "./session/lifeline.ts";
 export { onClose, processWide } from "./shared.ts";
+export { abandonAfterMs, defaultCloseTimeoutMs } from "./supervision/supervisor.ts";

@@ -4,20 +4,23 @@
  * happens.
  */
 import { AbortScope, backoffMs, type Clock, onAbort, QuorateError, type Random, sleep } from "@quorate/base";
+import type { CallTracker } from "./rpc/context.ts";
 
 /**
- * Returns the items of `generate`. The signal passed to `generate` aborts if one of `signals` aborts, or if the
- * consumer calls `return()`. The generator must then finish without throwing.
+ * Returns the items of `generate`. The signal passed to `generate` aborts if `signal` aborts, if the consumer calls
+ * `return()`, or if the application closes the client meanwhile. The generator must then finish without throwing.
  */
 export function abortOnReturn<T>(
-  signals: readonly (AbortSignal | undefined)[],
+  { closedOnRequest }: Pick<CallTracker, "closedOnRequest">,
+  signal: AbortSignal | undefined,
   generate: (signal: AbortSignal) => AsyncIterable<T>,
 ): AsyncIterableIterator<T> {
   const stopped = new AbortController();
   const source = generate(stopped.signal);
   // Add the listeners inside a generator, so that an iterator that is never used leaves none behind.
   async function* items(): AsyncGenerator<T, undefined> {
-    using scope = new AbortScope(...signals);
+    using scope = new AbortScope(signal);
+    scope.onEnd(onAbort(closedOnRequest, () => scope.abort()));
     onAbort(scope.signal, () => stopped.abort());
     if (!scope.signal.aborted) yield* source;
   }

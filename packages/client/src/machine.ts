@@ -147,7 +147,7 @@ export function machineClient<State, Command, Result, Queries>(
     watch: ((query: string, argument?: unknown, given: Pick<QueryOptions, "signal"> = {}) => {
       const { signal } = checkOptions("machine.watch", given);
       const watched = queryOf(query, argument);
-      return abortOnReturn([signal], (stop) => watchQuery(ports, watched, stop));
+      return abortOnReturn(ports.calls, signal, (stop) => watchQuery(ports, watched, stop));
     }) as Client["watch"],
   };
 }

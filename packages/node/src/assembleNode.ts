@@ -38,7 +38,7 @@ import {
   type WitnessPorts,
 } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
-import type { CommandResult } from "@quorate/protocol";
+import type { CommandResult, JobState } from "@quorate/protocol";
 import {
   type LogStore,
   memberId,
@@ -57,6 +57,7 @@ import {
   peerRole,
 } from "@quorate/transport/links";
 import { membershipService } from "./autopilot/requests.ts";
+import { EmbeddedClient, type OwnNode } from "./embeddedClient.ts";
 import { AlarmScan } from "./jobs/jobAlarms.ts";
 import { NodeLifecycle, type Replica } from "./lifecycle.ts";
 import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
@@ -127,7 +128,10 @@ export interface NodeControl {
 /** A cluster client with an embedded node. `close()` also stops the node. */
 export interface NodeCluster extends Cluster {
   readonly node: NodeControl;
-  /** Closes the client and stops the node. Idempotent. Rejects only with `INVALID_ARGUMENT`. */
+  /**
+   * Closes the client and stops the node. If the quorum needs the node, it stays while other members drain their jobs,
+   * for at most 2 s beyond `timeoutMs`. Idempotent. Rejects only with `INVALID_ARGUMENT`.
+   */
   close(options?: CloseOptions): Promise<void>;
 }
 
@@ -137,7 +141,7 @@ export interface AssembledNode extends NodeCluster, Replica {
 }
 
 /** Lets a client in another thread take the place of the local client. */
-interface LocalEndpoint {
+interface LocalEndpoint extends OwnNode {
   readonly options: ClusterOptions;
   accept(hello: Hello): HandshakeResult;
   /** Returns a new client that has only the permissions of `caller`. Close that client before you close the node. */
@@ -161,6 +165,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     return assemble(ports, options, {
       joins,
       acceptor,
+      application: { jobState: "none" },
       address,
       loopback,
       listeners: listener ? [local, listener] : [local],
@@ -217,6 +222,7 @@ async function joinThroughSeeds(
 interface Endpoints {
   readonly joins: string | undefined;
   readonly acceptor: Acceptor;
+  readonly application: { jobState: JobState };
   readonly address: string;
   readonly loopback: Network;
   readonly listeners: readonly Listener[];
@@ -235,7 +241,7 @@ function createHost({ machines, log, logger }: NodePorts, options: NodeOptions):
 function startReplica(
   ports: NodePorts,
   options: NodeOptions,
-  { acceptor, address, joins, listeners }: Endpoints,
+  { acceptor, address, application, joins, listeners }: Endpoints,
   witness: WitnessPorts | undefined,
 ): Replica {
   const { clock, random, logger, network, log, observer, wrap } = ports;
@@ -286,6 +292,7 @@ function startReplica(
         ...(ports.warnings?.(host.store.limits.quotaBytes) ?? []),
         ...(server.witness?.warnings() ?? []),
       ],
+      jobState: () => application.jobState,
       listAlarms: (guard) => alarms.list(guard),
       minRevision: options.minRevision,
       revisionFromClock: options.revisionFromClock,
@@ -302,28 +309,43 @@ function startReplica(
 }
 
 function localEndpoint(
-  { clock, random, logger, network, hold, holder, lifeline }: NodePorts,
+  ports: NodePorts,
   { client, peers = {}, seeds }: NodeOptions,
-  { acceptor, address, loopback }: Endpoints,
+  listening: Endpoints,
+  lifecycle: () => NodeLifecycle,
 ): LocalEndpoint {
+  const { acceptor, address, application } = listening;
   const endpoints = endpointsOf(address, [...Object.values(peers), ...(seeds?.endpoints ?? [])]);
   const options = { ...client, endpoints, preferredEndpoint: address };
   return {
     options,
+    address,
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
-    clientFor(caller) {
-      const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
-      return createCluster({ network: limited, clock, random, logger, hold, holder, lifeline }, options);
+    clientFor: (caller) => createCluster(clientPorts(ports, listening, caller), options),
+    status: () => lifecycle().replica.raft.status(),
+    setJobState(state) {
+      application.jobState = state;
     },
+    close: (leave) => lifecycle().close("This cluster object was closed.", leave),
   };
+}
+
+function clientPorts(
+  { clock, random, logger, network, hold, holder, lifeline }: NodePorts,
+  { address, loopback }: Endpoints,
+  caller: Caller,
+): ClusterPorts {
+  const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
+  return { network: limited, clock, random, logger, hold, holder, lifeline };
 }
 
 function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
   const { clock, random, logger, network, renew, lifelines } = ports;
   const { address, listeners } = listening;
   const { id, peers = {}, seeds } = options;
-  const local = localEndpoint(ports, options, listening);
-  const client = local.clientFor({ kind: "peer" });
+  const local = localEndpoint(ports, options, listening, () => lifecycle);
+  const embedded = new EmbeddedClient(clientPorts(ports, listening, { kind: "peer" }), local.options, local);
+  const client = embedded.cluster;
   const witness: WitnessPorts | undefined = lifelines && {
     lifelines,
     submit: (proposal) => client.raw.request({ kind: "execute", proposal }),
@@ -369,7 +391,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     replica,
   );
   return {
-    ...publicClient(client),
+    ...embedded.publicMethods(),
     local,
     node: nodeControl({ id, address, etcdUrl: ports.etcd?.urlFor(address) }, lifecycle),
     get raft() {
@@ -384,26 +406,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     get alarms() {
       return lifecycle.replica.alarms;
     },
-    ...closeMethods(client, (leave) => lifecycle.close("This cluster object was closed.", leave)),
   };
-}
-
-/** The jobs drain first, because they may need the node to finish. */
-export function closeMethods(
-  client: ClientCluster,
-  closeNode: (leave: boolean) => Promise<void>,
-): Pick<NodeCluster, "close" | typeof Symbol.asyncDispose> {
-  async function close(given?: CloseOptions): Promise<void> {
-    // If `close` is used as a signal handler, its argument is the name of the signal.
-    const options = checkNodeOptions<CloseOptions>(
-      "cluster.close",
-      typeof given === "string" ? {} : (given ?? {}),
-    );
-    const draining = client.drain(options);
-    if (draining !== undefined) await draining;
-    await closeNode(options.leave === true);
-  }
-  return { close, [Symbol.asyncDispose]: () => close() };
 }
 
 /** Lists the local node first, because the client reaches it without a socket. */
@@ -417,10 +420,6 @@ export function withLoopback(address: string, loopback: Pick<Network, "dial">, n
     dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
     listen: (at, accept) => network.listen(at, accept),
   };
-}
-
-export function publicClient({ stop, drain, requestJoin, raw, ...client }: ClientCluster): Cluster {
-  return client;
 }
 
 function nodeControl(

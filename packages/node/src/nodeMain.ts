@@ -59,7 +59,8 @@ const methods: NodeMethods = {
   metrics(metrics) {
     hostMetrics = metrics;
   },
-  close: (...args) => running.close(...(args as [])),
+  setJobState: (state) => running.local.setJobState(state),
+  close: (leave) => running.local.close(leave),
 };
 
 const link = new Link<HostMethods>((batch) => {
@@ -101,6 +102,7 @@ function log(level: keyof Logger): (fields: LogFields, message: string) => void 
  * would hang if the disk does not respond. The data directory stays valid no matter when the process is killed.
  */
 async function exit(): Promise<void> {
+  running?.local.setJobState("closed");
   const endMs = performance.now() + linger.maxMs;
   for (let idleSteps = 0; idleSteps < 3 && performance.now() < endMs; ) {
     await sleep(linger.stepMs);

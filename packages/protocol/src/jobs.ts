@@ -3,23 +3,35 @@ import { recipeKey } from "./recipeKeys.ts";
 
 /** A run or a message fails after this many attempts that recorded no end. */
 export const maxCrashes = 6;
-/** The limit of `CrashLoopBackOff` in Kubernetes. */
-export const maxCrashDelayMs = 300_000;
+/** No work waits longer than this because of a crash. */
+export const maxCrashDelayMs = 30_000;
+/** Work that has run this long before its first crash moves at once. */
+const firstVoterWaitMs = 10_000;
 
 /**
  * Returns how long the work `id` waits after its latest crash. The first crash causes no delay. The limit then starts
- * at two TTLs, and doubles.
+ * at twice `baseMs`, and doubles.
  *
  * A crash hits all work in its process. Every second delay reverses the order of the one before, so innocent work
  * starts after the culprit at least once, and does not reach `maxCrashes` with it.
  */
-export function crashDelayMs(id: string, crashes: number, ttlMs: number): number {
+export function crashDelayMs(id: string, crashes: number, baseMs: number): number {
   if (crashes < 2) return 0;
   let hash = crashes >> 1;
   // The padding spreads ids that differ only in their last character.
   for (const char of `${id}...`) hash = Math.imul(hash ^ (hash >>> 15) ^ char.charCodeAt(0), 0x85ebca6b);
   const share = ((crashes % 2 === 0 ? hash : ~hash) >>> 0) / 2 ** 32;
-  return Math.ceil(share * Math.min(maxCrashDelayMs, ttlMs * 2 ** (crashes - 1)));
+  return Math.ceil(share * Math.min(maxCrashDelayMs, baseMs * 2 ** (crashes - 1)));
+}
+
+/**
+ * Returns how much longer work stays away from a voter that the quorum needs because another voter is down. The work
+ * may have killed that one. `elapsedMs` is the time since the start of the attempt that crashed. It is negative if that
+ * attempt's clock was ahead.
+ */
+export function voterWaitMs(crashes: number, elapsedMs: number): number {
+  if (crashes === 0) return 0;
+  return Math.max(0, (crashes === 1 ? firstVoterWaitMs : maxCrashDelayMs) - Math.abs(elapsedMs));
 }
 
 export const attemptsPrefix: string = recipeKey("attempts", "");
@@ -28,8 +40,8 @@ export const attemptsPrefix: string = recipeKey("attempts", "");
 export type Attempts = {
   /** The lease term of the attempt that has recorded no end yet, or 0. */
   readonly term: number;
-  /** If that attempt crashes, the next one waits until this time, in Unix milliseconds. */
-  readonly retryMs: number;
+  /** When the latest attempt started, in Unix milliseconds, or 0 if it has ended without a crash. */
+  readonly startedMs: number;
   readonly failures: number;
   readonly crashes: number;
   /** The lease term of the latest attempt that crashed, or 0. */
@@ -40,7 +52,7 @@ export type Attempts = {
 
 /** Accepts any value, because any client with write access can overwrite the key. */
 export function attemptsIn(value: unknown): Attempts {
-  const none: Attempts = { term: 0, retryMs: 0, failures: 0, crashes: 0, crashedTerm: 0, reason: "" };
+  const none: Attempts = { term: 0, startedMs: 0, failures: 0, crashes: 0, crashedTerm: 0, reason: "" };
   const isValid = Object.entries(none).every(([key, each]) => typeof Object(value)[key] === typeof each);
   return isValid ? (value as Attempts) : none;
 }

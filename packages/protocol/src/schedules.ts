@@ -21,6 +21,8 @@ export interface RunProgress {
 
 /** A run that has started and has no result yet. */
 export interface ActiveRun extends RunProgress {
+  /** When the latest attempt started. */
+  readonly attemptStartedMs: number;
   /** True from the start of an attempt until its end is recorded. */
   readonly isRunning: boolean;
   /** When the next attempt is due, if the run waits for a retry. */
@@ -138,7 +140,7 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     ...[state.cursorMs, state.firstRecord, state.nextRecord, state.consecutiveFailures],
     ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
     ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
-    ...active.map((run) => run?.retryMs ?? 0),
+    ...active.flatMap((run) => [run?.attemptStartedMs, run?.retryMs ?? 0]),
     ...runStatuses.map((status) => totals?.[status]),
   ];
   return (

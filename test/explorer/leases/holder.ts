@@ -24,6 +24,7 @@ const operations: LeaseOperations = {
   renew: () => Promise.resolve(),
   release: () => Promise.resolve(),
   giveUp: () => {},
+  releaseLost: () => {},
   proclaim: () => Promise.resolve(),
   checkpoint: () => Promise.resolve(),
   lastCheckpoint: () => Promise.resolve(undefined),

@@ -92,12 +92,12 @@ export interface Election {
    * stop. After a failure, a loss of the lease or a handover, `lead` campaigns again. It abandons work that is still
    * running 10 s after a loss or a timeout. The work should call `lease.check()` before each side effect.
    *
-   * `lead` stops campaigning and rejects with:
+   * After `cluster.close()`, `lead` resolves with undefined once the client has closed. It rejects with:
    * - the work's error after `maxAttempts` failures
    * - `ABORTED` if the signal aborts while the candidate is waiting
-   * - `CLOSED` if the client is closed (`lead` first waits for any running work to settle)
+   * - `CLOSED` if the embedded node has failed, or if the client had closed before the call
    */
-  lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;
+  lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result | undefined>;
   /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */
   campaign(options?: RequestOptions): Promise<Lease>;
   /** Returns the leader, followed by the other candidates in order of succession. */

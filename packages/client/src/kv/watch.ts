@@ -451,8 +451,9 @@ export class Watches {
     return watch;
   }
 
-  close(reason: string): void {
+  close(reason: string, hasFailed: boolean): void {
     this.#closeReason ??= reason;
-    for (const watch of [...this.#open]) watch.finish(new QuorateError("CLOSED", reason));
+    for (const watch of [...this.#open])
+      watch.finish(hasFailed ? new QuorateError("CLOSED", reason) : undefined);
   }
 }

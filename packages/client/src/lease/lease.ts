@@ -29,6 +29,8 @@ export interface LeaseOperations {
   release(lease: HeldLease, options: RequestOptions): Promise<void>;
   /** Cleans up a lease that this client has declared lost. The cluster may still consider the lease held. */
   giveUp(lease: HeldLease): void;
+  /** Frees a lease after `giveUp` without waiting for its expiry, because its holder has stopped using it. */
+  releaseLost(lease: HeldLease): void;
   proclaim(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   checkpoint(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   lastCheckpoint(lease: HeldLease, options: RequestOptions): Promise<unknown>;
@@ -90,6 +92,8 @@ export class HeldLease implements Lease, LeaseSubscriber {
   /** `bootMs - nowMs` when the timer was set. Timers do not advance while the machine is suspended. */
   #timerSleptMs = 0;
   #releasing: Promise<void> | undefined;
+  /** True after a loss that the cluster may not know of, unless the work was abandoned and may still run. */
+  #canReleaseLost = false;
 
   constructor(clock: Clock, operations: LeaseOperations, params: HeldLeaseParams) {
     this.#clock = clock;
@@ -272,6 +276,9 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (!this.isOver) {
       this.#finish("released", "released");
       this.#releasing = this.#operations.release(this, options);
+    } else if (this.#canReleaseLost) {
+      this.#canReleaseLost = false;
+      this.#operations.releaseLost(this);
     }
     try {
       await this.#releasing;
@@ -296,6 +303,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   abandon(): void {
     if (this.loss === undefined) this.#lose("no-progress");
+    this.#canReleaseLost = false;
   }
 
   nodeStopped(): void {
@@ -442,6 +450,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   #lose(reason: LossReason): LeaseLostError {
+    this.#canReleaseLost = true;
     this.#finish("lost", reason);
     this.#operations.giveUp(this);
     return this.loss as LeaseLostError;

@@ -18,6 +18,7 @@ import {
   type LeaseReport,
   maxBreakAfterMs,
   maxListLimit,
+  maxRequestTimeoutMs,
   prefixRange,
   type RequestBody,
   textOfByteString,
@@ -39,6 +40,7 @@ import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
+import { CallContext } from "../rpc/context.ts";
 import { type RequestPorts, reading, runCall, type SuccessBody, unexpectedResponse } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
@@ -107,7 +109,7 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
     watch(name, options = {}) {
       const { signal } = checkOptions("cluster.lease.watch", options);
       const isPrefix = typeof name === "object" && name !== null;
-      return abortOnReturn([signal], async function* (stop) {
+      return abortOnReturn(calls, signal, async function* (stop) {
         const poll = isPrefix ? prefixPoll(ports, name.prefix, stop) : namePoll(ports, name, stop);
         for await (const report of repeatPoll(ports.router, poll, stop)) yield infoOf(report);
       });
@@ -136,6 +138,7 @@ function leaseOperations(ports: LeaseStorePorts): LeaseOperations {
     renew: async (lease, options) => renew(ports, lease, options),
     release: async (lease, options) => release(ports, lease, options),
     giveUp: (lease) => giveUp(ports, lease),
+    releaseLost: (lease) => void releaseLost(ports, lease),
     async proclaim(lease, data, options) {
       const { bytes, format } = leaseData(data);
       const command: Command = { kind: "updateLease", lease: refOf(lease), data: bytes, format };
@@ -203,6 +206,20 @@ function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
   } else {
     void session.executeEventually({ kind: "loseLease", lease: refOf(lease) });
   }
+}
+
+/** Waits through an outage, because a new leader would keep the session for up to another TTL. Never rejects. */
+async function releaseLost(ports: LeaseStorePorts, lease: HeldLease): Promise<void> {
+  const { session } = lease.params;
+  if (!ownsSession(ports, lease) || session.hasInfiniteTtl) return;
+  const { router, calls, logger } = ports;
+  using context = new CallContext(router.clock, { timeoutMs: maxRequestTimeoutMs, signal: calls.closing });
+  await session.send({ kind: "loseLease", lease: refOf(lease) }, context).catch((error: unknown) => {
+    logger.debug(
+      { lease: lease.name, error: String(error) },
+      "Failed to free a lost lease, which will expire.",
+    );
+  });
 }
 
 function ownsSession({ sessions }: LeaseStorePorts, lease: HeldLease): boolean {

@@ -18,7 +18,7 @@ interface Candidate<Result> {
   readonly health: HealthMonitor | undefined;
   readonly campaign: (signal: AbortSignal) => Promise<Lease>;
   readonly work: Work<Result>;
-  readonly options: LeadOptions & { readonly ttlMs: number };
+  readonly options: LeadOptions;
 }
 
 export function createElection(cluster: RecipePorts, name: string, options: ElectionOptions): Election {
@@ -39,7 +39,7 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
     campaign: async (request) => campaign(checkOptions("election.campaign", request)),
     async lead(work, given = {}) {
       const leadOptions = checkOptions("election.lead", given);
-      const { onError, healthCheck = leaseOptions.healthCheck } = leadOptions;
+      const { onError, signal: stopSignal, healthCheck = leaseOptions.healthCheck } = leadOptions;
       requireFunction(work, "The work");
       const subject = `election ${JSON.stringify(name)}`;
       const candidate = {
@@ -47,9 +47,9 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
         health: healthCheck === undefined ? undefined : new HealthMonitor(cluster, subject, healthCheck),
         campaign: (signal: AbortSignal) => campaign({ signal, healthCheck }),
         work,
-        options: { ...leadOptions, ttlMs: leaseOptions.ttlMs },
+        options: leadOptions,
       };
-      const supervision: TaskOptions<string> = { recipe: "election", name, onError };
+      const supervision: TaskOptions<string> = { recipe: "election", name, stopSignal, onError };
       return cluster.supervisor.run(supervision, (task) => campaignLoop({ ...candidate, task }));
     },
     candidates: async (request) =>
@@ -57,7 +57,7 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
     leader: async (request) =>
       leaderIn(await cluster.lease.get(name, checkOptions("election.leader", request))),
     watch: (watchOptions) =>
-      abortOnReturn([checkOptions("election.watch", watchOptions)?.signal], (signal) =>
+      abortOnReturn(cluster.calls, checkOptions("election.watch", watchOptions)?.signal, (signal) =>
         watchLeader(cluster, name, signal),
       ),
     async proclaim(data, request) {
@@ -77,7 +77,7 @@ async function campaignLoop<Result>(candidate: Candidate<Result>): Promise<Resul
   const { ports, task, health, work, options } = candidate;
   const { signal, rejoin = true } = options;
   const log = new AttemptLog(ports, task, options);
-  using scope = new AbortScope(signal, task.stopping);
+  using scope = new AbortScope(task.stopping);
   const stop = scope.signal;
   let hasLed = false;
   let last: Promise<{ readonly result: Result } | undefined> | undefined;
@@ -125,8 +125,7 @@ async function conclude<Result>(
   const isCutShort = isHandover || (task.stopping.aborted && !signal?.aborted);
   if (end.kind === "done") return isCutShort ? undefined : end;
   if (end.kind === "stopped" && (isCutShort || end.error === undefined)) return undefined;
-  const isStopped = signal?.aborted || task.stopping.aborted;
-  if (!rejoin || (isLast && !(end.kind === "lost" && isStopped))) throw end.error;
+  if (!rejoin || (isLast && !(end.kind === "lost" && task.stopping.aborted))) throw end.error;
   return undefined;
 }
 
@@ -159,10 +158,7 @@ function notLeading(name: string): QuorateError {
 const jitterFactor = 1.2;
 
 /** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_ARGUMENT`. */
-function electionLease(
-  given: ElectionOptions,
-  sessionTtlMs: number,
-): LeaseOptions & { readonly ttlMs: number } {
+function electionLease(given: ElectionOptions, sessionTtlMs: number): LeaseOptions {
   const options = checkOptions("cluster.election", given);
   const { ttlMs = sessionTtlMs, renewDeadlineMs = Math.floor((2 * ttlMs) / 3) } = options;
   const { renewIntervalMs = Math.ceil(renewDeadlineMs / 5) } = options;

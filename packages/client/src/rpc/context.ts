@@ -111,6 +111,7 @@ export class CallTracker {
   readonly #waits: TaskSet;
   readonly #queued: TaskSet;
   readonly #closing = new AbortController();
+  readonly #closedOnRequest = new AbortController();
   #closeReason: string | undefined;
 
   /** `hold` keeps the process alive while calls are in flight. */
@@ -125,6 +126,11 @@ export class CallTracker {
   /** Aborts when the client is closed. */
   get closing(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /** Aborts just before `closing`, unless the client closes because its embedded node has failed. */
+  get closedOnRequest(): AbortSignal {
+    return this.#closedOnRequest.signal;
   }
 
   get size(): number {
@@ -159,8 +165,9 @@ export class CallTracker {
   }
 
   /** Makes all pending and future calls reject with `reason` as their error message. */
-  close(reason: string): void {
+  close(reason: string, hasFailed: boolean): void {
     this.#closeReason ??= reason;
+    if (!hasFailed) this.#closedOnRequest.abort();
     this.#open.cancel(reason);
     this.#queued.cancel(reason);
     this.#waits.cancel(reason);

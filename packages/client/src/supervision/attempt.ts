@@ -31,7 +31,9 @@ export type AttemptEnd<Result> = (
   | { readonly kind: "done"; readonly result: Result }
   /** The work threw, timed out or became unhealthy. */
   | { readonly kind: "failed"; readonly error: unknown }
-  /** A signal aborted before the work ended. `error` is what the work threw, if it did. */
+  /** A signal aborted before the work ended. */
+  | { readonly kind: "interrupted" }
+  /** The work threw during a drain. The shutdown may have caused that, for example by closing a connection pool. */
   | { readonly kind: "interrupted"; readonly error: unknown }
 ) & {
   /** The work is still running. The caller must end its lease or delivery, so that the work's writes are fenced. */
@@ -55,7 +57,7 @@ export async function runScopedAttempt<Result, Context>(
 ): Promise<AttemptEnd<Result>> {
   const { clock, subject } = task;
   using scope = new AbortScope(task.interrupted, ...signals);
-  if (scope.ended) return { kind: "interrupted", error: undefined, isAbandoned: false };
+  if (scope.ended) return { kind: "interrupted", isAbandoned: false };
   let failure: QuorateError | undefined;
   const fail = (code: "TIMED_OUT" | "UNHEALTHY", what: string): void => {
     if (scope.ended) return;
@@ -83,8 +85,9 @@ export async function runScopedAttempt<Result, Context>(
   const isAbandoned = end === undefined;
   // Work often returns early when its signal aborts, so a result after an abort does not mean success.
   if (failure !== undefined) return { kind: "failed", error: failure, isAbandoned };
-  if (end === undefined || scope.ended) return { kind: "interrupted", error: Object(end).error, isAbandoned };
-  return "result" in end ? { kind: "done", ...end, isAbandoned } : { kind: "failed", ...end, isAbandoned };
+  if (end === undefined || scope.ended) return { kind: "interrupted", isAbandoned };
+  if ("result" in end) return { kind: "done", ...end, isAbandoned };
+  return { kind: task.stopping.aborted ? "interrupted" : "failed", ...end, isAbandoned };
 }
 
 /** Returns the wait after a failure. It doubles up to `capMs`, unless `retryDelayMs` is already longer. */

@@ -9,6 +9,7 @@ import {
   attemptsPrefix,
   crashDelayMs,
   maxRequestTimeoutMs,
+  voterWaitMs,
 } from "@quorate/protocol";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
@@ -21,9 +22,11 @@ export type Verdict =
   { readonly kind: "healthy" | "excused" } | { readonly kind: "failed" | "crashed"; readonly error: unknown };
 
 type LogPorts = Pick<SupervisorPorts, "clock" | "logger" | "random"> & { readonly kv: KeyValueStore };
-type LogOptions = JobOptions & { readonly ttlMs: number; readonly shard?: string };
+type LogOptions = JobOptions & { readonly shard?: string };
 
 const maxRetryDelayMs = 30_000;
+/** Crashes never end a leader or a shard, so their delays need not separate neighbours, and can start small. */
+const crashBaseMs = 1_000;
 const healthyAfterMs = 60_000;
 /** The record raises the alarm, so it stays longer if no further attempt may follow. */
 const recordTtlMs = { retried: 600_000, exhausted: 86_400_000 };
@@ -65,15 +68,15 @@ export class AttemptLog {
     const { clock, kv, logger } = this.#ports;
     const key = attemptsPrefix + lease.name;
     const request = { signal, timeoutMs: maxRequestTimeoutMs };
-    const delayMs = (crashes: number): number => crashDelayMs(lease.name, crashes, this.options.ttlMs);
     const entry = await kv.get(key, request);
     const found = attemptsIn(entry?.value);
     const verdict: Verdict =
       this.#last?.term === found.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
     this.stored = found.term === 0 ? found : after(found, verdict);
-    const { crashes, retryMs, reason } = this.stored;
-    // The second limit applies if another clock has set `retryMs`.
-    const leftMs = Math.min(retryMs - clock.wallMs(), delayMs(crashes) - waitedMs);
+    const { crashes, startedMs, reason } = this.stored;
+    const elapsedMs = clock.wallMs() - startedMs;
+    // `waitedMs` limits the wait if another clock has set `startedMs`.
+    const leftMs = crashDelayMs(lease.name, crashes, crashBaseMs) - Math.max(elapsedMs, waitedMs);
     if (leftMs > 0) {
       const message = `The work waits ${Math.ceil(leftMs / 1_000)} s after ${crashes} crashes. ${reason}`;
       if (waitedMs === 0)
@@ -82,7 +85,8 @@ export class AttemptLog {
       await sleep(clock, Math.min(leftMs, pollMs), signal);
       return this.begin(lease, signal, waitedMs + pollMs);
     }
-    const next = { ...this.stored, term: lease.term, retryMs: clock.wallMs() + delayMs(crashes + 1) };
+    await this.#task.untilVoterIsBack(voterWaitMs(crashes, elapsedMs), signal);
+    const next = { ...this.stored, term: lease.term, startedMs: clock.wallMs() };
     const unchanged = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
     try {
       await kv.put(key, next, { ...request, ...unchanged, fence: lease, ttlMs: recordTtlMs.retried });
@@ -142,5 +146,5 @@ function after(before: Attempts, verdict: Verdict): Attempts {
   if (verdict.kind === "healthy") return attemptsIn(undefined);
   const ended = { ...before, term: 0, ...("error" in verdict && { reason: failureText(verdict.error) }) };
   if (verdict.kind === "crashed") return { ...ended, crashes: before.crashes + 1, crashedTerm: before.term };
-  return { ...ended, retryMs: 0, failures: before.failures + Number(verdict.kind === "failed") };
+  return { ...ended, startedMs: 0, failures: before.failures + Number(verdict.kind === "failed") };
 }

@@ -10,8 +10,6 @@ import {
   type Cancel,
   type Clock,
   callListener,
-  type Deferred,
-  deferred,
   errorCode,
   errorText,
   type Logger,
@@ -24,6 +22,7 @@ import {
   within,
   withTimeout,
 } from "@quorate/base";
+import type { JobState } from "@quorate/protocol";
 import type { RecipeProblem } from "../api/metrics.ts";
 import type { StopOptions } from "../api/recipes.ts";
 import type { HealthMonitor } from "../healthCheck.ts";
@@ -37,12 +36,14 @@ const recoveredAfterMs = 10_000;
 const remindAfterMs = 60_000;
 const maxWarningsPerReminder = 10;
 const probeIntervalMs = 2_000;
+/** How often work that waits for a voter checks again. */
+export const voterPollMs = 250;
 /** The number of problems and of failures that `health()` and `metrics()` list. */
 const maxListed = 100;
 /** By default, `close()` lets running attempts finish for this long before it aborts their signals. */
-const defaultCloseTimeoutMs = 5_000;
+export const defaultCloseTimeoutMs = 5_000;
 /** How long closing waits for work whose signal has aborted. Both waits and a node's shutdown fit into 10 s. */
-const abandonAfterMs = 2_000;
+export const abandonAfterMs = 2_000;
 /** How long the end of an attempt waits for its record, even if the client seems cut off. */
 export const recordWaitMs = 1_000;
 
@@ -61,7 +62,16 @@ const transientCodes: readonly unknown[] = [
 /** Only a change of the application's code can fix these. */
 const permanentCodes: readonly unknown[] = ["CLOSED", "INVALID_ARGUMENT", "TOO_LARGE"];
 
+/** The node that ends if the client's process ends. */
+export interface EmbeddedNode {
+  /** Lets the other members see the state of the client's jobs. */
+  onJobState(state: JobState): void;
+  /** Resolves with true if a voter is down, and the quorum would be lost with this node. Never rejects. */
+  isQuorumAtRisk(): Promise<boolean>;
+}
+
 export interface SupervisorPorts {
+  readonly node?: EmbeddedNode | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: Random;
@@ -79,6 +89,8 @@ export interface TaskOptions<Context> {
   readonly name: string;
   /** Interrupts the task. */
   readonly signal?: AbortSignal | undefined;
+  /** Begins the drain of the task. */
+  readonly stopSignal?: AbortSignal | undefined;
   /** Replaces the process warning. */
   readonly onError?: ((error: unknown, context: Context | undefined) => unknown) | undefined;
   /** The application gets the task's result, so a rejection need not be reported. */
@@ -123,14 +135,18 @@ export class Supervisor {
    * then wait only for their attempts, so that the waits of several `close()` calls do not add up.
    */
   isCutOff = false;
-  /** The client resolves this when it has closed. */
-  readonly closed: Deferred<void> = deferred();
+  /** The client ends this when it has closed. */
+  readonly closed: AbortScope = new AbortScope();
   readonly #tasks: Set<SupervisedTask<never>> = new Set();
   /** Tasks that ended with an error that nobody awaits. */
   readonly #stopped: Set<SupervisedTask<never>> = new Set();
   #outage: Problem | undefined;
   #watching: AbortScope | undefined;
   #closeReason: string | undefined;
+  #isCloseRequested = false;
+  /** The tasks that are not passive, and those of them that are stopping. */
+  readonly #counts = { active: 0, stopping: 0 };
+  #jobState: JobState = "none";
   #warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
 
   constructor(ports: SupervisorPorts) {
@@ -146,6 +162,7 @@ export class Supervisor {
     const known = task as SupervisedTask<never>;
     const release = options.isPassive ? undefined : this.ports.hold();
     this.#tasks.add(known);
+    if (!options.isPassive) this.#trackJob(known);
     onAbort(task.ended, () => {
       release?.();
       this.#tasks.delete(known);
@@ -167,19 +184,26 @@ export class Supervisor {
     return { task, done };
   }
 
-  /** Like `start`, for a job whose result the application awaits. */
+  /**
+   * Like `start`, for a job whose result the application awaits. If a requested `close` ends the job, resolves with
+   * undefined when the client has closed, even if the work ignores its signal.
+   */
   async run<Result>(
     options: TaskOptions<string>,
     body: (task: SupervisedTask<string>) => Promise<Result>,
-  ): Promise<Result> {
+  ): Promise<Result | undefined> {
+    // A loop around the call would otherwise never yield.
+    if (this.closed.ended) this.requireOpen();
     const { task, done } = this.start({ ...options, isAwaited: true }, body);
     try {
-      return await done;
+      const result = await within(done, this.closed);
+      return this.#isCloseRequested ? result : await done;
     } catch (error) {
       const isAborted = errorCode(error) === "ABORTED" || Object(error).name === "AbortError";
       if (this.#closeReason === undefined && !isAborted) task.reportStop(error);
-      // The rejection may end the process, so the other jobs must finish and the leases must be released first.
-      if (this.#closeReason !== undefined) await this.closed.promise;
+      // The caller may end the process, so the other jobs must finish and the leases must be released first.
+      if (this.#closeReason !== undefined) await whenAborted(this.closed);
+      if (this.#isCloseRequested) return undefined;
       throw error;
     }
   }
@@ -190,7 +214,9 @@ export class Supervisor {
     { timeoutMs, signal }: StopOptions,
     hasFailed: boolean = false,
   ): Promise<unknown> | undefined {
+    if (this.#closeReason === undefined) this.#isCloseRequested = !hasFailed;
     this.#closeReason = reason;
+    this.#count(0, 0);
     this.#stopWatching();
     const active = [...this.#tasks].filter(({ options }) => !options.isPassive);
     if (active.length === 0) return undefined;
@@ -241,6 +267,20 @@ export class Supervisor {
     process.emitWarning(message, { code: "QUORATE_RECIPE_FAILING", ...detail });
   }
 
+  #trackJob({ stopping, ended }: SupervisedTask<never>): void {
+    this.#count(1, Number(stopping.aborted));
+    onAbort(stopping, () => this.#count(0, 1));
+    onAbort(ended, () => this.#count(-1, -1));
+  }
+
+  #count(active: number, stopping: number): void {
+    this.#counts.active += active;
+    this.#counts.stopping += stopping;
+    const state = jobStateOf(this.#counts, this.#closeReason !== undefined);
+    if (state !== this.#jobState) this.ports.node?.onJobState(state);
+    this.#jobState = state;
+  }
+
   #stopWatching(): void {
     this.#watching?.abort();
     this.#watching = undefined;
@@ -281,6 +321,14 @@ export class Supervisor {
   }
 }
 
+function jobStateOf(
+  { active, stopping }: Record<"active" | "stopping", number>,
+  isClosing: boolean,
+): JobState {
+  if (active === 0) return isClosing ? "closed" : "none";
+  return isClosing || stopping > 0 ? "draining" : "running";
+}
+
 function isDue({ sinceMs, reportedMs }: Problem, nowMs: number, afterMs: number): boolean {
   return reportedMs === undefined ? nowMs - sinceMs >= afterMs : nowMs - reportedMs >= remindAfterMs;
 }
@@ -310,7 +358,7 @@ export class SupervisedTask<Context = never> {
     this.subject = `${options.recipe} ${JSON.stringify(options.name)}`;
     this.#supervisor = supervisor;
     this.#interrupted = new AbortScope(options.signal, this.#ended.signal);
-    this.#stopping = new AbortScope(this.#interrupted.signal);
+    this.#stopping = new AbortScope(this.#interrupted.signal, options.stopSignal);
   }
 
   /**
@@ -407,6 +455,23 @@ export class SupervisedTask<Context = never> {
     while ((await withTimeout(this.clock, reportAfterMs, passing)) === undefined)
       this.setWarning(passing, new QuorateError("UNHEALTHY", "Its health check does not pass."));
     this.clearProblem(passing);
+  }
+
+  /**
+   * Waits while another crash of this process would cost the quorum, for at most `limitMs` (see `voterWaitMs`). A wait
+   * of more than a few seconds is reported.
+   */
+  async untilVoterIsBack(limitMs: number, signal: AbortSignal): Promise<void> {
+    const { node } = this.#supervisor.ports;
+    if (node === undefined || limitMs === 0) return;
+    using waiting = new AbortScope(signal);
+    waiting.onEnd(this.clock.after(limitMs, () => waiting.abort()));
+    const message = "The work may have crashed a voter, so it waits for that voter to come back.";
+    while (!waiting.ended && (await within(node.isQuorumAtRisk(), waiting))) {
+      this.setWarning(waiting, new QuorateError("UNAVAILABLE", message, { retryable: true }), reportAfterMs);
+      await sleep(this.clock, voterPollMs, waiting);
+    }
+    this.clearProblem(waiting);
   }
 
   /** Reports that an attempt of the application's work has failed. */

@@ -36,6 +36,8 @@ export interface Message {
   readonly attempts: number;
   /** How many of the attempts ended without an answer. */
   readonly crashes: number;
+  /** The `startedMs` of the latest delivery that ended without an answer, or 0. */
+  readonly crashedStartMs: number;
   /** Why the latest failed delivery failed, or "". */
   readonly reason: ByteString;
   /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
@@ -54,6 +56,8 @@ export interface Delivery {
   readonly holder: ByteString;
   readonly maxAttempts: number;
   readonly retentionMs: number;
+  /** The time of the receive, in Unix milliseconds. */
+  readonly startedMs: number;
   /** The serial of the latest extension. */
   readonly serial: number;
 }
@@ -130,7 +134,7 @@ export function hashOfContent(message: Pick<Message, "name" | "value" | "format"
 function hashOfMessage(message: Message): number {
   const { id, state, keyPosition, position, attempts, crashes, reason, delivery, timer } = message;
   const counts = [id, keyPosition, position, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
-  const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0];
+  const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0, message.crashedStartMs];
   return others.reduce(mixNumber, counts.reduce(mixNumber, message.hash));
 }
 

@@ -16,15 +16,10 @@ import {
   timers,
   withTimeout,
 } from "@quorate/base";
-import { type ClientCluster, type ClusterPorts, createCluster, holdProcess } from "@quorate/client/internal";
+import { type ClientCluster, type ClusterPorts, holdProcess } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
-import {
-  closeMethods,
-  type NodeCluster,
-  type NodeControl,
-  publicClient,
-  withLoopback,
-} from "../assembleNode.ts";
+import { type NodeCluster, type NodeControl, withLoopback } from "../assembleNode.ts";
+import { EmbeddedClient } from "../embeddedClient.ts";
 import { stoppedMessage } from "../lifecycle.ts";
 import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
@@ -103,7 +98,13 @@ class IsolatedNode {
 
   #handle({ id, address, etcdUrl, client: options, methods }: Started): NodeCluster {
     const network = withLoopback(address, { dial: this.#dial }, this.#ports.network);
-    const client = createCluster({ ...this.#ports, network }, options);
+    const embedded = new EmbeddedClient({ ...this.#ports, network }, options, {
+      address,
+      status: () => this.#status as NodeStatus,
+      setJobState: (state) => this.#link.notify("setJobState", state),
+      close: (leave) => holding(this.#close(leave)),
+    });
+    const client = embedded.cluster;
     this.#client = client;
     const timer = timers
       .setInterval(() => {
@@ -120,7 +121,7 @@ class IsolatedNode {
     for (const name of methods) {
       Reflect.set(node, name, (...args: unknown[]) => holding(this.#link.call(`node.${name}`, ...args)));
     }
-    return { ...publicClient(client), node, ...closeMethods(client, (leave) => holding(this.#close(leave))) };
+    return { ...embedded.publicMethods(), node };
   }
 
   readonly #dial: Network["dial"] = async (address, hello, { signal, timeoutMs }) => {
@@ -144,7 +145,7 @@ class IsolatedNode {
       this.#crashed(new Error(`It did not close within ${closeTimeoutMs} ms and was killed.`)),
     );
     try {
-      await this.#link.call("close", { leave });
+      await this.#link.call("close", leave);
     } catch (error) {
       // If the node has stopped on its own, `node.closed` reports the cause.
       if (!(this.#isStopped && error instanceof QuorateError && error.code === "CLOSED")) throw error;

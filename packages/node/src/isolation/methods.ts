@@ -2,6 +2,7 @@
 
 import type { Hello, Logger, Refusal } from "@quorate/base";
 import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
+import type { JobState } from "@quorate/protocol";
 import type { NodeStatus } from "@quorate/raft";
 import type { JoinSettings } from "../options.ts";
 import type { Encoded } from "./link.ts";
@@ -21,7 +22,8 @@ export type NodeMethods = {
   accept(id: number, hello: Hello): { readonly kind: "accept"; readonly hello: Hello } | Refusal;
   /** Reports the metrics of the host's client, so that the node can include them in `/metrics`. */
   metrics(metrics: ClusterMetrics): void;
-  close(...args: unknown[]): Promise<void>;
+  setJobState(state: JobState): void;
+  close(leave: boolean): Promise<void>;
   [method: `node.${string}`]: (...args: unknown[]) => Promise<unknown>;
 };
 

@@ -117,7 +117,13 @@ export const queueCommands = {
   purgeMessages: command({ opcode: 107, since: 1, access, fields: { ...idRange, state: messageStateField } }),
 };
 
-const receivedMessage = struct({ id: positive, attempt: positive, ...bodyFields });
+const receivedMessage = struct({
+  id: positive,
+  attempt: positive,
+  /** See `voterWaitMs`. */
+  hasCrashedRecently: boolean,
+  ...bodyFields,
+});
 export type ReceivedMessage = ValueOf<typeof receivedMessage>;
 
 export const queueResults = {

@@ -85,6 +85,10 @@ export const membershipReport = struct({
 /** The membership defined by the configuration entry at `index`. */
 export type MembershipReport = ValueOf<typeof membershipReport>;
 
+const jobState = oneOf(["none", "running", "draining", "closed"]);
+/** The state of the jobs of the application that embeds a node. After `closed`, the node is about to stop. */
+export type JobState = ValueOf<typeof jobState>;
+
 export const reportedStatus = struct({
   id: idField,
   pid: nonNegative,
@@ -101,6 +105,7 @@ export const reportedStatus = struct({
   lastIndex: nonNegative,
   revision: nonNegative,
   recovering: boolean,
+  jobs: jobState,
   /** Empty if the node is ready. */
   notReadyReason: truncatedText(maxMessageChars),
   members: truncatedList(reportedMember, maxReportedMembers),

@@ -57,7 +57,7 @@ export function createGroup<Data>(ports: RecipePorts, name: string): Group<Data>
     },
     watch(options = {}) {
       const { signal, onError } = checkOptions("group.watch", options);
-      return abortOnReturn([signal], (stop) => watch(ports, name, stop, onError));
+      return abortOnReturn(ports.calls, signal, (stop) => watch(ports, name, stop, onError));
     },
   };
 }

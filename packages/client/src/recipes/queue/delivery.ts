@@ -80,8 +80,8 @@ export class Delivery<Body> implements QueueMessage<Body> {
   }
 
   /** Releases a message that the application has not seen. Never rejects. */
-  putBack(): Promise<void> {
-    return this.#bestEffort(this.release());
+  putBack(delayMs: number = 0): Promise<void> {
+    return this.#bestEffort(this.release({}, delayMs));
   }
 
   remainingMs(): number {

@@ -4,8 +4,9 @@
  */
 
 import { AbortScope, type Cancel, errorText, microtask, onAbort, QuorateError } from "@quorate/base";
-import { maxReceiveMessages, maxRequestTimeoutMs } from "@quorate/protocol";
+import { maxReceiveMessages, maxRequestTimeoutMs, type ReceivedMessage } from "@quorate/protocol";
 import { allowanceMs } from "../../session/deadline.ts";
+import { voterPollMs } from "../../supervision/supervisor.ts";
 import { retrying } from "../recipe.ts";
 import type { QueueContext } from "./context.ts";
 import { Delivery } from "./delivery.ts";
@@ -187,7 +188,11 @@ export class Receivers {
       { timeoutMs: maxRequestTimeoutMs },
     );
     const receipt = { term, clusterId, deadlineMs, visibilityTimeoutMs };
-    const deliveries = messages.map((message) => new Delivery<unknown>(queue, message, receipt));
+    const deliveryOf = (message: ReceivedMessage) => new Delivery<unknown>(queue, message, receipt);
+    const crashed = messages.filter((message) => message.hasCrashedRecently);
+    const waitsForVoter = crashed.length > 0 && (await queue.supervisor.ports.node?.isQuorumAtRisk());
+    if (waitsForVoter) await Promise.all(crashed.map((message) => deliveryOf(message).putBack(voterPollMs)));
+    const deliveries = messages.filter((each) => !(waitsForVoter && each.hasCrashedRecently)).map(deliveryOf);
     if (messages.length > 0) {
       meter.count("received", messages.length);
       this.#ticket = 0;

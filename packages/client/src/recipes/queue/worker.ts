@@ -199,7 +199,8 @@ class Worker<Body> {
     this.#wakeSoon();
     if (end.kind === "done") {
       await this.#settle(held, (request) => held.ack(request));
-    } else if (end.kind === "interrupted" && task.interrupted.aborted) {
+    } else if (end.kind === "interrupted" && task.stopping.aborted) {
+      if ("error" in end) task.reportFailure(end.error, held);
       await this.#release(held);
     } else {
       const error = end.kind === "failed" ? end.error : (held.loss ?? unhealthy.reason);

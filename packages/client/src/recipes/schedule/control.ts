@@ -104,7 +104,7 @@ function notFound(name: string): QuorateError {
 
 /** Waits for the record of a run that had not started at `revision`. */
 async function awaitRecord(
-  { kv, clock }: RecipePorts,
+  { kv, clock, supervisor }: RecipePorts,
   name: string,
   id: string,
   revision: number,
@@ -118,10 +118,12 @@ async function awaitRecord(
       const record = event.kind === "put" ? (event.entry.value as RunRecord | null) : null;
       if (record?.id === id) return record;
     }
+    supervisor.requireOpen();
     return undefined;
   };
   const removed = async (): Promise<never> => {
     await kv.watch({ key: scheduleKey(name) }, { ...options, filter: "deletes" }).next();
+    supervisor.requireOpen();
     throw notFound(name);
   };
   const waitMs = Math.max(0, Math.min(maxRequestTimeoutMs, endMs - clock.nowMs()));

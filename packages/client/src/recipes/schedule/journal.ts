@@ -132,7 +132,10 @@ export class Journal {
   }
 
   /** Records the result of an active run. */
-  async finish({ isRunning, retryMs, ...run }: ActiveRun, result: RunResult): Promise<void> {
+  async finish(
+    { attemptStartedMs, isRunning, retryMs, ...run }: ActiveRun,
+    result: RunResult,
+  ): Promise<void> {
     const record = this.#recordOf(run, result);
     const ops = [
       { delete: this.#key(`checkpoint/${run.id}`) },

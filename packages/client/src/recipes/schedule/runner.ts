@@ -196,7 +196,13 @@ class Runner {
   }
 
   async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
-    const run = { ...occurrence, attempts: 1, isRunning: true, retryMs: null };
+    const run = {
+      ...occurrence,
+      attempts: 1,
+      attemptStartedMs: occurrence.startedMs,
+      isRunning: true,
+      retryMs: null,
+    };
     const isStarted = await this.#term.journal.start(run, isManual);
     if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
     return isStarted;

@@ -1,7 +1,7 @@
 /** Takes the active runs of a schedule through their attempts, until each has a result or the runner's term ends. */
 
 import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
-import { crashDelayMs, maxCrashes } from "@quorate/protocol";
+import { crashDelayMs, maxCrashes, voterWaitMs } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import type { Value } from "../../api/types.ts";
@@ -78,7 +78,7 @@ export class Runs {
   }
 
   async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
-    const { journal, stop } = this.#term;
+    const { ports, journal, stop } = this.#term;
     let run: ActiveRun | undefined = stored;
     if (!isResumed) run = await this.#attempt(stored, cancelled);
     else if (stored.isRunning) {
@@ -92,19 +92,22 @@ export class Runs {
       await this.#untilDue(run, cancelled);
       if (cancelled.aborted) return this.#cancelled(run);
       if (stop.ended) return;
-      run = { ...run, attempts: run.attempts + 1, isRunning: true, retryMs: null };
+      const attemptStartedMs = ports.clock.wallMs();
+      run = { ...run, attempts: run.attempts + 1, attemptStartedMs, isRunning: true, retryMs: null };
       await journal.update(run);
       run = await this.#attempt(run, cancelled);
     }
   }
 
   async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<void> {
-    const { ports, plan, stop } = this.#term;
+    const { ports, plan, task, stop } = this.#term;
     using waiting = new AbortScope(stop.signal, cancelled);
     // The limit applies if another clock has set `retryMs`.
     const limitMs = Math.max(retryWaitMs(undefined, plan, run.failures), this.#crashDelayMs(run));
     const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
     if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
+    const elapsedMs = ports.clock.wallMs() - run.attemptStartedMs;
+    await task.untilVoterIsBack(voterWaitMs(run.crashes, elapsedMs), waiting.signal);
   }
 
   #crashDelayMs({ id, crashes }: ActiveRun): number {
@@ -128,7 +131,13 @@ export class Runs {
       return this.#failed(run, end.error);
     }
     lease.check();
-    if (isHandedOver) return { ...run, isRunning: false };
+    const stopped = { ...run, isRunning: false };
+    if (isHandedOver) return stopped;
+    if ("error" in end && task.crash === undefined) {
+      task.reportFailure(end.error, context);
+      await journal.update(stopped);
+      return stopped;
+    }
     return this.#interrupted(run, task.crash?.error ?? interrupt.signal.reason, cancelled, context);
   }
 

@@ -13,6 +13,7 @@ import {
   type queueCommands,
   type ReceivedMessage,
   recipeKey,
+  voterWaitMs,
 } from "@quorate/protocol";
 import { responseRefusal } from "../exactlyOnce.ts";
 import { growthOf, type Write, writePair } from "../kv.ts";
@@ -71,7 +72,7 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
   purgeMessages: (context, range) => changeAll(context, range, range.state, () => undefined),
 };
 
-const untried = { attempts: 0, crashes: 0, reason: "" } as const;
+const untried = { attempts: 0, crashes: 0, crashedStartMs: 0, reason: "" } as const;
 
 function touch(context: ApplyContext, name: ByteString, reason: ByteString = ""): void {
   context.queues ??= new Map();
@@ -130,9 +131,7 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
     deduplication,
     keyPosition: id,
     position: id,
-    attempts: 0,
-    crashes: 0,
-    reason: "",
+    ...untried,
     atMs: Math.max(atMs, context.timeMs),
     delivery: undefined,
     timer: undefined,
@@ -175,10 +174,19 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     if (message === undefined || isFull || refusal !== undefined)
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
     const { id, attempts, value, format } = message;
-    const delivery = { term: entryRevision(context), session, holder, maxAttempts, retentionMs, serial: 0 };
+    const delivery = {
+      term: entryRevision(context),
+      session,
+      holder,
+      maxAttempts,
+      retentionMs,
+      startedMs: context.timeMs,
+      serial: 0,
+    };
     const timer = timerOf(context, message, visibilityTimeoutMs);
     change(context, message, { ...message, state: "inFlight", attempts: attempts + 1, delivery, timer });
-    messages.push({ id, attempt: attempts + 1, value, format });
+    const hasCrashedRecently = voterWaitMs(message.crashes, context.timeMs - message.crashedStartMs) > 0;
+    messages.push({ id, attempt: attempts + 1, hasCrashedRecently, value, format });
   }
 }
 
@@ -254,7 +262,7 @@ export function* returnMessages(context: ApplyContext, session: number, reason: 
 function countCrash(context: ApplyContext, message: Message, reason: ByteString): void {
   const { name, id, delivery, timer } = message;
   invariant(delivery !== undefined && timer !== undefined, "a message in flight has a delivery and a timer");
-  const crashed = { ...message, crashes: message.crashes + 1, reason };
+  const crashed = { ...message, crashes: message.crashes + 1, crashedStartMs: delivery.startedMs, reason };
   touch(context, name, reason);
   if (crashed.crashes >= maxCrashes) change(context, message, dead(context, crashed, delivery));
   else

@@ -523,6 +523,7 @@ const messages = section({
     position: positive,
     attempts: integer(0, maxStartRevision),
     crashes: integer(0, maxStartRevision),
+    crashedStartMs: nonNegative,
     reason: reasonField,
     atMs: nonNegative,
     delivery: orUndefined(
@@ -532,6 +533,7 @@ const messages = section({
         holder: holderField,
         maxAttempts: positive,
         retentionMs: keyTtlField,
+        startedMs: nonNegative,
         serial: nonNegative,
       }),
     ),

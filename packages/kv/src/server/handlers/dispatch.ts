@@ -3,6 +3,7 @@
 import { type Cancel, type Clock, type Logger, type QuorateError, release, unreachable } from "@quorate/base";
 import type {
   CommandResult,
+  JobState,
   LeaseRequest,
   MachineQuery,
   QueueRequest,
@@ -52,6 +53,7 @@ export interface HandlerOptions extends WriteOptions {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
+  readonly jobState?: (() => JobState) | undefined;
   readonly listAlarms: (guard: RequestContext["guard"]) => Steps<ResponseBody>;
 }
 
@@ -318,7 +320,7 @@ function isLocalRead(body: UnaryRequest): boolean {
   return body.kind === "awaitLease" || ("consistency" in body && body.consistency === "local");
 }
 
-export interface ReportSources {
+export interface ReportSources extends Pick<HandlerOptions, "jobState"> {
   readonly status: NodeStatus;
   readonly store: Pick<StoreState, "revision" | "version" | "supportedVersion">;
   /** Warnings from the store, in addition to those from Raft. */
@@ -345,6 +347,7 @@ export function statusReport(sources: ReportSources): ReportedStatus {
     lastIndex: status.lastIndex,
     revision: store.revision,
     recovering: status.recoveryTarget !== undefined,
+    jobs: sources.jobState?.() ?? "none",
     notReadyReason: status.notReadyReason ?? "",
     members: reportedMembers(sources),
     warnings: [...status.warnings, ...sources.warnings],

@@ -1,0 +1,146 @@
+/**
+ * The client of an application that embeds a node. If that application stops or crashes, a voter goes with it, so its
+ * jobs and its `close()` take the quorum into account.
+ */
+
+import { AbortScope, type Clock, onAbort, sleep, within, withTimeout } from "@quorate/base";
+import type { Cluster, StopOptions } from "@quorate/client";
+import {
+  abandonAfterMs,
+  type ClientCluster,
+  type ClusterOptions,
+  type ClusterPorts,
+  createCluster,
+  defaultCloseTimeoutMs,
+} from "@quorate/client/internal";
+import type { JobState } from "@quorate/protocol";
+import { hasQuorum, type MemberId, type NodeStatus } from "@quorate/raft";
+import { type CloseOptions, checkNodeOptions } from "./options.ts";
+
+/** The embedded node, which may run in another thread or process. */
+export interface OwnNode {
+  readonly address: string;
+  status(): NodeStatus;
+  setJobState(state: JobState): void;
+  /** Stops the client, and then the node. */
+  close(leave: boolean): Promise<void>;
+}
+
+/** What the other members have reported. */
+interface OtherMembers {
+  /** True if the other voters that are ready and not stopping form a quorum. */
+  readonly haveQuorum: boolean;
+  readonly isVoterMissing: boolean;
+  readonly jobs: readonly JobState[];
+}
+
+const statusTimeoutMs = 1_000;
+const drainPollMs = 50;
+/** Replicas that are stopped together get their signals within this time. */
+const signalSkewMs = 1_000;
+
+export class EmbeddedClient {
+  readonly cluster: ClientCluster;
+  readonly #clock: Clock;
+  readonly #node: OwnNode;
+  #fetching: Promise<OtherMembers> | undefined;
+  /** Exists from the first `close()`. Ends when the node no longer stays for other members. */
+  #staying: AbortScope | undefined;
+
+  constructor(ports: ClusterPorts, options: ClusterOptions, node: OwnNode) {
+    this.#clock = ports.clock;
+    this.#node = node;
+    const embedded = { onJobState: node.setJobState, isQuorumAtRisk: () => this.#isQuorumAtRisk() };
+    this.cluster = createCluster({ ...ports, node: embedded }, options);
+  }
+
+  /** Returns the methods that the application gets. */
+  publicMethods(): Cluster {
+    const { stop, drain, requestJoin, raw, ...methods } = this.cluster;
+    return {
+      ...methods,
+      close: (options) => this.#close(options),
+      [Symbol.asyncDispose]: () => this.#close({}),
+    };
+  }
+
+  /** The jobs drain first, here and on the other members, because they may need the node to record their results. */
+  async #close(given: CloseOptions | undefined): Promise<void> {
+    // If `close` is used as a signal handler, its argument is the name of the signal.
+    const options = checkNodeOptions<CloseOptions>(
+      "cluster.close",
+      typeof given === "string" ? {} : (given ?? {}),
+    );
+    const startMs = this.#clock.nowMs();
+    const staying = this.#limitStay(options);
+    const draining = this.cluster.drain(options);
+    if (draining !== undefined) await draining;
+    if (this.#node.status().peers.some(({ connected }) => connected)) await this.#stay(staying, startMs);
+    staying.abort();
+    await this.#node.close(options.leave === true);
+  }
+
+  /** The limit is that of this replica's own drain. The default must not shorten the limit of an earlier call. */
+  #limitStay({
+    signal,
+    timeoutMs = this.#staying ? Infinity : defaultCloseTimeoutMs,
+  }: StopOptions): AbortScope {
+    this.#staying ??= new AbortScope();
+    const staying = this.#staying;
+    const endAfter = (ms: number): void =>
+      void staying.onEnd(this.#clock.after(ms + abandonAfterMs, () => staying.abort()));
+    if (timeoutMs < Infinity) endAfter(timeoutMs);
+    if (signal?.aborted) endAfter(0);
+    staying.onEnd(onAbort(signal, () => endAfter(0)));
+    return staying;
+  }
+
+  async #stay(staying: AbortScope, startMs: number): Promise<void> {
+    if (staying.ended) return;
+    // After this response, the others see that this node is closing. Two voters can thus not both count on the other.
+    await withTimeout(
+      this.#clock,
+      statusTimeoutMs,
+      this.cluster.raw.status(this.#node.address),
+      staying.signal,
+    );
+    while (!staying.ended) {
+      const others = await within(this.#fetchOthers(), staying);
+      if (others === undefined || others.haveQuorum) return;
+      const maySoonDrain = others.jobs.includes("running") && this.#clock.nowMs() - startMs < signalSkewMs;
+      if (!others.jobs.includes("draining") && !maySoonDrain) return;
+      await sleep(this.#clock, drainPollMs, staying);
+    }
+  }
+
+  async #isQuorumAtRisk(): Promise<boolean> {
+    if (this.#node.status().membership !== "voter") return false;
+    this.#fetching ??= this.#fetchOthers().finally(() => {
+      this.#fetching = undefined;
+    });
+    const { haveQuorum, isVoterMissing } = await this.#fetching;
+    return isVoterMissing && !haveQuorum;
+  }
+
+  /** Asks each member itself, because work can move before this node has noticed that the member is gone. */
+  async #fetchOthers(): Promise<OtherMembers> {
+    const { member: self, peers, configuration } = this.#node.status();
+    const available = new Set<MemberId>();
+    const jobs: JobState[] = [];
+    const fetches = peers
+      .filter(({ connected }) => connected)
+      .map(async ({ member, address }) => {
+        const status = await withTimeout(this.#clock, statusTimeoutMs, this.cluster.raw.status(address));
+        if (status === undefined) return;
+        jobs.push(status.jobs);
+        const isStopping = status.jobs === "draining" || status.jobs === "closed";
+        if (status.notReadyReason === "" && !isStopping) available.add(member);
+      });
+    await Promise.all(fetches);
+    return {
+      haveQuorum: configuration === undefined || hasQuorum(configuration, (id) => available.has(id)),
+      isVoterMissing: configuration?.voters.some(({ id }) => id !== self && !available.has(id)) ?? false,
+      jobs,
+    };
+  }
+}
