@@ -16,15 +16,15 @@ async function all(watch: AsyncIterable<{ readonly state: string }>, seen: strin
 }
 
 describe("lease.watch()", () => {
-  it("rejects with CLOSED if the client is closed before or during the watch", async () => {
+  it("ends if the client closes, and rejects with CLOSED if the client was already closed", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     const seen: string[] = [];
-    const ended = errorFrom(all(cluster.lease.watch("x"), seen));
+    const ended = all(cluster.lease.watch("x"), seen);
     await settle();
     expect(seen).toEqual(["free"]);
     await cluster.close();
-    expect(await ended).toMatchObject({ code: "CLOSED" });
+    expect(await ended).toEqual(["free"]);
     expect(await errorFrom(all(cluster.lease.watch("x")))).toMatchObject({ code: "CLOSED" });
   });
 

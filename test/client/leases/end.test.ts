@@ -39,12 +39,11 @@ describe("a lease that has ended", () => {
         await untilLost(lease);
         return "done";
       });
-      const refused = expect(leading).rejects.toMatchObject({ code: "CLOSED" });
       await world.sleep(500);
       await a.close();
       await held.release();
       expect(() => held.check()).toThrow(expect.objectContaining({ reason: "closed" }));
       expect(held.signal.reason).toMatchObject({ reason: "closed" });
-      await refused;
+      expect(await leading).toBeUndefined();
     }));
 });

@@ -85,46 +85,29 @@ describe("election.lead()", () => {
       expect(await a.election("x").candidates()).toEqual([]);
     }));
 
-  it("rejects with CLOSED immediately while it campaigns, or after the work settles while it leads", () =>
+  it("resolves without a result after close(), whether it campaigns or leads", () =>
     withLeases({ seed: 53 }, async ({ world, a, b }) => {
-      let settle: (gives: string) => void = () => {};
-      const work = (): Promise<string> =>
-        new Promise((resolve) => {
-          settle = resolve;
-        });
-      let isOver = false;
-      const leading = a
-        .election("x", fast)
-        .lead(work)
-        .finally(() => {
-          isOver = true;
-        });
-      const refused = expect(leading).rejects.toMatchObject({
-        code: "CLOSED",
-        cause: { reason: "closed" },
-      });
-      await world.sleep(500);
-      const waiting = b.election("x", fast).lead(work);
-      const rejected = expect(waiting).rejects.toMatchObject({ code: "CLOSED" });
+      const calls = [a, b].map((cluster) =>
+        cluster.election("x", fast).lead((lease) => untilLost(lease).then(() => "cut short")),
+      );
       await world.sleep(500);
       await Promise.all([b.close(), a.close()]);
-      await rejected;
-      await world.sleep(500);
-      expect(isOver).toBe(false);
-      settle("finished after close");
-      await refused;
+      expect(await Promise.all(calls)).toEqual([undefined, undefined]);
     }));
 
-  it("rejects with the work's error even if the client was closed", () =>
+  it("passes the work's error to onError if the client was closed", () =>
     withLeases({ seed: 54 }, async ({ world, a }) => {
-      const leading = a.election("x", fast).lead(async (lease) => {
-        await untilLost(lease);
-        throw new Error("no money");
-      });
-      const failed = expect(leading).rejects.toThrow("no money");
+      const errors: string[] = [];
+      const leading = a.election("x", fast).lead(
+        async (lease) => {
+          await untilLost(lease);
+          throw new Error("no money");
+        },
+        { onError: (error) => errors.push(String(error)) },
+      );
       await world.sleep(500);
-      await a.close();
-      await failed;
+      await Promise.all([a.close(), leading]);
+      expect(errors).toEqual(["Error: no money"]);
     }));
 
   it("is visible to a watch, which resumes after a partition", () =>

@@ -197,7 +197,7 @@ describe("shards", () => {
         expect.stringContaining("is still running"),
         expect.stringContaining("did not stop in time"),
       ]);
-      await Promise.all([expect(b.done).rejects.toMatchObject({ code: "CLOSED" }), b.cluster.close()]);
+      await Promise.all([b.done, b.cluster.close()]);
     }));
 
   it("reject a checkpoint from an owner that does not know of its loss", () =>

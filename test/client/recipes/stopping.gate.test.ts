@@ -1,6 +1,8 @@
 /** The rules for jobs where a stop, a failure and other work coincide. */
+import { whenAborted } from "@quorate/base";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { metWithin, within } from "../../harness/simulated/stage.ts";
 
 const test = (title: string, script: (world: VirtualWorld) => Promise<void>) =>
   it(title, () => virtualCluster({ nodes: 1, seed: 1, withinMs: 200_000 }, script));
@@ -17,15 +19,94 @@ test("records a run that finishes after a stall during close()", async (world) =
   expect(await world.connect("b").schedule("job").history()).toMatchObject([{ status: "completed" }]);
 });
 
-test("releases all leases before lead() rejects with CLOSED", async (world) => {
+test("releases all leases before lead() resolves", async (world) => {
   const cluster = world.connect("a");
   await cluster.lease.acquire("lock");
   await world.connect("b").lease.acquire("job");
   const leading = cluster.election("job").lead(() => {});
   void cluster.close();
-  await expect(leading).rejects.toMatchObject({ code: "CLOSED" });
+  expect(await leading).toBeUndefined();
   world.crash("a");
   expect(await world.connect("c").lease.tryAcquire("lock")).toBeDefined();
+});
+
+test("resolves every long-running call after close(), and rejects later ones", async (world) => {
+  const cluster = world.connect("a");
+  const consume = async (items: AsyncIterable<unknown>) => {
+    for await (const _ of items);
+  };
+  const starts = [
+    () => cluster.election("returns").lead(({ signal }) => whenAborted(signal)),
+    () => cluster.election("throws").lead(({ signal }) => whenAborted(signal).then(fail), { onError }),
+    () => cluster.election("hangs").lead(() => new Promise(() => {}), { onError }),
+    () => cluster.shards("set", { keys: ["a"] }).run(({ signal }) => whenAborted(signal)),
+    async () => consume(cluster.kv.watch({ prefix: "" })),
+    () => consume(cluster.lease.watch("returns")),
+    () => consume(cluster.election("returns").watch()),
+    () => consume(cluster.group("group").watch()),
+  ];
+  const running = Promise.all(starts.map((start) => start()));
+  await world.sleep(1_000);
+  await cluster.close();
+  expect(await within(world, 1, running)).toEqual(starts.map(() => undefined));
+  for (const start of starts) await expect(start()).rejects.toMatchObject({ code: "CLOSED" });
+});
+
+test("rejects the wait for a triggered run with CLOSED", async (world) => {
+  world.connect("a").schedule("job", "@yearly", () => world.sleep(60_000));
+  await world.sleep(1_000);
+  const cluster = world.connect("b");
+  const waiting = cluster.schedule("job").trigger({ wait: true });
+  await world.sleep(1_000);
+  void cluster.close();
+  await expect(waiting).rejects.toMatchObject({ code: "CLOSED" });
+});
+
+test("resumes work that throws during a drain, and reports its error", async (world) => {
+  const errors: unknown[] = [];
+  const start = (name: string, work: () => unknown) => {
+    const cluster = world.connect(name);
+    const options = { onError: (error: unknown) => errors.push(String(error)) };
+    const queue = cluster.queue("mail", { maxAttempts: 1 });
+    queue.process(work, options);
+    return { cluster, queue, schedule: cluster.schedule("job", "@yearly", work, options) };
+  };
+  const first = start("a", () => world.sleep(2_000).then(fail));
+  await Promise.all([first.queue.send(1), first.schedule.trigger(), world.sleep(1_000)]);
+  await first.cluster.close();
+  let resumed = 0;
+  const { schedule } = start("b", () => void resumed++);
+  await world.sleep(500);
+  expect([resumed, errors]).toEqual([2, ["Error: down", "Error: down"]]);
+  expect(await schedule.history()).toMatchObject([{ status: "completed", failures: 0, crashes: 0 }]);
+});
+
+for (const [when, work, fromMs, toMs] of [
+  ["at once if its work has stopped", (signal: AbortSignal) => whenAborted(signal), 0, 2_000],
+  ["only after the expiry if its work still runs", () => new Promise(() => {}), 10_000, 20_000],
+] as const)
+  test(`replaces a leader that lost its lease in an outage ${when}`, async (world) => {
+    let terms = 0;
+    const election = world.connect("a").election("job");
+    void election.lead(({ signal }) => ++terms === 1 && work(signal), { onError });
+    await world.until(() => terms === 1);
+    world.crash("n1");
+    await world.sleep(25_000);
+    world.start("n1");
+    await world.sleep(fromMs);
+    expect(terms).toBe(1);
+    await metWithin(world, toMs - fromMs, () => terms === 2);
+  });
+
+test("keeps the lock delay of a lost lease that its holder releases", async (world) => {
+  const options = { ttlMs: 60_000, renewDeadlineMs: 2_000, lockDelayMs: 5_000 };
+  const lease = await world.connect("a").lease.acquire("lock", options);
+  world.pause("n1", 3_000);
+  await whenAborted(lease.signal);
+  await lease.release();
+  const startMs = world.nowMs;
+  await within(world, 10_000, world.connect("b").lease.acquire("lock"));
+  expect(world.nowMs - startMs).toBeGreaterThan(5_000);
 });
 
 test("abandons a leader's work that ignores the signal of lead()", async (world) => {

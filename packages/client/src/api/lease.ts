@@ -157,8 +157,8 @@ export interface Lease extends AsyncDisposable {
   /** The shared lease that `downgrade()` returned, if any. */
   readonly downgraded: Lease | undefined;
   /**
-   * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call.
-   * Idempotent.
+   * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call. If the lease
+   * is already lost, frees it in the background, so that the next holder need not wait for its expiry. Idempotent.
    */
   release(options?: RequestOptions): Promise<void>;
 }

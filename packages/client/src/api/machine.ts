@@ -86,7 +86,7 @@ export interface ReplicatedMachine<Command, Result, Queries> {
   /**
    * Yields the current result of a query, and then each result whose JSON differs from the previous one. Every result
    * is read linearizably, so it is never older than the previous one. Nothing is buffered: if commands are applied
-   * faster than the consumer reads, intermediate results are skipped. The iteration ends if `signal` aborts.
+   * faster than the consumer reads, intermediate results are skipped. `signal` and `cluster.close()` end the loop.
    *
    * The first step rejects as `query` does. After that, the watch outlasts leader changes and outages.
    * It rejects with `STATE_MACHINE_FAILED` if the query fails, and with `CLUSTER_CHANGED`, `PERMISSION_DENIED`,

@@ -9,7 +9,7 @@ import type { Runtime } from "../../../../packages/sim/src/runtime/runtime.ts";
 export const name = "subject";
 export const replicaNames: readonly string[] = ["a", "b", "c"];
 
-export type WorkFault = "throw" | "crash" | "hang" | "block" | "ignoreSignal" | "deploy";
+export type WorkFault = "throw" | "crash" | "hang" | "block" | "ignoreSignal" | "deploy" | "restartAll";
 
 /** Longer than the default leases and deliveries. */
 const stuckMs = 40_000;
@@ -121,7 +121,8 @@ export class Replica {
   constructor(application: Application, cluster: Cluster) {
     this.#application = application;
     this.cluster = cluster;
-    this.name = this.#runtime.name;
+    // A replica that embeds a node has the name of that node.
+    this.name = this.#runtime.name.replace(/^n(\d)$/, (_, number) => replicaNames[number - 1]!);
     this.id = `${this.name}.${++application.starts}`;
     const healthCheck = { check: () => this.#stuck === 0, intervalMs: 2_000 };
     this.guard = application.detectsHangs ? { healthCheck } : {};
@@ -169,6 +170,11 @@ export class Replica {
     if (fault === "throw") throw new Error("Simulated failure of the work.");
     if (fault === "crash") process.exit(1);
     if (fault === "deploy") void this.#shutDown();
+    if (fault === "restartAll") {
+      for (const each of this.#application.replicas.values()) each.#terminateAfter(Math.random() * 500);
+      // The work succeeds within the drain.
+      return sleep(2_000, false);
+    }
     if (fault === "block") {
       const { process: own, run } = this.#runtime;
       own.pause();
@@ -193,6 +199,11 @@ export class Replica {
     }
     if (wasFaulted) throw new Error("The work took too long.");
     application.progress(unit);
+  }
+
+  #terminateAfter(delayMs: number): void {
+    const runtime = this.#runtime;
+    runtime.process.clock.after(delayMs, () => runtime.dispatch(() => void this.#shutDown()));
   }
 
   async #readHealth(): Promise<void> {

@@ -51,6 +51,12 @@ function service(create: Create, initial: Partial<Application>, script?: Script)
   };
 }
 
+/** Runs the same scenario on three replicas that embed the nodes. */
+export function embedded({ replay, ...options }: Options): Options {
+  const renamed = replay === undefined ? {} : { replay: replay.replaceAll(":a:", ":n1:") };
+  return { ...options, ...renamed, embedded: true, nodes: 3, heartbeatMs: 250 };
+}
+
 export function randomFaults(create: Create): Options {
   const faults = ["throw", "throw", "crash", "hang", "block", "ignoreSignal", "deploy"] as const;
   const faultOf = () => (Math.random() < 0.1 ? pick(faults) : undefined);
@@ -78,6 +84,7 @@ export function* lastingFaults(
     run(async () => {}, stuck, `${noQuorum}/deploy:1:a:11000`),
   ];
   yield ["an outage of its dependency", run((each) => outage(each, isEndless ? 15 * minuteMs : 0))];
+  yield ["restarts of all replicas", run((each) => restartsAll(each, isJob && !isEndless))];
   if (!isJob) return;
   for (const fault of ["throw", "crash", "hang", "ignoreSignal"] as const) {
     const detectsHangs = fault === "hang" || fault === "ignoreSignal";
@@ -88,6 +95,7 @@ export function* lastingFaults(
   yield ["many deploys during one unit", run(deploys)];
   if (recipe === "shards" || recipe === "queue") yield ["failing neighbours", run(neighbours)];
   if (recipe === "queue") yield ["a burst of failing messages", run(burst)];
+  if (recipe === "queue") yield ["a backlog with workers that fail everything", run(brokenWorkers)];
 }
 
 async function outage(application: Application, forMs: number): Promise<void> {
@@ -126,7 +134,7 @@ async function poison(application: Application, fault: WorkFault, times = Infini
 async function fails(application: Application, fault: WorkFault): Promise<void> {
   const unit = await poison(application, fault);
   const { faults } = application.unit(unit);
-  await application.eventually("work ends or fails", maxCrashes * maxCrashDelayMs, async () => {
+  await application.eventually("work ends or fails", maxCrashes * (minuteMs + maxCrashDelayMs), async () => {
     application.require(faults.length <= maxCrashes, "attempts are bounded", () => `${unit}: ${faults}`);
     return (faults.length === maxCrashes && (await application.recipe.failed?.())?.includes(unit)) || unit;
   });
@@ -135,7 +143,8 @@ async function fails(application: Application, fault: WorkFault): Promise<void> 
 async function backsOff(application: Application, fault: WorkFault): Promise<void> {
   const { faults } = application.unit(await poison(application, fault));
   await sleep(5 * minuteMs);
-  application.require(faults.length < 10, "attempts are bounded", () => `${faults}`);
+  // The delays grow for five crashes, and then average half of their limit.
+  application.require(faults.length <= 6 + (5 * minuteMs) / (maxCrashDelayMs / 2), "attempts are bounded", () => `${faults}`);
 }
 
 async function deploys(application: Application): Promise<void> {
@@ -143,6 +152,34 @@ async function deploys(application: Application): Promise<void> {
   const sinceMs = Date.now();
   const problem = async () => unit.doneMs > sinceMs || `${unit.faults}`;
   await application.eventually("a deploy uses up no attempt", 2 * minuteMs, problem);
+}
+
+/** `isRecorded`: the recipe lets work finish during a drain, and records its result. */
+async function restartsAll(application: Application, isRecorded: boolean): Promise<void> {
+  for (let round = 0; round < 3; round += 1) {
+    const { starts, replicas } = application;
+    let due: WorkFault | undefined = "restartAll";
+    application.faultOf = () => {
+      const fault = due;
+      due = undefined;
+      return fault;
+    };
+    const problem = async () => application.starts >= starts + replicas.size || "no restart";
+    await application.eventually("close() is bounded", 30_000, problem);
+    await progresses(application, "work resumes soon after a restart", 12_000);
+  }
+  for (const [unit, { attempts }] of application.units)
+    application.require(!isRecorded || attempts.length <= 1, "finished work is not repeated", () => unit);
+}
+
+/** Only one worker is healthy. It needs about 5 s for the backlog. */
+async function brokenWorkers(application: Application): Promise<void> {
+  const [healthy] = application.replicas.keys();
+  const bodies = Array.from({ length: 50 }, (_, at) => `backlog${at}`);
+  application.faultOf = (replica) => (replica.name === healthy ? undefined : "throw");
+  await Promise.all(bodies.map((body) => application.observer.queue(name).send(body)));
+  const problem = async () => bodies.filter((body) => application.unit(body).doneMs < 0).join() || true;
+  await application.eventually("failing work moves to another replica", 15_000, problem);
 }
 
 /** Most units always throw. The others must keep their pace. */
@@ -203,7 +240,7 @@ async function recovers(application: Application): Promise<void> {
     return count === replicas.size || `found ${count}`;
   });
   await recipe.check?.();
-  const isInnocent = (unit: string) => application.unit(unit).faults.every((fault) => fault === "deploy");
+  const isInnocent = (unit: string) => application.unit(unit).faults.every((fault) => fault === "deploy" || fault === "restartAll");
   const innocent = (await recipe.failed?.())?.filter(isInnocent) ?? [];
   application.require(innocent.length === 0, "good work does not fail", () => `${innocent}`);
   await application.eventually("problems are cleared", minuteMs, async () => {

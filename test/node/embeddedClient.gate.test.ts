@@ -1,0 +1,109 @@
+/** Jobs on replicas that embed the nodes, so that a replica that stops or crashes takes a voter with it. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Cluster, StopOptions } from "@quorate/client";
+import type { VirtualWorld } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { metWithin, onStage } from "../harness/simulated/stage.ts";
+
+const quiet = { onError() {} };
+type Job = (cluster: Cluster, work: () => Promise<unknown>) => unknown;
+
+const jobs = {
+  leader: (cluster, work) => cluster.election("job").lead(work, quiet),
+  shard: (cluster, work) => cluster.shards("job").run(work, quiet),
+  run: (cluster, work) => cluster.schedule("job", "@yearly", work, quiet),
+  message: (cluster, work) => cluster.queue("job").process(work, quiet),
+} satisfies Record<string, Job>;
+
+/** Runs `script` once an attempt has started. `starts` lists the replica of each attempt. All share one host. */
+function withJob(
+  kind: keyof typeof jobs,
+  workMs: number,
+  script: (world: VirtualWorld, starts: readonly string[]) => Promise<void>,
+): Promise<void> {
+  return onStage({ withinMs: 200_000 }, async (world, stage) => {
+    const starts: string[] = [];
+    for (const name of world.nodes)
+      world.process(name, async ({ cluster }) => {
+        stage.world.network.lifelines.open(stage.cluster.host(name).process!, world.nodes);
+        await jobs[kind](cluster, () => sleep(workMs, starts.push(name)));
+      });
+    await world.sleep(1_000);
+    const producer = world.connect("producer");
+    if (kind === "shard") await producer.shards("job").setKeys(["a"]);
+    if (kind === "run") await producer.schedule("job").trigger();
+    if (kind === "message") await producer.queue("job").send(1);
+    await world.until(() => starts.length === 1);
+    await script(world, starts);
+  });
+}
+
+describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies with its voter", (kind) => {
+  it("waits until the voter is back", () =>
+    withJob(kind, 60_000, async (world, starts) => {
+      world.crash(starts[0]!);
+      await world.sleep(5_000);
+      expect(starts).toHaveLength(1);
+      world.start(starts[0]!);
+      await metWithin(world, 2_000, () => starts.length === 2);
+    }));
+
+  it("waits at most 10 s from its start", () =>
+    withJob(kind, 60_000, async (world, starts) => {
+      await world.sleep(4_000);
+      world.crash(starts[0]!);
+      await metWithin(world, 7_000, () => starts.length === 2);
+    }));
+
+  it("moves at once if it had worked for 10 s", () =>
+    withJob(kind, 60_000, async (world, starts) => {
+      await world.sleep(10_000);
+      world.crash(starts[0]!);
+      await metWithin(world, 1_000, () => starts.length === 2);
+    }));
+});
+
+it("delivers other messages while one waits for a voter", () =>
+  withJob("message", 60_000, async (world, starts) => {
+    world.crash(starts[0]!);
+    await world.sleep(1_000);
+    const queue = world.connect("producer").queue("job");
+    await Promise.all([queue.send(2), queue.send(3)]);
+    await metWithin(world, 200, () => starts.length === 3);
+    expect((await queue.peek("inFlight")).map(({ body }) => body)).toEqual([2, 3]);
+  }));
+
+describe("a closing voter", () => {
+  /** Returns how long the slowest `close()` took. */
+  async function close(world: VirtualWorld, names: readonly string[], options?: StopOptions): Promise<number> {
+    const startMs = world.nowMs;
+    await Promise.all(names.map((name) => world.node(name).close(options)));
+    return world.nowMs - startMs;
+  }
+  const idle = (world: VirtualWorld, starts: readonly string[]) => world.nodes.filter((name) => name !== starts[0]);
+
+  it.each([0, 800])("stays for a member that begins to drain %i ms later", (skewMs) =>
+    withJob("message", 3_000, async (world, starts) => {
+      await Promise.all([close(world, idle(world, starts)), world.sleep(skewMs).then(() => close(world, starts))]);
+      await world.until(() => world.nodes.every((name) => world.stateOf(name) === "down"));
+      for (const name of world.nodes) world.start(name);
+      const stats = await world.connect("producer").queue("job").stats();
+      expect(stats).toMatchObject({ ready: 0, delayed: 0, inFlight: 0, dead: 0 });
+    }),
+  );
+
+  it("stays no longer than its own limit", () =>
+    withJob("message", 60_000, async (world, starts) => {
+      void close(world, starts, { timeoutMs: Infinity });
+      const tookMs = await close(world, idle(world, starts), { timeoutMs: 1_000 });
+      expect(tookMs).toBeGreaterThanOrEqual(3_000);
+      expect(tookMs).toBeLessThan(4_500);
+    }));
+
+  it("does not stay if the others have a quorum, or do not drain", () =>
+    withJob("message", 60_000, async (world, starts) => {
+      const [first, second] = idle(world, starts);
+      expect(await close(world, [first!])).toBeLessThan(500);
+      expect(await close(world, [second!])).toBeLessThan(1_500);
+    }));
+});
