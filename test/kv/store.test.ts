@@ -229,7 +229,7 @@ describe("a watch", () => {
     const cluster = await singleNode();
     const next = cluster.kv.watch({ key: "k" }).next();
     await cluster.close();
-    expect(await errorFrom(next)).toMatchObject({ code: "CLOSED" });
+    expect(await next).toEqual({ done: true, value: undefined });
     expect(() => cluster.kv.watch({ key: "k" })).toThrow(QuorateError);
   });
 

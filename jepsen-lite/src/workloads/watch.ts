@@ -4,7 +4,7 @@
  * end with an error.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Watch } from "quorate";
+import type { KeyValueStore, Watch } from "quorate";
 import {
   eventsOf,
   groupBy,
@@ -228,9 +228,11 @@ export function watchWorkload<Client>(watchesOf: (client: Client) => Watches): W
   };
 }
 
-async function* deliveriesOf(stream: Watch): AsyncIterable<Delivery> {
+async function* deliveriesOf(kv: KeyValueStore, stream: Watch): AsyncIterable<Delivery> {
   for await (const event of stream)
     yield { revision: event.revision, value: event.kind === "put" ? (event.entry.value as number) : null };
+  // Only a closed client may end a watch without an error. This call then throws `CLOSED`.
+  await kv.watch({ prefix }).return();
 }
 
 export const watch: Workload = watchWorkload(({ kv }) => ({
@@ -242,6 +244,6 @@ export const watch: Workload = watchWorkload(({ kv }) => ({
       await stream.return();
       throw error;
     });
-    return { revision, deliveries: deliveriesOf(stream) };
+    return { revision, deliveries: deliveriesOf(kv, stream) };
   },
 }));

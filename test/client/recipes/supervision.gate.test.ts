@@ -27,7 +27,7 @@ function lead(world: VirtualWorld, name: string, work: (lease: Lease) => unknown
 
 describe("a leader's work", () => {
   it(
-    "that crashes its process backs off for at most five minutes, and uses up no attempts",
+    "that crashes its process backs off for at most 30 s, and uses up no attempts",
     inWorld(async (world) => {
       const starts: number[] = [];
       const errors: string[] = [];
@@ -45,8 +45,8 @@ describe("a leader's work", () => {
       }
       const gaps = starts.slice(1).map((ms, at) => ms - starts[at]!);
       expect(gaps[0]).toBeLessThan(4_000);
-      expect(Math.max(...gaps)).toBeGreaterThan(100_000);
-      expect(Math.max(...gaps)).toBeLessThan(301_000);
+      expect(Math.max(...gaps)).toBeGreaterThan(15_000);
+      expect(Math.max(...gaps)).toBeLessThan(31_000);
       expect(errors.at(-1)).toMatch(/waits \d+ s after \d+ crashes/);
       const admin = world.connect("admin");
       expect(await stored(admin, "attempts")).toMatchObject([{ crashes: 10, failures: 0 }]);
@@ -102,7 +102,7 @@ describe("a leader's work", () => {
       }
       await world.until(() => starts === 7);
       await a.cluster.close();
-      expect(await a.done).toBe("CLOSED");
+      expect(await a.done).toBeUndefined();
       expect(await stored(admin, "attempts")).toEqual([]);
     }),
   );
@@ -407,7 +407,7 @@ describe.each(["connect", "node"] as const)("closing a client from world.%s()", 
       const leading = cluster
         .election("job")
         .lead((lease) => untilHandover(lease).then(() => events.push("resign")));
-      leading.catch((error) => events.push(error.code));
+      void leading.then(() => events.push("closed"));
       await cluster.schedule("job", "@yearly", work).trigger();
       for (const body of [1, 2]) await admin.queue("q").send(body);
       cluster.queue("q").process(work);
@@ -415,7 +415,7 @@ describe.each(["connect", "node"] as const)("closing a client from world.%s()", 
       void cluster.close(options);
       void cluster.close();
       await world.sleep(workMs + 3_000);
-      expect(events).toEqual(["start", "start", "resign", "end", "end", "CLOSED"]);
+      expect(events).toEqual(["start", "start", "resign", "end", "end", "closed"]);
       expect((await admin.schedule("job").info())?.active).toHaveLength(left);
       expect(await admin.queue("q").stats()).toMatchObject({ ready: 1 + left, inFlight: 0 });
     });

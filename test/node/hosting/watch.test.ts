@@ -130,7 +130,7 @@ it("fails explicitly, and reveals nothing after a revocation", () =>
     await world.sleep(1_000);
     await admin.machine(totals).propose("poison");
     expect(await Promise.all(watchers.map(({ ended }) => ended))).toMatchObject(
-      ["PERMISSION_DENIED", "CLOSED", "STATE_MACHINE_FAILED"].map((code) => ({ code })),
+      [{ code: "PERMISSION_DENIED" }, undefined, { code: "STATE_MACHINE_FAILED" }],
     );
     expect(watchers.map(({ seen }) => seen)).toEqual([[0], [0], [0, 1]]);
     expect(() => admin.machine(totals).watch("missing" as "of", "a")).toThrow("has no query");

@@ -127,7 +127,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     const watch = machine.watch("size");
     expect((await watch.next()).value).toBe(0);
     expect(await Promise.all([watch.next(), machine.propose(undefined)])).toMatchObject([{ value: 1 }, 1]);
-    await Promise.all([expect(watch.next()).rejects.toMatchObject({ code: "CLOSED" }), cluster.close()]);
+    await Promise.all([expect(watch.next()).resolves.toMatchObject({ done: true }), cluster.close()]);
   });
 
   it("reports a crash during writes, and releases its directory and port", async () => {

@@ -23,6 +23,7 @@ type Script = (application: Application) => Promise<unknown>;
 type Options = ServiceOptions<Application>;
 
 const minuteMs = 60_000;
+const noQuorum = "/clusterCrash:30000:a:10000";
 
 /** `script` runs after the faults of `checkService` have ended. */
 function service(create: Create, initial: Partial<Application>, script?: Script): Options {
@@ -53,8 +54,10 @@ function service(create: Create, initial: Partial<Application>, script?: Script)
 
 /** Runs the same scenario on three replicas that embed the nodes. */
 export function embedded({ replay, ...options }: Options): Options {
-  const renamed = replay === undefined ? {} : { replay: replay.replaceAll(":a:", ":n1:") };
-  return { ...options, ...renamed, embedded: true, nodes: 3, heartbeatMs: 250 };
+  // A crash of all nodes would leave no replica to observe the outage.
+  const partitions = "/partition:30000:n1:10000/partition:30000:n2:10000";
+  const faults = replay && { replay: replay.replace(noQuorum, partitions).replace(":a:", ":n1:") };
+  return { ...options, ...faults, embedded: true, nodes: 3, heartbeatMs: 250 };
 }
 
 export function randomFaults(create: Create): Options {
@@ -75,7 +78,6 @@ export function* lastingFaults(
     });
   const isEndless = recipe === "lead" || recipe === "shards";
   const isJob = isEndless || recipe === "schedule" || recipe === "queue";
-  const noQuorum = "/clusterCrash:30000:a:10000";
   if (isJob || recipe === "group" || recipe === "cache")
     yield ["a lost quorum", run((each) => isReported(each, "every"), {}, noQuorum)];
   const stuck = { faultOf: () => "ignoreSignal" as const };

@@ -307,6 +307,8 @@ export class StoreWorkload implements Workload {
               event.kind === "put" ? event.entry.value : deletionOf(event.key),
             );
         }
+        this.cluster.world.trace.note(watchChecker.client, "its watch ended with the client");
+        return;
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
         await watch.return();
