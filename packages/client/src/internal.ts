@@ -43,6 +43,6 @@ export { listAlarms, listQueues } from "./queueRequests.ts";
 export { listGroups } from "./recipes/group/group.ts";
 export { listSchedules } from "./recipes/schedule/control.ts";
 export { holdProcess } from "./rpc/context.ts";
-export { lifelineName, lifelinePath, processLifeline } from "./session/lifeline.ts";
+export { lifelineName, lifelinePath, lifelineServer, processLifeline } from "./session/lifeline.ts";
 export { onClose, processWide } from "./shared.ts";
 export { abandonAfterMs, defaultCloseTimeoutMs } from "./supervision/supervisor.ts";

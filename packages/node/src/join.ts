@@ -29,6 +29,7 @@ import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess, memoryLimitBytes, memoryWarnings } from "./isolation/tuning.ts";
 import type { Replica } from "./lifecycle.ts";
+import { createLifelineFile } from "./lifelineFiles.ts";
 import { openLifelines } from "./lifelines.ts";
 import {
   checkNodeOptions,
@@ -51,7 +52,26 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
   const resolved = resolveJoinOptions(options);
   // A custom network has its own addresses.
   const address = options.network === undefined ? resolved.node.listen : undefined;
-  return withClaim(resolved.dataDir, address, () => start(options, resolved));
+  const { dataDir } = resolved;
+  const cluster = await withClaim(dataDir, address, () => start(options, resolved));
+  if (dataDir !== undefined && options.failureDetector !== "ttl" && !isDedicatedProcess())
+    await addLifelineFile(cluster, resolve(dataDir), guardLogger(options.logger));
+  return cluster;
+}
+
+/**
+ * The file stays if the node fails, because the application is then likely to exit with open sessions. It is deleted
+ * before `close()` resolves, because some programs cannot copy a directory that contains a socket.
+ */
+async function addLifelineFile(cluster: NodeCluster, dataDir: string, logger: Logger): Promise<void> {
+  const path = await createLifelineFile(dataDir, logger);
+  if (path === undefined) return;
+  const deleted = cluster.node.closed
+    .then(() => rm(path, { force: true }))
+    .catch((err: unknown) => logger.debug({ err }, `Left ${path} in place.`));
+  const { close } = cluster;
+  cluster.close = (options) => close(options).then(() => deleted);
+  cluster[Symbol.asyncDispose] = () => cluster.close();
 }
 
 function start(options: JoinSettings, resolved: ResolvedJoin): Promise<NodeCluster> {

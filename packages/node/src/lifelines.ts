@@ -1,7 +1,8 @@
 /**
  * Connects a witness to the lifelines on its host. A file in the data directory lists those that the node has reached,
  * so that a node that died with its application can end the application's sessions after a restart. If the file is
- * missing, damaged or from another place, those sessions expire after their TTL.
+ * missing, damaged or from another place, those sessions expire after their TTL. The file also lists the tags of the
+ * processes whose lifeline files proved their end, because the node may crash again before it has reported them.
  */
 import { readFile, rm, stat, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
@@ -11,6 +12,7 @@ import { type Cancel, errorCode, errorText, type Logger } from "@quorate/base";
 import { lifelineName, lifelinePath } from "@quorate/client/internal";
 import type { Lifelines } from "@quorate/kv";
 import { descriptorLimit } from "@quorate/transport/internal";
+import { collectLifelineFiles, tagOf, tagPrefix } from "./lifelineFiles.ts";
 
 const maxConnections = 256;
 const maxRemembered = 2 * maxConnections;
@@ -37,7 +39,7 @@ class HostLifelines implements Lifelines {
   /** Resolves when the file is up to date. */
   saved: Promise<void> = Promise.resolve();
   readonly #logger: Logger;
-  /** The names of the lifelines, oldest first. */
+  /** The names and tags of the lifelines, oldest first. */
   readonly #reached: Set<string> = new Set();
   readonly #connected: Set<string> = new Set();
   #file: { readonly path: string; readonly scope: string } | undefined;
@@ -52,20 +54,29 @@ class HostLifelines implements Lifelines {
     try {
       this.#file = { path: resolve(dataDir, ".lifelines"), scope: await scopeOf(dataDir) };
       const [scope, ...names] = (await readFile(this.#file.path, "utf8")).split("\n", 1 + maxRemembered);
-      if (scope === this.#file.scope) for (const name of names) this.#reached.add(name);
+      for (const name of names)
+        if (scope === this.#file.scope || name.startsWith(tagPrefix)) this.#reached.add(name);
     } catch (error) {
       if (errorCode(error) !== "ENOENT") this.#failed(error);
     }
+    const ended = (tag: string): Promise<void> => {
+      this.#remember(tag);
+      return this.saved;
+    };
+    await collectLifelineFiles(dataDir, ended, this.#failed).catch(this.#failed);
   }
 
   wasReached(lifeline: string): boolean {
-    return this.#reached.has(lifelineName(lifeline));
+    return this.#reached.has(lifelineName(lifeline)) || this.#reached.has(tagOf(lifeline));
   }
 
   connect(lifeline: string, closed: (isAbsent: boolean) => void): Cancel {
     const name = lifelineName(lifeline);
     const path = lifelinePath(name);
-    const socket = connect(path, () => this.#remember(name)).unref();
+    const socket = connect(path, () => {
+      this.#connected.add(name);
+      this.#remember(name);
+    }).unref();
     let isAbsent = false;
     socket.on("data", () => socket.destroy());
     socket.on("error", (error) => {
@@ -83,7 +94,6 @@ class HostLifelines implements Lifelines {
   }
 
   #remember(name: string): void {
-    this.#connected.add(name);
     if (this.#reached.has(name)) return;
     this.#reached.add(name);
     for (const old of this.#reached)

@@ -1,5 +1,5 @@
-/** A session ends when its process is certainly dead, and in no other case. Another file covers namespaces. */
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
+/** A session ends when its process is certainly dead, and in no other case. Other files cover namespaces. */
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect as connectTcp, type Socket } from "node:net";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { freePortBlock } from "quorate/internal/freePorts";
@@ -92,6 +92,8 @@ describe("an application that embeds a node", () => {
     const dataDir = temporaryDirectory();
     const holder = await startHolder("job", { id: "a", dataDir, isolation, listen: "ws://127.0.0.1:0" });
     await recorded(dataDir);
+    // Within one network namespace, the witness must not depend on the lifeline file.
+    for (const name of readdirSync(dataDir)) if (name.startsWith(".lifeline-")) rmSync(`${dataDir}/${name}`);
     return { dataDir, holder };
   }
 

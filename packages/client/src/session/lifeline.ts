@@ -4,7 +4,7 @@
  */
 import { createHmac, randomBytes } from "node:crypto";
 import { readFileSync, readlinkSync } from "node:fs";
-import { createServer } from "node:net";
+import { createServer, type Server } from "node:net";
 import { hostname } from "node:os";
 import { isMainThread } from "node:worker_threads";
 import { errorText, type Logger } from "@quorate/base";
@@ -42,11 +42,8 @@ export function lifelinePath(name: string): string {
   return process.platform === "win32" ? `\\\\.\\pipe\\${name}` : `/tmp/${name}`;
 }
 
-/** Returns the id of the lifeline, which starts with the process id. Opens the lifeline on first use. */
-export function processLifeline(logger: Logger): string | undefined {
-  // The sockets of a worker thread close with the thread, while other threads may still do its work.
-  if (own !== undefined || !isMainThread || process.versions.bun || process.versions.deno) return own;
-  const lifeline = `${process.pid}-${randomBytes(16).toString("hex")}`;
+/** Returns a server for one address of the lifeline. */
+export function lifelineServer(logger: Logger): Server {
   const failed = (error: unknown): void =>
     logger.debug({ error: errorText(error) }, "The lifeline of this process had an error.");
   const server = createServer((socket) =>
@@ -56,12 +53,18 @@ export function processLifeline(logger: Logger): string | undefined {
       .unref(),
   );
   server.maxConnections = maxWitnesses;
+  return server.on("error", failed).unref();
+}
+
+/** Returns the id of the lifeline, which starts with the process id. Opens the lifeline on first use. */
+export function processLifeline(logger: Logger): string | undefined {
+  // The sockets of a worker thread close with the thread, while other threads may still do its work.
+  if (own !== undefined || !isMainThread || process.versions.bun || process.versions.deno) return own;
+  const lifeline = `${process.pid}-${randomBytes(16).toString("hex")}`;
+  const server = lifelineServer(logger);
   try {
     // Without `exclusive`, the primary process of `node:cluster` or PM2 would own the socket.
-    server
-      .on("error", failed)
-      .unref()
-      .listen({ path: lifelinePath(lifelineName(lifeline)), exclusive: true });
+    server.listen({ path: lifelinePath(lifelineName(lifeline)), exclusive: true });
   } catch (error) {
     const message = "This process has no lifeline, so if it dies, its sessions last until they expire.";
     if (!hasWarned) logger.warn({ error: errorText(error) }, message);

@@ -18,7 +18,7 @@ export interface Lifelines {
   readonly capacity: number;
   /** Holds a connection until it closes or fails. `isAbsent` is true only if no such lifeline exists on this host. */
   connect(lifeline: string, closed: (isAbsent: boolean) => void): Cancel;
-  /** Returns true if this node has connected to the lifeline, even before a restart on the same host. */
+  /** Returns true if this node has reached the lifeline on this host, even before a restart, or knows of its end. */
   wasReached(lifeline: string): boolean;
 }
 
