@@ -301,7 +301,7 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [10, /format 10; this version reads up to format 9/],
+    [11, /format 11; this version reads up to format 10/],
     [1, /written by a pre-release build/],
     [8, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {

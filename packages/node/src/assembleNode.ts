@@ -165,7 +165,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     return assemble(ports, options, {
       joins,
       acceptor,
-      application: { jobState: "none" },
+      application: {},
       address,
       loopback,
       listeners: listener ? [local, listener] : [local],
@@ -222,7 +222,7 @@ async function joinThroughSeeds(
 interface Endpoints {
   readonly joins: string | undefined;
   readonly acceptor: Acceptor;
-  readonly application: { jobState: JobState };
+  readonly application: { jobState?: JobState };
   readonly address: string;
   readonly loopback: Network;
   readonly listeners: readonly Listener[];

@@ -132,7 +132,7 @@ export class EmbeddedClient {
       .map(async ({ member, address }) => {
         const status = await withTimeout(this.#clock, statusTimeoutMs, this.cluster.raw.status(address));
         if (status === undefined) return;
-        jobs.push(status.jobs);
+        jobs.push(status.jobs ?? "none");
         const isStopping = status.jobs === "draining" || status.jobs === "closed";
         if (status.notReadyReason === "" && !isStopping) available.add(member);
       });

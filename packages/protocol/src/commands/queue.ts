@@ -4,6 +4,7 @@ import {
   boolean,
   byteArray,
   byteString,
+  flag,
   integer,
   listOf,
   nonNegative,
@@ -120,9 +121,9 @@ export const queueCommands = {
 const receivedMessage = struct({
   id: positive,
   attempt: positive,
-  /** See `voterWaitMs`. */
-  hasCrashedRecently: boolean,
   ...bodyFields,
+  /** See `voterWaitMs`. */
+  hasCrashedRecently: flag,
 });
 export type ReceivedMessage = ValueOf<typeof receivedMessage>;
 

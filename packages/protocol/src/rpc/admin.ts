@@ -6,6 +6,7 @@ import {
   listOf,
   nonNegative,
   oneOf,
+  optional,
   positive,
   struct,
   text,
@@ -105,7 +106,6 @@ export const reportedStatus = struct({
   lastIndex: nonNegative,
   revision: nonNegative,
   recovering: boolean,
-  jobs: jobState,
   /** Empty if the node is ready. */
   notReadyReason: truncatedText(maxMessageChars),
   members: truncatedList(reportedMember, maxReportedMembers),
@@ -115,6 +115,8 @@ export const reportedStatus = struct({
   supportedVersion: positive,
   /** The cluster version, as far as the node has applied the log. */
   version: positive,
+  /** Absent until the application starts a job or closes. */
+  jobs: optional(jobState),
 });
 
 /** A node's local view of itself and the cluster. */

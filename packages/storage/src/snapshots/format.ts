@@ -24,7 +24,7 @@ import {
 import { decodeChecked, encodeChecked, equalBytes, getUint32, putUint32 } from "../bytes.ts";
 import { assertFormat, isCount, isMembership, type Membership, magic, parseJson } from "../stateRecord.ts";
 
-export const snapshotFormat = 9;
+export const snapshotFormat = 10;
 
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");

@@ -53,7 +53,7 @@ export interface HandlerOptions extends WriteOptions {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
-  readonly jobState?: (() => JobState) | undefined;
+  readonly jobState?: (() => JobState | undefined) | undefined;
   readonly listAlarms: (guard: RequestContext["guard"]) => Steps<ResponseBody>;
 }
 
@@ -347,7 +347,7 @@ export function statusReport(sources: ReportSources): ReportedStatus {
     lastIndex: status.lastIndex,
     revision: store.revision,
     recovering: status.recoveryTarget !== undefined,
-    jobs: sources.jobState?.() ?? "none",
+    jobs: sources.jobState?.(),
     notReadyReason: status.notReadyReason ?? "",
     members: reportedMembers(sources),
     warnings: [...status.warnings, ...sources.warnings],
