@@ -147,6 +147,8 @@ export const maxMessageKeyBytes = 1_024;
 /** Maximum size of the reason why a delivery failed. The client truncates a longer one. */
 export const maxReasonBytes = 256;
 export const maxReceiveMessages = 128;
+/** A message remembers this many of the sessions that have failed it. */
+export const maxFailedWorkers = 16;
 
 /** The longest delay that Node.js timers support. */
 export const maxRequestTimeoutMs = 2_147_483_647;

@@ -206,13 +206,13 @@ scenario(
     await world.sleep(100);
     const idle = world
       .connect("idle")
-      .queue("q")
+      .queue("q", { maxAttempts: 1 })
       .process(({ body, attempt }) => body === attempt && broken(), { onError });
     await world.sleep(2_000);
     expect(await queue.stats()).toMatchObject({
       workers: 2,
       oldestReadyAgeMs: 0,
-      ackedPerMinute: 20,
+      ackedPerMinute: 19,
       lastError: "Error: No disk.",
     });
     await world.sleep(150_000);
@@ -268,7 +268,7 @@ scenario("rejects invalid arguments at the call", async ({ cluster }) => {
 });
 
 itUnderFaults(
-  "workers finish every message, in the order of its key",
+  "workers finish every message, in the order of its key, although one fails everything",
   async ({ world, random, observer, progress }) => {
     const options = { visibilityTimeoutMs: 1_000, maxAttempts: Number.POSITIVE_INFINITY };
     const queue = observer.queue<number>("q", options);
@@ -278,8 +278,9 @@ itUnderFaults(
     for (let body = 0; body < 150; body += 1) await send(body);
     world.always("no message is skipped or overtaken", () => violations.length === 0);
     return {
-      async client({ cluster, signal, sleep }) {
+      async client({ name, cluster, signal, sleep }) {
         const handler = async (message: QueueMessage<number>): Promise<void> => {
+          if (name === "c4") broken();
           await sleep(random.happens(0.03) ? 1_500 : 200);
           if (random.happens(0.1)) broken();
           message.check();
@@ -294,6 +295,7 @@ itUnderFaults(
       settle: () => world.until(() => finished.every((position) => position === 49)),
     };
   },
+  { clients: 4 },
 );
 
 scenario(

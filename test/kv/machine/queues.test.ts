@@ -8,6 +8,7 @@ import {
   encodeProposal,
   type MessageState,
   maxCrashes,
+  maxFailedWorkers,
   messageStates,
 } from "@quorate/protocol";
 import { createRandom } from "@quorate/sim";
@@ -37,7 +38,7 @@ const receive = {
 /** A store whose wall clock and key clock the test advances. */
 class Fixture {
   readonly log = createLog();
-  readonly sessions = [this.log.openSession(), this.log.openSession()];
+  readonly sessions = [this.log.openSession(), this.log.openSession(), this.log.openSession()];
   wallMs = 1e6;
   clockMs = 0;
   #sequence = 0;
@@ -78,6 +79,8 @@ interface Item {
   /** When the state ends. */
   dueMs: number;
   term: number;
+  session: number;
+  failedBy?: number[];
 }
 
 class Model {
@@ -87,7 +90,7 @@ class Model {
   /** Stands in for the revision. */
   step = 0;
 
-  get first(): Item | undefined {
+  first(session: number, workers: number[]): Item | undefined {
     const live = this.items.filter(({ state }) => state !== "dead");
     const isBlocked = (item: Item) =>
       item.key !== undefined &&
@@ -99,7 +102,10 @@ class Model {
     const ready = live.filter(
       (item) => item.state === "ready" && !isBlocked(item) && !(hasLast && last(item)),
     );
-    return ready.sort((a, b) => a.place - b.place || last(a) - last(b) || a.id - b.id)[0];
+    const isForOthers = ({ failedBy = [] }: Item) =>
+      failedBy.includes(session) && workers.some((worker) => !failedBy.includes(worker));
+    ready.sort((a, b) => a.place - b.place || last(a) - last(b) || a.id - b.id);
+    return ready.find((item) => !isForOthers(item) && (!last(item) || item === ready.find(last)));
   }
 
   move(item: Item, state: MessageState, forMs = state === "dead" ? retentionMs : Infinity): void {
@@ -111,14 +117,14 @@ class Model {
     this.move(item, delayMs > 0 ? "delayed" : "ready", delayMs || Infinity);
   }
 
-  receive(max: number, term: number): Item[] {
+  receive(max: number, term: number, session: number, workers: number[]): Item[] {
     const taken: Item[] = [];
     for (
-      let item = this.first;
+      let item = this.first(session, workers);
       item !== undefined && taken.length < max && !this.isPaused;
-      item = this.first
+      item = this.first(session, workers)
     ) {
-      Object.assign(item, { term, attempts: item.attempts + 1 });
+      Object.assign(item, { term, session, attempts: item.attempts + 1 });
       this.move(item, "inFlight", visibilityTimeoutMs);
       taken.push(item);
     }
@@ -132,7 +138,11 @@ class Model {
       if (delayMs > 0) this.retry(item, delayMs);
       else this.move(item, "ready");
     } else if (answer === "fail" || item.attempts - item.crashes >= maxAttempts) this.move(item, "dead");
-    else this.retry(item, delayMs);
+    else {
+      const { session, failedBy = [] } = item;
+      item.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
+      this.retry(item, delayMs);
+    }
   }
 
   pass(ms: number): void {
@@ -165,8 +175,14 @@ const sendStep: Step = (fixture, model, random) => {
 const receiveStep: Step = (fixture, model, random) => {
   const [session, max] = [random.pick(fixture.sessions), random.pick([1, 4])];
   const term = fixture.log.state.revision + 1;
-  const messages = model.receive(max, term).map(({ id, attempts }) => ({ id, attempt: attempts }));
-  expect(fixture.run({ ...receive, max }, session)).toMatchObject({ messages, term: messages[0] ? term : 0 });
+  const workers = fixture.sessions.filter(() => random.happens(0.7));
+  const messages = model
+    .receive(max, term, session, workers)
+    .map(({ id, attempts }) => ({ id, attempt: attempts }));
+  expect(fixture.run({ ...receive, max, workers }, session)).toMatchObject({
+    messages,
+    term: messages[0] ? term : 0,
+  });
 };
 
 const answerStep: Step = (fixture, model, random) => {
@@ -203,6 +219,7 @@ const operatorStep: Step = (fixture, model, random) => {
         keyPlace: model.step,
         attempts: 0,
         crashes: 0,
+        failedBy: [],
       });
       model.move(item, "ready");
     }
@@ -283,6 +300,34 @@ it("bounds the work of an entry and the size of a response", () => {
   expect(fixture.run({ kind: "purgeMessages", name, state: "ready", from: 0, to: 0 })).toMatchObject({
     count: 1_024,
   });
+});
+
+/** Receives and fails up to `max` messages, while there is another worker. Returns their ids. */
+function failNext(fixture: Fixture, session: number | undefined, max = 1): number[] {
+  const result = fixture.run({ ...receive, max, maxAttempts: 99, workers: [0] }, session);
+  if (result.kind !== "messagesReceived") throw new Error(`The receive returned ${result.kind}.`);
+  const nack = { kind: "settleMessage", name, term: result.term, answer: "nack", delayMs: 0 } as const;
+  for (const { id } of result.messages) fixture.run({ ...nack, id, reason: "" });
+  return result.messages.map(({ id }) => id);
+}
+
+it("finds a retry behind many that the receiver has failed, and needs no quota for failures", () => {
+  const fixture = new Fixture();
+  const [one, other] = fixture.sessions;
+  for (let count = 0; count < 101; count += 1) fixture.run({ ...send, maxMessages: 999 });
+  const { bytes } = fixture.log.state;
+  failNext(fixture, one, 100);
+  expect([failNext(fixture, other), failNext(fixture, one, 100)]).toEqual([[101], [101]]);
+  expect(fixture.log.state.bytes).toBe(bytes);
+});
+
+it("remembers a limited number of the sessions that have failed a message", () => {
+  const fixture = new Fixture();
+  fixture.run(send);
+  const sessions = Array.from({ length: maxFailedWorkers + 1 }, () => fixture.log.openSession());
+  for (const session of sessions) failNext(fixture, session);
+  Object.assign(fixture.log.state, restoredCopy(fixture.log.state));
+  expect([failNext(fixture, sessions[1]), failNext(fixture, sessions[0])]).toEqual([[], [1]]);
 });
 
 it("gives the corruption check another digest if one property of a message or a queue differs", () => {

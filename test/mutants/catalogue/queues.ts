@@ -76,6 +76,16 @@ export const queues: readonly Mutant[] = [
     search,
   },
   {
+    id: "retry-returns-to-broken-worker",
+    name: "a retry goes to the worker that has failed it",
+    source: "a broken worker does not use up the attempts of good messages",
+    file: "packages/kv/src/machine/queue/reads.ts",
+    find: "workers.every((worker) => failedBy.includes(worker))",
+    replace: "workers.length >= 0",
+    killedBy: "test/client/recipes/queueRetries.gate.test.ts",
+    search,
+  },
+  {
     id: "shared-last-chance",
     name: "messages get their last chance together",
     source: "a poison message does not take its neighbours along",

@@ -40,6 +40,8 @@ export interface Message {
   readonly crashedStartMs: number;
   /** Why the latest failed delivery failed, or "". */
   readonly reason: ByteString;
+  /** The sessions that have failed the message, in ascending order. It starts anew if one of them fails again. */
+  readonly failedBy: readonly number[];
   /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** Set exactly if the message is in flight. */
@@ -78,6 +80,12 @@ export interface QueueState {
   /** Replaces `available` for the messages that one more crash would end. Only one of them can be in flight. */
   readonly lastChance: OrderedMap<Message, undefined>;
   lastChanceInFlight: number;
+  /** Replaces `available` for the other messages that have failed. Those with equal `failedBy` form a group. */
+  readonly retries: OrderedMap<Message, undefined>;
+  /** The first message of each group of `retries`, in the order of delivery. */
+  readonly firstRetries: OrderedMap<Message, undefined>;
+  /** The number of messages in flight, for each session that has any. */
+  readonly inFlightBySession: OrderedMap<number, number>;
 }
 
 export interface Queues {
@@ -135,7 +143,8 @@ function hashOfMessage(message: Message): number {
   const { id, state, keyPosition, position, attempts, crashes, reason, delivery, timer } = message;
   const counts = [id, keyPosition, position, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
   const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0, message.crashedStartMs];
-  return others.reduce(mixNumber, counts.reduce(mixNumber, message.hash));
+  const hash = message.failedBy.reduce(mixNumber, message.hash);
+  return others.reduce(mixNumber, counts.reduce(mixNumber, hash));
 }
 
 export function sizeOf({ messages: { ready, delayed, inFlight, dead } }: QueueState): number {
@@ -151,8 +160,18 @@ export function findMessage(
   return all && (all.inFlight.get(id) ?? all.ready.get(id) ?? all.delayed.get(id) ?? all.dead.get(id));
 }
 
-function byPosition(a: Message, b: Message): number {
+export function byPosition(a: Message, b: Message): number {
   return a.position - b.position || a.id - b.id;
+}
+
+function byFailures({ failedBy: a }: Message, { failedBy: b }: Message): number {
+  let order = a.length - b.length;
+  for (let at = 0; order === 0 && at < a.length; at += 1) order = (a[at] as number) - (b[at] as number);
+  return order;
+}
+
+function byGroup(a: Message, b: Message): number {
+  return byFailures(a, b) || byPosition(a, b);
 }
 
 function byOrderingKey(a: Message, b: Message): number {
@@ -182,6 +201,9 @@ function mutableQueue(store: Store, name: ByteString): QueueState {
     keyed: found?.keyed.clone() ?? createOrderedMap(byOrderingKey),
     lastChance: found?.lastChance.clone() ?? createOrderedMap(byPosition),
     lastChanceInFlight: found?.lastChanceInFlight ?? 0,
+    retries: found?.retries.clone() ?? createOrderedMap(byGroup),
+    firstRetries: found?.firstRetries.clone() ?? createOrderedMap(byPosition),
+    inFlightBySession: found?.inFlightBySession.clone() ?? createNumberMap(),
   };
   queues.byName.set(name, queue);
   if (found === undefined) countBytes(store, queueOverheadBytes);
@@ -213,16 +235,29 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
   const queue = mutableQueue(store, message.name);
   const isKeyed = message.orderingKey !== undefined;
   const oldFirst = isKeyed ? firstOfKey(queue, message) : before;
-  if (oldFirst?.state === "ready") queue[lineOf(oldFirst)].delete(oldFirst);
+  if (oldFirst?.state === "ready") updateLine(queue, oldFirst, -1);
   if (before !== undefined) index(store, queue, before, -1);
   if (after !== undefined) index(store, queue, after, 1);
   const newFirst = isKeyed ? firstOfKey(queue, message) : after;
-  if (newFirst?.state === "ready") queue[lineOf(newFirst)].set(newFirst, undefined);
+  if (newFirst?.state === "ready") updateLine(queue, newFirst, 1);
   removeIfUnused(store, queue);
 }
 
-function lineOf({ crashes }: Message): "available" | "lastChance" {
-  return crashes + 1 < maxCrashes ? "available" : "lastChance";
+function lineOf({ crashes, failedBy }: Message): "available" | "retries" | "lastChance" {
+  if (crashes + 1 >= maxCrashes) return "lastChance";
+  return failedBy.length === 0 ? "available" : "retries";
+}
+
+function updateLine(queue: QueueState, message: Message, sign: 1 | -1): void {
+  const line = lineOf(message);
+  update(queue[line], message, undefined, sign);
+  if (line !== "retries") return;
+  const previous = queue.retries.nextLowerKey(message);
+  if (previous !== undefined && byFailures(previous, message) === 0) return;
+  update(queue.firstRetries, message, undefined, sign);
+  const next = queue.retries.nextHigherKey(message);
+  if (next !== undefined && byFailures(next, message) === 0)
+    update(queue.firstRetries, next, undefined, -sign);
 }
 
 function firstOfKey({ keyed }: QueueState, message: Message): Message | undefined {
@@ -236,7 +271,11 @@ function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1):
   const { pending, running } = store.keyTimers;
   update(queue.messages[state], id, message, sign);
   if (state === "delayed") update(store.queues.delayed, message, undefined, sign);
-  if (delivery !== undefined) update(store.queues.delivered, [delivery.session, id], message, sign);
+  if (delivery !== undefined) {
+    update(store.queues.delivered, [delivery.session, id], message, sign);
+    const count = (queue.inFlightBySession.get(delivery.session) ?? 0) + sign;
+    update(queue.inFlightBySession, delivery.session, count, Math.sign(count));
+  }
   if (state !== "dead" && message.orderingKey !== undefined) update(queue.keyed, message, undefined, sign);
   if (timer !== undefined) update(timer.dueMs === 0 ? pending : running, timer, undefined, sign);
   if (state === "inFlight" && lineOf(message) === "lastChance") queue.lastChanceInFlight += sign;

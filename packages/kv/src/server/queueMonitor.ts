@@ -3,7 +3,7 @@ import type { ByteString, QueueReport } from "@quorate/protocol";
 import { type Applied, createKeyMap, type StoreState } from "../machine/index.ts";
 
 interface Activity {
-  /** When each session last received from the queue or extended a delivery. */
+  /** When each session last received from the queue, was told to, or extended or ended a delivery. */
   readonly seenMs: Map<number, number>;
   /** The number of acks as of `ackedMs`. It decays exponentially, like a load average. */
   acked: number;
@@ -37,10 +37,24 @@ export class QueueMonitor {
       if (known === undefined && this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues)
         this.#byName.set(name, activity);
       if (reason !== "") activity.lastError = reason;
-      if ("visibilityTimeoutMs" in command && "session" in origin)
+      if (("visibilityTimeoutMs" in command || "answer" in command) && "session" in origin)
         activity.seenMs.set(origin.session, timeMs);
       if (command.kind === "settleMessage" && command.answer === "ack")
         [activity.acked, activity.ackedMs] = [ackedAt(activity, timeMs) + 1, timeMs];
+    }
+  }
+
+  /** Records that the leader has answered a poll, which a receive will follow. */
+  pollAnswered(name: ByteString, session: number, nowMs: number): void {
+    this.#byName.get(name)?.seenMs.set(session, nowMs);
+  }
+
+  /** Lists the sessions that were seen within `withinMs`. Also forgets those that have ended. */
+  *recentSessions(name: ByteString, nowMs: number, withinMs: number): Iterable<number> {
+    const seenMs = this.#byName.get(name)?.seenMs;
+    for (const [session, atMs] of seenMs ?? []) {
+      if (!this.#store.sessions.has(session)) seenMs?.delete(session);
+      else if (Math.abs(nowMs - atMs) < withinMs) yield session;
     }
   }
 
@@ -56,10 +70,10 @@ export class QueueMonitor {
 
   /** An unknown name is reported as an empty queue. Only the leader knows who waits. */
   report(name: ByteString, nowMs: number): Omit<QueueReport, "waiting"> {
-    const { messages, available, isPaused = false } = this.#store.queues.byName.get(name) ?? {};
+    const { messages, available, firstRetries, isPaused = false } = this.#store.queues.byName.get(name) ?? {};
     const activity = this.#byName.get(name);
-    // The second message may wait behind its ordering key.
-    const oldest = [available?.minKey(), messages?.ready.getPairOrNextHigher(0)?.[1]];
+    // The last message may wait behind its ordering key.
+    const oldest = [available?.minKey(), firstRetries?.minKey(), messages?.ready.getPairOrNextHigher(0)?.[1]];
     return {
       name,
       ready: messages?.ready.size ?? 0,

@@ -151,7 +151,7 @@ class Server implements ClientServer {
     this.#relays = new Relays({ clock, scheduler: node.scheduler }, options.limits);
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
-    this.#lines = new QueueLines(clock, node.scheduler.queue("node"), host.store);
+    this.#lines = new QueueLines(clock, node.scheduler.queue("node"), host);
     this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
     this.#upgrade = new MachineUpgrade(ports);
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
@@ -248,6 +248,7 @@ class Server implements ClientServer {
     this.#upgrade.leadershipGained(term);
     this.#ports.membership.autopilot.start();
     this.leaseStats.leadershipGained();
+    this.#lines.leadershipGained();
   }
 
   #leadershipLost(): void {

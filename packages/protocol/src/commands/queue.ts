@@ -17,6 +17,7 @@ import {
 } from "@quorate/base/pure";
 import { prefixRange } from "../bytes.ts";
 import {
+  maxFailedWorkers,
   maxKeyTtlMs,
   maxMessageBytes,
   maxMessageKeyBytes,
@@ -91,6 +92,11 @@ export const queueCommands = {
       maxAttempts: positive,
       retentionMs: keyTtlField,
       holder: holderField,
+      /**
+       * The sessions that work on the queue, where 0 stands for an unknown one. The leader sets this field. A full list
+       * always has a session that has not failed a given message, so a longer list would change no result.
+       */
+      workers: optional(listOf(nonNegative, maxFailedWorkers + 1, 0)),
     },
   }),
   /** `serial` numbers the extensions of a delivery, so that a delayed one cannot replace a later one. */

@@ -8,6 +8,7 @@ import {
   type MessageState,
   maxBatchedItems,
   maxCrashes,
+  maxFailedWorkers,
   maxMessageBytes,
   pairOverheadBytes,
   type queueCommands,
@@ -72,7 +73,7 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
   purgeMessages: (context, range) => changeAll(context, range, range.state, () => undefined),
 };
 
-const untried = { attempts: 0, crashes: 0, crashedStartMs: 0, reason: "" } as const;
+const untried = { attempts: 0, crashes: 0, crashedStartMs: 0, reason: "", failedBy: [] } as const;
 
 function touch(context: ApplyContext, name: ByteString, reason: ByteString = ""): void {
   context.queues ??= new Map();
@@ -163,10 +164,11 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
   const { name, holder, maxAttempts, retentionMs, visibilityTimeoutMs } = command;
   if (context.sender === undefined) return noSession;
   const { session } = context.sender;
+  const receiver = { session, workers: command.workers ?? [] };
   const messages: ReceivedMessage[] = [];
   touch(context, name);
   for (let bytes = 0; ; ) {
-    const message = nextMessage(context.state, name);
+    const message = nextMessage(context.state, name, receiver);
     bytes += pairOverheadBytes + (message?.value.length ?? 0);
     const refusal = message && responseRefusal(context, bytes);
     if (refusal !== undefined && messages.length === 0) return refusal;
@@ -211,8 +213,23 @@ function settleMessage(context: ApplyContext, command: CommandOf<"settleMessage"
   } else if (answer === "fail" || message.attempts - message.crashes >= message.delivery.maxAttempts) {
     change(context, message, dead(context, { ...message, reason }, message.delivery));
     return { kind: "messageChanged", outcome: "dead" };
-  } else change(context, message, due(context, { ...message, reason }, delayMs));
+  } else {
+    const failedBy = withFailure(context, message, message.delivery);
+    change(context, message, due(context, { ...message, reason, failedBy }, delayMs));
+  }
   return done;
+}
+
+/**
+ * A session fails a message twice only after all workers have failed it. The list then starts anew, because a worker
+ * that stays broken after an outage of all workers would otherwise use up the remaining attempts.
+ */
+function withFailure({ state }: ApplyContext, { failedBy }: Message, { session }: Delivery): number[] {
+  const others = failedBy.includes(session) ? [] : failedBy.filter((other) => state.sessions.has(other));
+  return others
+    .slice(1 - maxFailedWorkers)
+    .concat(session)
+    .sort((a, b) => a - b);
 }
 
 function changeAll(

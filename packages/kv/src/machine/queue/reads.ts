@@ -1,6 +1,6 @@
 /** Read-only queries on queues. Their cost depends only on the size of the result. */
 import { type ByteString, type MessageReport, type MessageState, maxPageBytes } from "@quorate/protocol";
-import { bytesOfMessage, type Message } from "../queueState.ts";
+import { byPosition, bytesOfMessage, type Message, type QueueState } from "../queueState.ts";
 import type { StoreState } from "../state.ts";
 
 type Store = Pick<StoreState, "queues">;
@@ -26,16 +26,44 @@ export function peekMessages(
   return { messages, more: false };
 }
 
-/** Messages get their last chance one at a time, so that a message that crashes its receiver ends no other. */
-export function nextMessage({ queues }: Store, name: ByteString): Message | undefined {
-  const queue = queues.byName.get(name);
-  if (queue === undefined || queue.isPaused) return undefined;
-  const first = queue.available.minKey();
-  const last = queue.lastChanceInFlight === 0 ? queue.lastChance.minKey() : undefined;
-  return last !== undefined && last.position < (first?.position ?? Infinity) ? last : first;
+interface Receiver {
+  readonly session: number;
+  /** See `receiveMessages`. */
+  readonly workers: readonly number[];
 }
 
-/** Estimates the number of messages that can be received now. It is 0 only if there is none. */
+/** Bounds the search for a retry. Later groups wait until other workers have taken the earlier ones. */
+const maxSkippedGroups = 32;
+
+/** Messages get their last chance one at a time, so that a message that crashes its receiver ends no other. */
+export function nextMessage({ queues }: Store, name: ByteString, receiver: Receiver): Message | undefined {
+  const queue = queues.byName.get(name);
+  if (queue === undefined || queue.isPaused) return undefined;
+  const first = firstFor(queue, receiver);
+  const last = queue.lastChanceInFlight === 0 ? queue.lastChance.minKey() : undefined;
+  if (last === undefined || !mayReceive(receiver, last)) return first;
+  return last.position < (first?.position ?? Infinity) ? last : first;
+}
+
+function firstFor({ available, firstRetries }: QueueState, receiver: Receiver): Message | undefined {
+  const first = available.minKey();
+  let retry = firstRetries.minKey();
+  for (let skipped = 0; retry !== undefined && skipped < maxSkippedGroups; skipped += 1) {
+    if (first !== undefined && byPosition(first, retry) < 0) break;
+    if (mayReceive(receiver, retry)) return retry;
+    retry = firstRetries.nextHigherKey(retry);
+  }
+  return first;
+}
+
+/** A retry goes to a worker that has not failed it, if there is one. */
+function mayReceive({ session, workers }: Receiver, { failedBy }: Message): boolean {
+  return !failedBy.includes(session) || workers.every((worker) => failedBy.includes(worker));
+}
+
+/** Estimates the number of messages that a new worker could receive now. It is 0 only if there is none. */
 export function receivableCount(store: Store, name: ByteString): number {
-  return nextMessage(store, name) ? store.queues.byName.get(name)?.available.size || 1 : 0;
+  const queue = store.queues.byName.get(name);
+  if (queue === undefined || nextMessage(store, name, { session: 0, workers: [] }) === undefined) return 0;
+  return queue.available.size + queue.retries.size || 1;
 }

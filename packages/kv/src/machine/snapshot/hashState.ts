@@ -33,8 +33,16 @@ export function hashState(state: StoreState): string {
     for (const count of Object.values(forbidden)) sink.varint(count);
   for (const { grants, queue } of state.leases.values())
     for (const { length } of [grants, queue]) sink.varint(length);
-  for (const { available, keyed, lastChance } of state.queues.byName.values())
-    for (const { size } of [available, keyed, lastChance]) sink.varint(size);
+  for (const {
+    available,
+    keyed,
+    lastChance,
+    retries,
+    firstRetries,
+    inFlightBySession,
+  } of state.queues.byName.values())
+    for (const { size } of [available, keyed, lastChance, retries, firstRetries, inFlightBySession])
+      sink.varint(size);
   for (const { after } of changesAfter(history, history.oldestRevision)) optionalPair.write(sink, after);
   return [sink.first, sink.second].map((lane) => (lane >>> 0).toString(16).padStart(8, "0")).join("");
 }

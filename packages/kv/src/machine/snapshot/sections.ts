@@ -35,6 +35,7 @@ import {
   keyTtlField,
   leaseNameField,
   maxEndpointChars,
+  maxFailedWorkers,
   maxIdChars,
   maxLeaseCapacity,
   maxPastGrantsPerName,
@@ -525,6 +526,7 @@ const messages = section({
     crashes: integer(0, maxStartRevision),
     crashedStartMs: nonNegative,
     reason: reasonField,
+    failedBy: listOf(positive, maxFailedWorkers, 0),
     atMs: nonNegative,
     delivery: orUndefined(
       struct<Delivery>({

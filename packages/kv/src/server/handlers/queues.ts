@@ -1,17 +1,25 @@
 /** Handles requests that read queues or wait for their messages. */
 
 import type { Cancel, Clock, QuorateError } from "@quorate/base";
-import { type ByteString, keyAfter, type QueueRequest, type ResponseBody } from "@quorate/protocol";
+import {
+  type ByteString,
+  keyAfter,
+  maxFailedWorkers,
+  type QueueRequest,
+  type ResponseBody,
+} from "@quorate/protocol";
 import type { WorkQueue } from "@quorate/raft";
 import {
   type Applied,
   createOrderedMap,
+  nextMessage,
   type OrderedMap,
   peekMessages,
   receivableCount,
   type StoreState,
 } from "../../machine/index.ts";
 import { notLeader } from "../errors.ts";
+import type { QueueMonitor } from "../queueMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { RequestContext } from "./context.ts";
@@ -65,6 +73,8 @@ function readQueues(
 
 /** If a session has not used its turn after this time, its messages are offered to the next waiters. */
 const turnMs = 500;
+/** A session that neither waits nor holds a message remains a worker for this long, because it may receive again. */
+const workerGraceMs = 3_000;
 
 interface Waiter {
   readonly session: number;
@@ -87,6 +97,8 @@ interface Line {
   /** The number of turns that have passed unused since the last one that was used. */
   missed: number;
   isScheduled: boolean;
+  /** Set while a retry is kept from a waiter, because no command tells that the other workers have left. */
+  cancelRecheck: Cancel | undefined;
 }
 
 /**
@@ -98,17 +110,40 @@ export class QueueLines {
   readonly #clock: Clock;
   readonly #work: WorkQueue;
   readonly #store: StoreState;
+  readonly #monitor: QueueMonitor;
   readonly #lines: Map<ByteString, Line> = new Map();
   #lastTicket = 0;
+  #leaderSinceMs: number | undefined;
 
-  constructor(clock: Clock, work: WorkQueue, store: StoreState) {
+  constructor(clock: Clock, work: WorkQueue, { store, queues }: MachineHost) {
     this.#clock = clock;
     this.#work = work;
     this.#store = store;
+    this.#monitor = queues;
   }
 
   waiting(name: ByteString): number {
     return this.#lines.get(name)?.waiters.size ?? 0;
+  }
+
+  /** Returns the `workers` of a `receiveMessages`: the sessions that wait, hold a message, or just did. */
+  workers(name: ByteString): number[] {
+    // A leader accepts commands before it has applied the log of earlier terms.
+    if (this.#leaderSinceMs === undefined) return [0];
+    // The waiters of the previous leader need time to find this one.
+    const isNewLeader = this.#clock.bootMs() - this.#leaderSinceMs < workerGraceMs;
+    const sources = [
+      this.#lines.get(name)?.bySession.keys(),
+      this.#store.queues.byName.get(name)?.inFlightBySession.keys(),
+      this.#monitor.recentSessions(name, this.#clock.wallMs(), isNewLeader ? Infinity : workerGraceMs),
+    ];
+    const workers: number[] = [];
+    for (const sessions of sources)
+      for (const session of sessions ?? []) {
+        if (!workers.includes(session) && this.#store.sessions.has(session)) workers.push(session);
+        if (workers.length > maxFailedWorkers) return workers;
+      }
+    return workers;
   }
 
   /** Calls `respond` once and asynchronously, unless the wait is cancelled first. */
@@ -136,8 +171,13 @@ export class QueueLines {
     }
   }
 
+  leadershipGained(): void {
+    this.#leaderSinceMs = this.#clock.bootMs();
+  }
+
   /** Sends the waiters to the next leader. */
   leadershipLost(): void {
+    this.#leaderSinceMs = undefined;
     for (const line of this.#lines.values()) {
       for (const session of line.turns.keys()) this.#endTurn(line, session);
       for (const waiter of line.bySession.values())
@@ -154,6 +194,7 @@ export class QueueLines {
       offered: 0,
       missed: 0,
       isScheduled: false,
+      cancelRecheck: undefined,
     };
     this.#lines.set(name, line);
     this.#schedule(line);
@@ -175,9 +216,17 @@ export class QueueLines {
     const receivable = receivableCount(this.#store, line.name);
     // From the second on, each missed turn doubles the offer, so that many dead waiters do not cost one turn each.
     const limit = receivable * 2 ** Math.min(Math.max(0, line.missed - 1), 16);
+    line.cancelRecheck?.();
+    line.cancelRecheck = undefined;
+    let workers: readonly number[] | undefined;
     let waiter = line.waiters.minKey();
     for (; waiter !== undefined && line.offered < limit; waiter = line.waiters.nextHigherKey(waiter)) {
       const { session, max } = waiter;
+      workers ??= this.workers(line.name);
+      if (nextMessage(this.#store, line.name, { session, workers }) === undefined) {
+        line.cancelRecheck ??= this.#clock.after(turnMs, () => this.#schedule(line));
+        continue;
+      }
       const cancelTimer = this.#clock.after(turnMs, () => {
         line.missed += 1;
         this.#endTurn(line, session);
@@ -200,8 +249,9 @@ export class QueueLines {
   }
 
   #answer(line: Line, waiter: Waiter | undefined, isTurn: boolean): void {
-    if (waiter !== undefined && this.#remove(line, waiter))
-      this.#work.add(() => waiter.respond({ kind: "queueTurn", isTurn, ticket: waiter.ticket }));
+    if (waiter === undefined || !this.#remove(line, waiter)) return;
+    this.#monitor.pollAnswered(line.name, waiter.session, this.#clock.wallMs());
+    this.#work.add(() => waiter.respond({ kind: "queueTurn", isTurn, ticket: waiter.ticket }));
   }
 
   #remove(line: Line, waiter: Waiter): boolean {

@@ -33,12 +33,14 @@ import type { MachineUpgrade } from "../tasks/upgrade.ts";
 import type { RequestContext } from "./context.ts";
 import { diskRefusal } from "./diskSpace.ts";
 import { MachineGate } from "./machines.ts";
+import type { QueueLines } from "./queues.ts";
 import { WriteBatcher } from "./writeBatcher.ts";
 
 interface WritePorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
   readonly upgrade: MachineUpgrade;
+  readonly lines: QueueLines;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly failed: (error: QuorateError) => WriteResponse;
@@ -156,9 +158,9 @@ export class WriteRequests {
       settle(write);
       return;
     }
-    const { host, node, clock } = this.#ports;
+    const { host, node } = this.#ports;
     const { proposal, bytes, cost } = write;
-    const { origin, command } = proposal;
+    const { command } = proposal;
     if (cost === undefined) {
       // Check again before denying the command, because this node may not have applied a new permission yet.
       confirm(
@@ -174,13 +176,20 @@ export class WriteRequests {
       settle(this.#ifLeader(noSpace));
       return;
     }
-    // A time that the client has set is replaced.
-    const stamped = needsTime(command) ? encodeProposal({ origin, command, timeMs: clock.wallMs() }) : bytes;
+    const stamped = needsTime(command) ? this.#stamp(proposal) : bytes;
     this.#batcher.add(
       guard.principal === undefined ? stamped : asPrincipal(stamped, guard.principal),
       isBatchable(command) ? cost.weight : Number.POSITIVE_INFINITY,
       settle,
     );
+  }
+
+  /** Adds what only the leader knows. Values that the client has set are replaced. */
+  #stamp({ origin, command }: Proposal): Uint8Array {
+    const { clock, lines } = this.#ports;
+    const completed =
+      command.kind === "receiveMessages" ? { ...command, workers: lines.workers(command.name) } : command;
+    return encodeProposal({ origin, command: completed, timeMs: clock.wallMs() });
   }
 
   #response(outcome: Outcome): WriteResponse {

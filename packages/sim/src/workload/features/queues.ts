@@ -34,6 +34,10 @@ interface Message {
   /** The delay or visibility timeout during which nobody may receive the message. */
   hidden: Timer | undefined;
   isDead: boolean;
+  /** The session of the latest delivery. */
+  session?: number;
+  /** The sessions that have failed the message since one of them last failed it again. */
+  failedBy: readonly number[];
 }
 
 export class Queues implements Feature<"queues"> {
@@ -145,12 +149,12 @@ export class Queues implements Feature<"queues"> {
     if (message.term > (other?.message.term ?? 0)) this.deliveries.set(message.id, { message, sinceMs });
   }
 
-  private record({ command, result, timeMs }: LoggedCommand): void {
+  private record({ command, result, session, timeMs }: LoggedCommand): void {
     this.proposedMs = timeMs - epochMs;
     if (command.kind === "sendMessage") this.sent(command, result);
     if (command.kind === "pauseQueue" && result.kind === "done") this.isPaused = command.isPaused;
-    if (result.kind === "messagesReceived")
-      for (const each of result.messages) this.delivered(each, result.term);
+    if (command.kind === "receiveMessages" && result.kind === "messagesReceived")
+      for (const each of result.messages) this.delivered(each, result.term, session, command.workers ?? []);
     if (result.kind === "messageChanged" && "id" in command)
       this.changed(command, result.outcome !== "missed");
     if (result.kind === "messagesChanged") this.endDeadLetters(command.kind === "redriveMessages");
@@ -161,7 +165,14 @@ export class Queues implements Feature<"queues"> {
     for (const [id, message] of dead) {
       this.messages.delete(id);
       if (isRedrive)
-        this.messages.set(id, { ...message, attempts: 0, crashes: 0, hidden: undefined, isDead: false });
+        this.messages.set(id, {
+          ...message,
+          attempts: 0,
+          crashes: 0,
+          failedBy: [],
+          hidden: undefined,
+          isDead: false,
+        });
     }
   }
 
@@ -185,13 +196,19 @@ export class Queues implements Feature<"queues"> {
       orderingKey,
       attempts: 0,
       crashes: 0,
+      failedBy: [],
       term: 0,
       hidden: this.delay(delayMs),
       isDead: false,
     });
   }
 
-  private delivered({ id, attempt }: ReceivedMessage, term: number): void {
+  private delivered(
+    { id, attempt }: ReceivedMessage,
+    term: number,
+    session: number,
+    workers: readonly number[],
+  ): void {
     const { isEarly, nowMs, assert } = this.context;
     const message = this.messages.get(id);
     assert(
@@ -199,7 +216,7 @@ export class Queues implements Feature<"queues"> {
       `message ${id} is delivered, but is deleted, dead or paused`,
     );
     if (message === undefined) return;
-    const { orderingKey, hidden, attempts } = message;
+    const { orderingKey, hidden, attempts, failedBy } = message;
     const first = [...this.messages.values()].find(
       (each) => each.orderingKey === orderingKey && !each.isDead,
     );
@@ -212,7 +229,12 @@ export class Queues implements Feature<"queues"> {
       attempt === attempts + 1 && attempts - message.crashes < options.maxAttempts,
       `message ${id} has attempt ${attempt} after ${attempts}`,
     );
+    assert(
+      !failedBy.includes(session) || workers.every((worker) => failedBy.includes(worker)),
+      `message ${id} returns to a worker that has failed it, although another has not`,
+    );
     Object.assign(message, {
+      session,
       attempts: attempt,
       term,
       hidden: { sinceMs: nowMs(), forMs: options.visibilityTimeoutMs },
@@ -243,6 +265,8 @@ export class Queues implements Feature<"queues"> {
     const isDead =
       answer === "fail" || (answer === "nack" && message.attempts - message.crashes >= options.maxAttempts);
     Object.assign(message, { term: 0, hidden: this.delay(delayMs), isDead });
+    const { session = 0, failedBy } = message;
+    if (answer === "nack") message.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
     if (answer === "release") message.attempts -= 1;
     if (answer === "ack" && this.messages.delete(command.id)) this.acked.add(command.id);
   }
