@@ -300,7 +300,7 @@ export class FakeCluster {
         lastIndex: this.#index,
         revision: revision(this.store),
         recovering: false,
-          notReadyReason: "",
+        notReadyReason: "",
         members: this.members.map(({ id, endpoint }) => ({ id, endpoint })),
         warnings: [],
         release: "1.2.3",

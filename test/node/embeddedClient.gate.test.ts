@@ -75,16 +75,24 @@ it("delivers other messages while one waits for a voter", () =>
 
 describe("a closing voter", () => {
   /** Returns how long the slowest `close()` took. */
-  async function close(world: VirtualWorld, names: readonly string[], options?: StopOptions): Promise<number> {
+  async function close(
+    world: VirtualWorld,
+    names: readonly string[],
+    options?: StopOptions,
+  ): Promise<number> {
     const startMs = world.nowMs;
     await Promise.all(names.map((name) => world.node(name).close(options)));
     return world.nowMs - startMs;
   }
-  const idle = (world: VirtualWorld, starts: readonly string[]) => world.nodes.filter((name) => name !== starts[0]);
+  const idle = (world: VirtualWorld, starts: readonly string[]) =>
+    world.nodes.filter((name) => name !== starts[0]);
 
   it.each([0, 800])("stays for a member that begins to drain %i ms later", (skewMs) =>
     withJob("message", 3_000, async (world, starts) => {
-      await Promise.all([close(world, idle(world, starts)), world.sleep(skewMs).then(() => close(world, starts))]);
+      await Promise.all([
+        close(world, idle(world, starts)),
+        world.sleep(skewMs).then(() => close(world, starts)),
+      ]);
       await world.until(() => world.nodes.every((name) => world.stateOf(name) === "down"));
       for (const name of world.nodes) world.start(name);
       const stats = await world.connect("producer").queue("job").stats();

@@ -11,6 +11,8 @@ describe.each(Object.entries(recipes))("%s", (name, recipe) => {
 
   for (const [title, optionsOf] of lastingFaults(name, recipe)) {
     const seeds = { count: 1, inGate: Number(/all replicas|fail everything/.test(title)) };
-    itWithSeeds(`embedded ${name} survives ${title}`, seeds, (seed) => checkService(embedded(optionsOf(seed))));
+    itWithSeeds(`embedded ${name} survives ${title}`, seeds, (seed) =>
+      checkService(embedded(optionsOf(seed))),
+    );
   }
 });

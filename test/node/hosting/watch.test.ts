@@ -129,9 +129,11 @@ it("fails explicitly, and reveals nothing after a revocation", () =>
     await admin.machine(totals).propose("a");
     await world.sleep(1_000);
     await admin.machine(totals).propose("poison");
-    expect(await Promise.all(watchers.map(({ ended }) => ended))).toMatchObject(
-      [{ code: "PERMISSION_DENIED" }, undefined, { code: "STATE_MACHINE_FAILED" }],
-    );
+    expect(await Promise.all(watchers.map(({ ended }) => ended))).toMatchObject([
+      { code: "PERMISSION_DENIED" },
+      undefined,
+      { code: "STATE_MACHINE_FAILED" },
+    ]);
     expect(watchers.map(({ seen }) => seen)).toEqual([[0], [0], [0, 1]]);
     expect(() => admin.machine(totals).watch("missing" as "of", "a")).toThrow("has no query");
     const absent = admin.machine({ ...totals, name: "absent" }).watch("of", "a");

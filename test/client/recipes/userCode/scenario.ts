@@ -146,7 +146,11 @@ async function backsOff(application: Application, fault: WorkFault): Promise<voi
   const { faults } = application.unit(await poison(application, fault));
   await sleep(5 * minuteMs);
   // The delays grow for five crashes, and then average half of their limit.
-  application.require(faults.length <= 6 + (5 * minuteMs) / (maxCrashDelayMs / 2), "attempts are bounded", () => `${faults}`);
+  application.require(
+    faults.length <= 6 + (5 * minuteMs) / (maxCrashDelayMs / 2),
+    "attempts are bounded",
+    () => `${faults}`,
+  );
 }
 
 async function deploys(application: Application): Promise<void> {
@@ -242,7 +246,8 @@ async function recovers(application: Application): Promise<void> {
     return count === replicas.size || `found ${count}`;
   });
   await recipe.check?.();
-  const isInnocent = (unit: string) => application.unit(unit).faults.every((fault) => fault === "deploy" || fault === "restartAll");
+  const isInnocent = (unit: string) =>
+    application.unit(unit).faults.every((fault) => fault === "deploy" || fault === "restartAll");
   const innocent = (await recipe.failed?.())?.filter(isInnocent) ?? [];
   application.require(innocent.length === 0, "good work does not fail", () => `${innocent}`);
   await application.eventually("problems are cleared", minuteMs, async () => {

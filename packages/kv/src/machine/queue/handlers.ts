@@ -188,7 +188,13 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     const timer = timerOf(context, message, visibilityTimeoutMs);
     change(context, message, { ...message, state: "inFlight", attempts: attempts + 1, delivery, timer });
     const hasCrashedRecently = voterWaitMs(message.crashes, context.timeMs - message.crashedStartMs) > 0;
-    messages.push({ id, attempt: attempts + 1, value, format, ...(hasCrashedRecently && { hasCrashedRecently }) });
+    messages.push({
+      id,
+      attempt: attempts + 1,
+      value,
+      format,
+      ...(hasCrashedRecently && { hasCrashedRecently }),
+    });
   }
 }
 
