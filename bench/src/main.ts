@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { Command, InvalidArgumentError } from "commander";
 import { peerSpecs } from "./compare/peers.ts";
 import { Child, root, script } from "./compare/processes.ts";
-import { cell, writeReadme, writeReport } from "./compare/report.ts";
+import { cell, writeEmbedded, writeReadme, writeReport } from "./compare/report.ts";
 import type { Result, Results } from "./compare/results.ts";
 import { Runner } from "./compare/runner.ts";
 import { type Sizes, scenarios } from "./compare/scenarios.ts";
@@ -57,7 +57,7 @@ const command: Command = new Command("pnpm bench")
   .option("--baseline <directory>", "add another built checkout of Quorate as a peer")
   .option("--out <directory>", "where results are added to those of earlier invocations", "bench-results")
   .option("--merge <files...>", "also add the results of these JSON files")
-  .option("--readme", "update the README's plot and the table in docs/performance.md")
+  .option("--readme", "update the README's plot and the tables in docs/performance.md")
   .addHelpText("after", () => `\n${listNames()}`);
 
 function listNames(): string {
@@ -142,8 +142,12 @@ for (const name of standalone.filter((each) => isChosen(each))) {
 
 console.log(`\n${writeReport(results, options.out)}\nThe report, JSON and plots are in ${options.out}.`);
 if (options.readme) {
-  const rows = known
-    .filter(({ group }) => mainGroups.includes(group))
-    .map(({ id }) => results[id] ?? command.error(`The README needs a result for ${id}.`));
-  writeReadme(rows, root);
+  const rowsOf = (groups: string[]): Result[] =>
+    known
+      .filter(({ group }) => groups.includes(group))
+      .map(({ id }) => results[id] ?? command.error(`The README needs a result for ${id}.`));
+  if (Object.values(results).some(({ group }) => group === "embedded"))
+    writeEmbedded(rowsOf(["embedded"]), root);
+  // The group "embedded" has its own tables, so it can be updated alone.
+  if (names.join() !== "embedded") writeReadme(rowsOf(mainGroups), root);
 }

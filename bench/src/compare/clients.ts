@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
-import type { Cluster, ConnectOptions } from "quorate";
+import type { Cluster, ConnectOptions, QueueOptions } from "quorate";
 import { WebSocket } from "ws";
 
 export interface Job {
@@ -80,19 +80,25 @@ export async function connectTo(
 }
 
 /** Each operation finishes when its work has started. The work never ends. */
-async function holder(job: Job, checkout: string, options: Partial<ConnectOptions> = {}): Promise<Client> {
-  const cluster = await connectTo(checkout, job.endpoints, { ...options, sessionTtlMs: holderTtlMs });
+function holds(job: Job, cluster: Cluster, queueOptions: QueueOptions = {}): Client["operations"] {
   const name = `hold-${job.keys}`;
   const hold = (start: (work: () => Promise<void>) => unknown) => () => () =>
     new Promise<void>((started) => start(() => new Promise(() => started())));
-  const queue = cluster.queue(name, { visibilityTimeoutMs: holderTtlMs });
-  const operations = {
+  const queue = cluster.queue(name, queueOptions);
+  return {
     "hold-lock": hold((work) => cluster.lock(name).run(work)),
     "hold-leader": hold((work) => cluster.election(name).lead(work)),
     "hold-cron": hold((work) => cluster.schedule(name, "* * * * * *", work)),
     "hold-message": hold((work) => [queue.process(work), queue.send("", { deduplicationId: "only" })]),
   };
-  return { operations, close: () => cluster.close() };
+}
+
+async function holder(job: Job, checkout: string, options: Partial<ConnectOptions> = {}): Promise<Client> {
+  const cluster = await connectTo(checkout, job.endpoints, { ...options, sessionTtlMs: holderTtlMs });
+  return {
+    operations: holds(job, cluster, { visibilityTimeoutMs: holderTtlMs }),
+    close: () => cluster.close(),
+  };
 }
 
 /** Each operation is a put, followed by its arrival at a client that only reads from a follower. */
@@ -114,7 +120,16 @@ async function throughFollower(job: Job, checkout: string): Promise<Client> {
 async function quorate(job: Job, checkout: string): Promise<Client> {
   if (job.op.startsWith("hold-")) return holder(job, checkout);
   if (job.op.startsWith("follower-")) return throughFollower(job, checkout);
-  const cluster = await connectTo(checkout, job.endpoints);
+  return clientOf(job, await connectTo(checkout, job.endpoints));
+}
+
+/** Uses the default TTLs. The replica stays open, because it is also a server. */
+export function embedded(job: Job, replica: Cluster): Client {
+  const operations = job.op.startsWith("hold-") ? holds(job, replica) : clientOf(job, replica).operations;
+  return { operations, close() {} };
+}
+
+function clientOf(job: Job, cluster: Cluster): Client {
   const { kv } = cluster;
   const put = () => kv.put(key(job), value(job));
   const get = async () => assert(await kv.get(key(job)), missing);

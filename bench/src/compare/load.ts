@@ -1,12 +1,21 @@
 /**
  * The load generator process: `node load.js CLIENT CHECKOUT [TUNNELS]`. It reads one `Job` per line and prints one
  * `Timings` per line. Later jobs reuse the same connections and operation until a "close" job arrives. Any failed
- * operation ends the process.
+ * operation ends the process. After a "join" line, the process is an embedded replica, and its jobs use that node.
  */
 
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, type ClientName, clients, type Job, type JobQueue, type Operation } from "./clients.ts";
+import type { join } from "quorate";
+import {
+  type Client,
+  type ClientName,
+  clients,
+  embedded,
+  type Job,
+  type JobQueue,
+  type Operation,
+} from "./clients.ts";
 import { openTunnels } from "./tunnel.ts";
 
 export interface Timings {
@@ -83,8 +92,16 @@ process.on("uncaughtException", (error) => {
 const [name, checkout, tunnels] = process.argv.slice(2) as [ClientName, string, string?];
 const open: Client[] = [];
 const operations: Operation[] = [];
+let replica: Awaited<ReturnType<typeof join>> | undefined;
 for await (const line of createInterface({ input: process.stdin })) {
   const job: Job = JSON.parse(line);
+  if (job.op === "join" || job.op === "role") {
+    replica ??= await (await import("quorate")).join(JSON.parse(line).options);
+    // The read waits until the node has caught up.
+    if (job.op === "role") await replica.kv.get("probe", { timeoutMs: 60_000 });
+    console.log(JSON.stringify(replica.node.status().role ?? null));
+    continue;
+  }
   if (job.op === "close") {
     if (open.length > operations.length) await open[0]?.queue?.clear();
     await Promise.all(open.splice(0).map((client) => client.close()));
@@ -94,7 +111,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   }
   if (tunnels !== undefined && open.length === 0) openTunnels("inside", tunnels, job.endpoints);
   while (open.length < job.connections) {
-    const client = await clients[name](job, checkout);
+    const client = replica ? embedded(job, replica) : await clients[name](job, checkout);
     open.push(client);
     if (job.op === "process" && client.queue !== undefined) continue;
     const prepare = client.operations[job.op];

@@ -2,9 +2,10 @@
 
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { createInterface } from "node:readline";
 import { build, encodeIntoCompressedBase64 } from "hdr-histogram-js";
+import type { JoinOptions } from "quorate";
 import type { ClientName, Job } from "./clients.ts";
+import { hostsProbe } from "./hosts.ts";
 import type { Timings } from "./load.ts";
 import { Child, root, scratch, script } from "./processes.ts";
 import { postgresPath, type ServerKind, type Servers, secondPort } from "./servers.ts";
@@ -18,6 +19,8 @@ export interface PeerSpec {
   readonly keys?: number;
   /** If true, the client runs in its own network namespace, where no node can be its witness. */
   readonly isRemote?: boolean;
+  /** The options of embedded replicas that differ from the defaults. */
+  readonly join?: Partial<JoinOptions>;
   /** Builds the peer's programs, and describes their versions and durability. Throws if a program is missing. */
   prepare(): string;
 }
@@ -68,11 +71,24 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     }),
     isRemote: true,
   });
+  const embedded = (join: Partial<JoinOptions>, describe: () => string): PeerSpec => ({
+    ...peer("embedded", "quorate", () => {
+      requireHosts();
+      return describe();
+    }),
+    join,
+  });
   return {
     quorate: peer("quorate", "quorate", quorate),
     ...(baseline ? { baseline: peer("quorate", "quorate", () => quorate(baseline), baseline) } : {}),
     connection: remote("connection", '`failureDetector: "connection"`'),
     "no-witness": remote("quorate", "default settings"),
+    embedded: embedded({}, () => `${quorate()}, \`join()\` in three network namespaces`),
+    "+connection": embedded(
+      { failureDetector: "connection" },
+      () => 'embedded, `failureDetector: "connection"`',
+    ),
+    "+process": embedded({ isolation: "process" }, () => 'embedded, `isolation: "process"`'),
     postgresql: peer(
       "postgresql",
       "postgresql",
@@ -89,6 +105,14 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
   };
 }
 
+function requireHosts(): void {
+  try {
+    output("env", ...hostsProbe);
+  } catch (cause) {
+    throw new Error(`Network namespaces are unavailable: ${(cause as { stderr: string }).stderr}`, { cause });
+  }
+}
+
 function commitOf(checkout: string): string {
   try {
     return output("git", "-C", checkout, "describe", "--always", "--dirty");
@@ -100,15 +124,25 @@ function commitOf(checkout: string): string {
 export class Peer {
   readonly spec: PeerSpec;
   readonly servers: Servers;
-  readonly generator: Child;
-  readonly #lines: AsyncIterator<string>;
+  readonly #process: Child | undefined;
 
-  constructor(spec: PeerSpec, servers: Servers) {
+  /** Starts a load generator, unless the servers are embedded replicas. `replica` chooses one of those. */
+  constructor(spec: PeerSpec, servers: Servers, replica?: number) {
     this.spec = spec;
     this.servers = servers;
     const command = spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout);
-    this.generator = new Child(spec.isRemote ? [...inNamespace, ...command, scratch] : command);
-    this.#lines = createInterface({ input: this.generator.process.stdout })[Symbol.asyncIterator]();
+    if (spec.server !== "embedded")
+      this.#process = new Child(spec.isRemote ? [...inNamespace, ...command, scratch] : command);
+    else if (replica !== undefined) this.#process = servers.nodes[replica];
+  }
+
+  /** The default among embedded replicas is a follower, because most replicas are followers. */
+  get generator(): Child {
+    return this.#process ?? (this.servers.nodes[this.servers.afterLeader(1)] as Child);
+  }
+
+  async stop(): Promise<void> {
+    await this.#process?.kill();
   }
 
   /** Runs a job. New connections go to the node `first`. */
@@ -129,18 +163,8 @@ export class Peer {
       rate: 0,
     };
     const job: Job = { ...defaults, keys: servers.keys, endpoints, ...given };
-    this.generator.process.stdin.write(`${JSON.stringify(job)}\n`);
     const timeoutMs = (job.seconds + (["preload", "process"].includes(job.op) ? 600 : 60)) * 1_000;
-    const timer = setTimeout(() => this.generator.kill(), timeoutMs);
-    const line = await this.#lines.next();
-    clearTimeout(timer);
-    if (line.done) {
-      await this.generator.closed;
-      throw new Error(
-        `The ${job.op} load failed: ${this.generator.errors || `no result in ${timeoutMs} ms`}`,
-      );
-    }
-    const { seconds, micros }: Timings = JSON.parse(line.value);
+    const { seconds, micros } = await this.generator.ask<Timings>(`The ${job.op} load`, job, timeoutMs);
     const histogram = build();
     for (const latency of micros) histogram.recordValue(latency);
     return {

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 export const root: string = resolve(import.meta.dirname, "../../..");
@@ -24,6 +25,7 @@ export class Child {
   /** The last part of the process's standard error output. */
   errors = "";
   killSignal: NodeJS.Signals = "SIGKILL";
+  #lines: AsyncIterator<string> | undefined;
 
   constructor([program, ...args]: readonly string[], env: NodeJS.ProcessEnv = process.env) {
     // The user's QUORATE_* and ETCD_* variables would change the settings.
@@ -39,6 +41,18 @@ export class Child {
     this.process.stdout.resume();
     running.add(this);
     this.closed = new Promise((done) => this.process.on("close", () => done(running.delete(this))));
+  }
+
+  /** Sends a line of JSON, and returns the next line of output. Kills the process after `timeoutMs`. */
+  async ask<T>(what: string, request: object, timeoutMs = 60_000): Promise<T> {
+    this.#lines ??= createInterface({ input: this.process.stdout })[Symbol.asyncIterator]();
+    this.process.stdin.write(`${JSON.stringify(request)}\n`);
+    const timer = setTimeout(() => this.kill(), timeoutMs);
+    const line = this.process.stdout.readable ? await this.#lines.next() : undefined;
+    clearTimeout(timer);
+    if (line?.value !== undefined) return JSON.parse(line.value);
+    await this.closed;
+    throw new Error(`${what} failed: ${this.errors || `no result in ${timeoutMs} ms`}`);
   }
 
   async kill(): Promise<void> {

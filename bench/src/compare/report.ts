@@ -12,6 +12,7 @@ const conditionsOf = (rows: Result[]): string =>
   unique(rows.flatMap((row) => row.conditions))
     .map((line) => `- ${line}`)
     .join("\n");
+const ownPeers = ["quorate", "connection", "no-witness", "embedded", "+connection", "+process"];
 const legend =
   "Cells show the median and the quartiles of the runs. " +
   "A bold ratio is the median of Quorate's result divided by that peer's in the same round, with its quartiles. " +
@@ -24,7 +25,8 @@ function markdown(head: string[], rows: string[][]): string {
 export function cell(result: Result, peer: string): string {
   const values = valuesOf(result, peer);
   if (values.length === 0) return result.problems[peer]?.split(":")[0] ?? "";
-  const ratios = peer === "quorate" ? [] : pairedRatios(result, "quorate", peer);
+  const own = "embedded" in result.samples ? "embedded" : "quorate";
+  const ratios = peer === own ? [] : pairedRatios(result, own, peer);
   const ratio = ratios.length > 0 ? ` **${format(median(ratios))}×**${spread(ratios)}` : "";
   const elections = result.samples[peer]?.reduce((sum, sample) => sum + (sample.elections ?? 0), 0);
   return `${format(median(values))}${spread(values)}${ratio}${elections ? `, ${elections} elections` : ""}`;
@@ -70,8 +72,7 @@ function plot(rows: Result[], peers = peersOf(rows)): string {
         Plot.barX(bars, {
           x: "value",
           y: "peer",
-          fill: ({ peer }) =>
-            ["quorate", "connection", "no-witness"].includes(peer) ? "#4c8bf5" : "#c3c8cf",
+          fill: ({ peer }) => (ownPeers.includes(peer) ? "#4c8bf5" : "#c3c8cf"),
         }),
         Plot.ruleY(bars, { x1: "min", x2: "max", y: "peer" }),
         Plot.text(bars, {
@@ -130,11 +131,22 @@ export function writeReadme(rows: Result[], root: string): void {
     );
   });
   const text = [`![Benchmark results](${image})`, ...tables, legend, conditions].join("\n\n");
-  const section = /(?<=<!-- bench:start -->\n).*(?=<!-- bench:end -->)/s;
+  replaceSection("bench", text, root);
+  writeFileSync(`${root}/docs/${image}`, plot(rows, peers));
+}
+
+/** Replaces the tables of the group "embedded" in docs/performance.md: first takeovers, and then calls. */
+export function writeEmbedded(rows: Result[], root: string): void {
+  const calls = rows.filter((row) => peersOf([row]).includes("etcd3"));
+  const takeovers = rows.filter((row) => !calls.includes(row));
+  replaceSection("embedded", [table(takeovers), table(calls), conditionsOf(rows)].join("\n\n"), root);
+}
+
+function replaceSection(name: string, text: string, root: string): void {
+  const section = new RegExp(`(?<=<!-- ${name}:start -->\n).*(?=<!-- ${name}:end -->)`, "s");
   const path = `${root}/docs/performance.md`;
   const page = readFileSync(path, "utf8");
-  if (!section.test(page)) throw new Error(`${path} has no bench:start and bench:end comments.`);
-  writeFileSync(`${root}/docs/${image}`, plot(rows, peers));
+  if (!section.test(page)) throw new Error(`${path} has no ${name}:start and ${name}:end comments.`);
   writeFileSync(
     path,
     page.replace(section, () => `\n${text}\n\n`),

@@ -69,7 +69,7 @@ export class Runner {
     for (const [name, peer] of this.#peers) {
       if (servers !== undefined && peer.servers !== servers) continue;
       this.#peers.delete(name);
-      await Promise.all([peer.generator.kill(), peer.servers.stop()]);
+      await Promise.all([peer.stop(), peer.servers.stop()]);
     }
   }
 
@@ -98,9 +98,10 @@ export class Runner {
         (other) =>
           other.spec.server === spec.server &&
           other.spec.checkout === spec.checkout &&
+          other.spec.join === spec.join &&
           other.spec.keys === spec.keys,
       );
-      peer = new Peer(spec, shared?.servers ?? new Servers(spec.server, spec.checkout, setup));
+      peer = new Peer(spec, shared?.servers ?? new Servers(spec.server, spec.checkout, setup, spec.join));
       this.#peers.set(name, peer);
       if (shared === undefined) await peer.servers.start();
     }

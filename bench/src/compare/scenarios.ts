@@ -5,7 +5,7 @@ import { holderTtlMs, type Job } from "./clients.ts";
 import type { Peer } from "./peers.ts";
 import { median, type Results, type Sample, valuesOf } from "./results.ts";
 import type { Setup } from "./servers.ts";
-import { takeoverMs } from "./takeover.ts";
+import { replicaTakeoverMs, takeoverMs, type Victim } from "./takeover.ts";
 
 export interface Sizes {
   readonly keys: number;
@@ -169,6 +169,46 @@ function takeoverScenarios(): Scenario[] {
   );
 }
 
+function embeddedScenarios(): Scenario[] {
+  const latency = (op: string, title: string): Row =>
+    load(
+      `embedded-${op}`,
+      `${title} p50, one caller, 1,000 keys`,
+      ["embedded", "etcd3"],
+      { op, callers: 1 },
+      "p50Ms",
+    );
+  const takeover = (work: string, victim: Victim, title: string): Row => ({
+    ...gauge(`embedded-${victim}-${work}`, title, "ms", (peer) =>
+      replicaTakeoverMs(peer, `hold-${work}`, victim),
+    ),
+    peers: ["embedded", "+connection", ...(victim === "leader" ? ["+process"] : [])],
+    // These runs are long, and a timer decides their result.
+    maxRuns: 2,
+  });
+  return [
+    ...group(
+      "embedded",
+      { name: "embedded calls", keys: 1_000 },
+      { ...latency("put", "Put"), warmUpSeconds: 6 },
+      latency("get", "Linearizable get"),
+      latency("lock", "Lock and unlock"),
+    ),
+    ...group(
+      "embedded",
+      { name: "embedded takeover", keys: 0 },
+      takeover("lock", "follower", "Lock of a killed follower, TTL 15 s"),
+      takeover("lock", "leader", "Lock of a killed Raft leader, TTL 15 s"),
+      takeover("message", "follower", "Message of a killed follower, timeout 30 s"),
+      {
+        ...takeover("lock", "restarted", "Lock of a restarted follower, after join()"),
+        peers: ["embedded"],
+        maxRuns: 5,
+      },
+    ),
+  ];
+}
+
 function queueScenarios(): Scenario[] {
   const row = (id: string, title: string, job: Partial<Job>): Row =>
     load(id, `Messages processed, ${title}`, [...own, "bullmq"], { op: "process", keys: 0, ...job });
@@ -264,6 +304,7 @@ export function scenarios({ keys, maxKeys, soakSeconds }: Sizes): Scenario[] {
   const slow = "2 ms syncs, 1 ms links";
   return [
     ...takeoverScenarios(),
+    ...embeddedScenarios(),
     ...sharedScenarios({ name: "shared", keys }),
     ...queueScenarios(),
     ...group("recovery", { name: "recovery", keys, etcdFlags }, failover, restart),

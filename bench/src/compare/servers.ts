@@ -2,12 +2,14 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import type { JoinOptions } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { connectTo } from "./clients.ts";
+import { addressOf, Hosts } from "./hosts.ts";
 import { Child, isListening, scratch, script, until } from "./processes.ts";
 
-/** "gateway" is Quorate with its etcd port open. */
-export type ServerKind = "quorate" | "gateway" | "etcd" | "redis" | "postgresql" | "bare";
+/** "gateway" is Quorate with its etcd port open. An "embedded" server is a load generator that calls `join()`. */
+export type ServerKind = "quorate" | "gateway" | "embedded" | "etcd" | "redis" | "postgresql" | "bare";
 
 export interface Setup {
   /** Consecutive scenarios share their servers if this name is the same. */
@@ -58,10 +60,13 @@ export class Servers {
   readonly #checkout: string;
   readonly #setup: Setup;
   readonly #directory = mkdtempSync(join(scratch, "data-"));
+  readonly #join: Partial<JoinOptions>;
+  readonly #hosts = new Hosts();
   #base = 0;
   #proxy: Child | undefined;
 
-  constructor(kind: ServerKind, checkout: string, setup: Setup) {
+  constructor(kind: ServerKind, checkout: string, setup: Setup, options: Partial<JoinOptions> = {}) {
+    this.#join = options;
     this.#kind = kind;
     this.#checkout = checkout;
     this.#setup = setup;
@@ -79,6 +84,11 @@ export class Servers {
   residentBytes(): number {
     const sizes = this.pids.map((pid) => /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")));
     return sizes.reduce((sum, match) => sum + Number(match?.[1]) * 1_024, 0) / sizes.length;
+  }
+
+  /** Returns the index of the node that is `places` after the leader. */
+  afterLeader(places: number): number {
+    return (this.leader + places) % this.indexes.length;
   }
 
   endpoint(offset: number): string {
@@ -99,6 +109,10 @@ export class Servers {
 
   /** Starts the given nodes and waits for a leader. Node.js gets the same settings as under `quorate cluster`. */
   async launch(indexes: readonly number[]): Promise<void> {
+    if (this.#kind === "embedded") {
+      for (const index of indexes) await this.embed(index);
+      return this.findLeader();
+    }
     // A baseline checkout may be older than the node package.
     const home = existsSync(`${this.#checkout}/packages/node/package.json`) ? "node" : "kv";
     const tuning = await import(
@@ -121,6 +135,21 @@ export class Servers {
     await this.findLeader(true);
   }
 
+  /** Starts a replica in a new network namespace, and waits until its `join()` has resolved. */
+  async embed(index: number): Promise<void> {
+    await this.nodes[index]?.kill();
+    const replica = new Child([...(await this.#hosts.renew(index)), ...this.#command(index)]);
+    this.nodes[index] = replica;
+    const options: JoinOptions = {
+      id: `n${index}`,
+      peers: Object.fromEntries(this.indexes.map((other) => [`n${other}`, `ws://${addressOf(other)}:7101`])),
+      dataDir: join(this.#directory, `n${index}`),
+      secret: "the secret of the benchmark",
+      ...this.#join,
+    };
+    await replica.ask("join()", { op: "join", options });
+  }
+
   async findLeader(raisesQuota = false): Promise<void> {
     if (["redis", "postgresql", "bare"].includes(this.#kind)) return;
     const endpoints = this.indexes.map((index) => this.endpoint(index));
@@ -129,6 +158,9 @@ export class Servers {
         const signal = AbortSignal.timeout(60_000);
         const pages = endpoints.map(async (at) => (await fetch(`http://${at}/metrics`, { signal })).text());
         this.leader = (await Promise.all(pages)).findIndex((page) => page.includes("server_is_leader 1"));
+      } else if (this.#kind === "embedded") {
+        const roles = this.nodes.map((node) => node.ask("A replica", { op: "role" }));
+        this.leader = (await Promise.all(roles)).indexOf("leader");
       } else {
         await using cluster = await connectTo(this.#checkout, endpoints);
         await (raisesQuota ? cluster.kv.limit({ quotaBytes: 2 ** 29 }) : cluster.kv.get("probe"));
@@ -145,6 +177,7 @@ export class Servers {
 
   async stop(): Promise<void> {
     await Promise.all([...this.nodes, this.#proxy].map((child) => child?.kill()));
+    await this.#hosts.stop();
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
   }
 
@@ -169,6 +202,8 @@ export class Servers {
           "cluster",
           ...flags({ "base-port": port, "etcd-base-port": port + secondPort, "data-dir": dir }),
         ];
+      case "embedded":
+        return script("load", "quorate", this.#checkout);
       case "redis":
         return [
           "redis-server",
