@@ -14,7 +14,8 @@ module.exports = {
       instance_var: "QUORATE_ID",
       // In a reload, the new process waits for the directory. PM2 stops the old one after this time.
       listen_timeout: 5_000,
-      kill_timeout: 10_000,
+      // Without a quorum, `cluster.close()` alone can take almost 10 s.
+      kill_timeout: 15_000,
       env: {
         QUORATE_PEERS: [0, 1, 2].map((id) => `${id}=ws://127.0.0.1:${port + 1 + id}`).join(","),
         QUORATE_DIRECTORY_WAIT_MS: "30000",

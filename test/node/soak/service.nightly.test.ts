@@ -1,12 +1,11 @@
 /** The example service goes through a deployment's life under write load. The test only reads the membership. */
-import { execFile } from "node:child_process";
-import { readFileSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { connect } from "@quorate/client";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it, onTestFinished } from "vitest";
 import { call, Example, testDirectory } from "../../harness/real/example.ts";
+import { Pm2 } from "../../harness/real/pm2.ts";
 import { pause, until } from "../../harness/real/waiting.ts";
 import { root } from "../../tidy/repoFiles.ts";
 
@@ -154,31 +153,18 @@ it("grows from one peer to three", async () => {
 
 it("survives a PM2 reload", async () => {
   const deployment = await Deployment.open();
-  const { base, directory } = deployment;
-  const home = join(directory, "pm2");
-  // Discrete mode and the version check switch keep PM2 off the network.
-  const offline = { PM2_DISCRETE_MODE: "true", PM2_DISABLE_VERSION_CHECK: "true" };
-  const env = {
-    ...process.env,
-    ...offline,
-    PM2_HOME: home,
-    PORT: `${base}`,
-    QUORATE_DATA_DIR: join(directory, "{id}"),
-  };
-  const pm2 = async (...args: string[]): Promise<string> =>
-    (await promisify(execFile)("npx", ["--yes", "pm2@7.0.4", ...args], { env, cwd: directory })).stdout;
+  const pm2 = new Pm2(deployment.directory, deployment.base);
   const restarts = async (): Promise<number[]> =>
-    JSON.parse(await pm2("jlist")).map(
+    JSON.parse(await pm2.run("jlist")).map(
       (each: { pm2_env: { restart_time: number } }) => each.pm2_env.restart_time,
     );
-  onTestFinished(async () => void (await pm2("kill")));
 
-  await pm2("start", join(root, "examples/service/ecosystem.config.cjs"));
+  await pm2.run("start", join(root, "examples/service/ecosystem.config.cjs"));
   await deployment.settle("PM2 start", three);
-  await pm2("reload", "service", "--parallel", "1");
+  await pm2.run("reload", "service", "--parallel", "1");
   await deployment.settle("PM2 reload", three);
-  await pm2("reload", "service", "--parallel", "3");
+  await pm2.run("reload", "service", "--parallel", "3");
   await deployment.settle("PM2 reload of all at once", three);
   expect(await restarts()).toEqual([2, 2, 2]);
-  expect(readFileSync(join(home, "pm2.log"), "utf8")).not.toMatch(/SIGKILL|exited with code \[[1-9]/);
+  expect(pm2.log()).not.toMatch(/SIGKILL|exited with code \[[1-9]/);
 });
