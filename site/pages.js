@@ -94,7 +94,7 @@ function withSiteLinks(markdown, path) {
  */
 function withIncludes(markdown) {
   return markdown
-    .replace(/<!-- example: (\S+) -->/g, (_, path) => /^```ts[\s\S]*?^```/m.exec(read(path))[0])
+    .replace(/<!-- example: (\S+) -->/g, (_, path) => /^```[jt]s[\s\S]*?^```/m.exec(read(path))[0])
     .replace("<!-- mutants -->", () => mutantTable);
 }
 

@@ -3,8 +3,9 @@
  *
  *   ```ts        compiled        ```ts run    compiled and run
  *   ```sh run    run             ```sh        not tested
+ *   ```js run    run as it is, as an .mjs file
  *
- * A `ts run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
+ * A `run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
  * A `text output` block is what the block before it prints.
  * The `typescript` blocks of the NestJS pages are files of the project in test/packaging/nestProject.ts.
  */

@@ -50,6 +50,12 @@ describe("the documentation", () => {
     expect(errors).toBe("");
   });
 
+  it("has no TypeScript on the pages that a new user pastes from", () => {
+    const pages = /^(README|packages\/cli\/README|docs\/guide\/getting-started)\.md/;
+    const languages = allCodeBlocks().flatMap(({ place, language }) => (pages.test(place) ? [language] : []));
+    expect(new Set(languages)).toEqual(new Set(["js", "sh"]));
+  });
+
   it("lists every excuse of the liveness checks", () => {
     const text = readFileSync(join(root, "docs/guide/simulation.md"), "utf8");
     const table = /^\| Excuse .*?\n\n/ms.exec(text)?.[0] ?? "";
