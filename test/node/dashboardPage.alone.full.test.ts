@@ -65,8 +65,8 @@ afterAll(async () => {
   if (dataDir !== undefined) rmSync(dataDir, { recursive: true, force: true });
 });
 
-const client = (): Cluster =>
-  connect({ endpoints: production.map(({ node }) => node.address), requestTimeoutMs: 30_000 });
+const client = (endpoints = production.map(({ node }) => node.address)): Cluster =>
+  connect({ endpoints, requestTimeoutMs: 30_000 });
 const open = (endpoint = production[0]!.node.address) => page.goto(`${endpoint.replace("ws", "http")}/ui`);
 const button = (name: string) => page.getByRole("button", { name, exact: true });
 const card = (name: string) => page.locator(`[aria-label="${name}"]`);
@@ -96,9 +96,12 @@ async function work(cluster: Cluster, name: string, holdMs: number): Promise<voi
 }
 
 it("shows a lease change hands when an administrator breaks it, in both themes", async () => {
-  await using cluster = client();
-  await using other = client();
-  await open();
+  // The README shows the screenshot "light" beside `quorate cluster`, and names its Kill button.
+  const endpoints = nodes.map(({ endpoint }) => endpoint);
+  await using cluster = client(endpoints);
+  await using other = client(endpoints);
+  await open(endpoints[0]);
+  await button("Kill a").waitFor();
   const first = await cluster.lease.acquire("billing", { holder: "worker-1", ttlMs: 6_000 });
   const waiter = other.lease.acquire("billing", { holder: "worker-2" });
   const working = Promise.all([work(cluster, "reports", 8_000), work(cluster, "search-index", 12_000)]);
