@@ -186,7 +186,9 @@ export const commandExamples = examples<Command>({
       atMs: 7,
     },
   ],
-  receiveMessages: [{ name, max: 2, visibilityTimeoutMs: 100, maxAttempts: 3, retentionMs: 4, holder }],
+  receiveMessages: [
+    { name, max: 2, visibilityTimeoutMs: 100, maxAttempts: 3, retentionMs: 4, holder, workers: [7] },
+  ],
   extendMessage: [{ ...lease, id: 3, serial: 1, visibilityTimeoutMs: 100 }],
   settleMessage: [{ ...lease, id: 3, answer: "nack", delayMs: 5, reason: "r" }],
   cancelMessage: [{ name, id: 3 }],

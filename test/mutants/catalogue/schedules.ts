@@ -102,6 +102,7 @@ export const schedules: readonly Mutant[] = [
     find: "if (this.#isCloseRequested) return undefined;",
     replace: "",
     killedBy: "test/client/recipes/stopping.gate.test.ts",
+    search,
   },
   {
     id: "drain-uses-attempt",
@@ -111,6 +112,7 @@ export const schedules: readonly Mutant[] = [
     find: 'task.stopping.aborted ? "interrupted" : "failed"',
     replace: '"failed"',
     killedBy: "test/client/recipes/stopping.gate.test.ts",
+    search,
   },
   {
     id: "voter-leaves-during-drain",
@@ -120,6 +122,7 @@ export const schedules: readonly Mutant[] = [
     find: '!others.jobs.includes("draining") && !maySoonDrain',
     replace: "!maySoonDrain",
     killedBy: "test/client/recipes/userCodeEmbedded.gate.test.ts",
+    search,
   },
   {
     id: "crash-takes-quorum",
@@ -129,6 +132,7 @@ export const schedules: readonly Mutant[] = [
     find: "return isVoterMissing && !haveQuorum;",
     replace: "return isVoterMissing && haveQuorum;",
     killedBy: "test/node/embeddedClient.gate.test.ts",
+    search,
   },
   {
     id: "lost-lease-must-expire",
@@ -138,6 +142,7 @@ export const schedules: readonly Mutant[] = [
     find: "this.#canReleaseLost = true;",
     replace: "this.#canReleaseLost = false;",
     killedBy: "test/client/recipes/stopping.gate.test.ts",
+    search,
   },
   {
     id: "abandoned-lease-freed",
@@ -147,5 +152,6 @@ export const schedules: readonly Mutant[] = [
     find: 'this.#lose("no-progress");\n    this.#canReleaseLost = false;',
     replace: 'this.#lose("no-progress");',
     killedBy: "test/client/recipes/stopping.gate.test.ts",
+    search,
   },
 ];
