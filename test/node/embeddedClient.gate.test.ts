@@ -87,18 +87,30 @@ describe("a closing voter", () => {
   const idle = (world: VirtualWorld, starts: readonly string[]) =>
     world.nodes.filter((name) => name !== starts[0]);
 
+  async function expectAckAfterRestart(world: VirtualWorld): Promise<void> {
+    await world.until(() => world.nodes.every((name) => world.stateOf(name) === "down"));
+    for (const name of world.nodes) world.start(name);
+    const stats = await world.connect("producer").queue("job").stats();
+    expect(stats).toMatchObject({ ready: 0, delayed: 0, inFlight: 0, dead: 0 });
+  }
+
   it.each([0, 800])("stays for a member that begins to drain %i ms later", (skewMs) =>
     withJob("message", 3_000, async (world, starts) => {
       await Promise.all([
         close(world, idle(world, starts)),
         world.sleep(skewMs).then(() => close(world, starts)),
       ]);
-      await world.until(() => world.nodes.every((name) => world.stateOf(name) === "down"));
-      for (const name of world.nodes) world.start(name);
-      const stats = await world.connect("producer").queue("job").stats();
-      expect(stats).toMatchObject({ ready: 0, delayed: 0, inFlight: 0, dead: 0 });
+      await expectAckAfterRestart(world);
     }),
   );
+
+  it("stays for a member that is stopped only after another has exited, as PM2 does", () =>
+    withJob("message", 4_000, async (world, starts) => {
+      await Promise.race(idle(world, starts).map((name) => close(world, [name])));
+      await world.sleep(1_000);
+      await close(world, starts);
+      await expectAckAfterRestart(world);
+    }));
 
   it("stays no longer than its own limit", () =>
     withJob("message", 60_000, async (world, starts) => {

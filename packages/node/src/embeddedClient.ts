@@ -13,7 +13,7 @@ import {
   createCluster,
   defaultCloseTimeoutMs,
 } from "@quorate/client/internal";
-import type { JobState } from "@quorate/protocol";
+import type { JobState, ReportedStatus } from "@quorate/protocol";
 import { hasQuorum, type MemberId, type NodeStatus } from "@quorate/raft";
 import { type CloseOptions, checkNodeOptions } from "./options.ts";
 
@@ -31,6 +31,8 @@ interface OtherMembers {
   /** True if the other voters that are ready and not stopping form a quorum. */
   readonly haveQuorum: boolean;
   readonly isVoterMissing: boolean;
+  /** Closing voters leave in the order of their ids. True if one of them comes after this node. */
+  readonly hasLaterCloser: boolean;
   readonly jobs: readonly JobState[];
 }
 
@@ -38,6 +40,8 @@ const statusTimeoutMs = 1_000;
 const drainPollMs = 50;
 /** Replicas that are stopped together get their signals within this time. */
 const signalSkewMs = 1_000;
+/** PM2 stops two replicas, and signals the third only when one has exited. The other one waits this long for that. */
+const nextBatchMs = 5_000;
 
 export class EmbeddedClient {
   readonly cluster: ClientCluster;
@@ -104,10 +108,13 @@ export class EmbeddedClient {
       this.cluster.raw.status(this.#node.address),
       staying.signal,
     );
+    let isGroupStop = false;
     while (!staying.ended) {
       const others = await within(this.#fetchOthers(), staying);
       if (others === undefined || others.haveQuorum) return;
-      const maySoonDrain = others.jobs.includes("running") && this.#clock.nowMs() - startMs < signalSkewMs;
+      isGroupStop ||= others.jobs.some(isStopping);
+      const graceMs = isGroupStop && !others.hasLaterCloser ? nextBatchMs : signalSkewMs;
+      const maySoonDrain = others.jobs.includes("running") && this.#clock.nowMs() - startMs < graceMs;
       if (!others.jobs.includes("draining") && !maySoonDrain) return;
       await sleep(this.#clock, drainPollMs, staying);
     }
@@ -125,22 +132,29 @@ export class EmbeddedClient {
   /** Asks each member itself, because work can move before this node has noticed that the member is gone. */
   async #fetchOthers(): Promise<OtherMembers> {
     const { member: self, peers, configuration } = this.#node.status();
-    const available = new Set<MemberId>();
-    const jobs: JobState[] = [];
+    const statuses = new Map<MemberId, ReportedStatus | undefined>();
     const fetches = peers
       .filter(({ connected }) => connected)
       .map(async ({ member, address }) => {
-        const status = await withTimeout(this.#clock, statusTimeoutMs, this.cluster.raw.status(address));
-        if (status === undefined) return;
-        jobs.push(status.jobs ?? "none");
-        const isStopping = status.jobs === "draining" || status.jobs === "closed";
-        if (status.notReadyReason === "" && !isStopping) available.add(member);
+        statuses.set(
+          member,
+          await withTimeout(this.#clock, statusTimeoutMs, this.cluster.raw.status(address)),
+        );
       });
     await Promise.all(fetches);
+    const jobsOf = (id: MemberId): JobState => statuses.get(id)?.jobs ?? "none";
+    const isAvailable = (id: MemberId): boolean =>
+      statuses.get(id)?.notReadyReason === "" && !isStopping(jobsOf(id));
+    const voters = configuration?.voters ?? [];
     return {
-      haveQuorum: configuration === undefined || hasQuorum(configuration, (id) => available.has(id)),
-      isVoterMissing: configuration?.voters.some(({ id }) => id !== self && !available.has(id)) ?? false,
-      jobs,
+      haveQuorum: configuration === undefined || hasQuorum(configuration, isAvailable),
+      isVoterMissing: voters.some(({ id }) => id !== self && !isAvailable(id)),
+      hasLaterCloser: voters.some(({ id }) => id > self && jobsOf(id) === "closed"),
+      jobs: [...statuses.keys()].map(jobsOf),
     };
   }
+}
+
+function isStopping(state: JobState): boolean {
+  return state === "draining" || state === "closed";
 }
