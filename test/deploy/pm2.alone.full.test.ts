@@ -63,7 +63,7 @@ function faultsOf(numbers: readonly number[]): { repeated: number[]; dropped: nu
 }
 
 // Without `--parallel`, PM2 stops two instances, and then the third while those two start.
-it.each(["restart service", "restart service --parallel 3", "reload service --parallel 1"])(
+it.each(["restart service", "restart service --parallel 3", "reload service", "reload service --parallel 1"])(
   "repeats and drops no work, and exits with code 0, in ten rounds of pm2 %s",
   { timeout: 900_000 },
   async (command) => {

@@ -71,7 +71,9 @@ describe("a node is ready", () => {
   it("no longer while it hands over its vote", () =>
     started("1234", async ({ fleet, follower }) => {
       const closed = fleet.node(follower).close();
+      await fleet.until(() => reasonOf(fleet, follower) !== undefined);
       expect(reasonOf(fleet, follower)).toBe("This node is stopping.");
+      expect(fleet.node(follower).raft.status().membership).toBe("voter");
       await closed;
     }));
 

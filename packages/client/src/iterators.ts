@@ -4,14 +4,13 @@
  * happens.
  */
 import { AbortScope, backoffMs, type Clock, onAbort, QuorateError, type Random, sleep } from "@quorate/base";
-import type { CallTracker } from "./rpc/context.ts";
 
 /**
  * Returns the items of `generate`. The signal passed to `generate` aborts if `signal` aborts, if the consumer calls
  * `return()`, or if the application closes the client meanwhile. The generator must then finish without throwing.
  */
 export function abortOnReturn<T>(
-  { closedOnRequest }: Pick<CallTracker, "closedOnRequest">,
+  { closedOnRequest }: { readonly closedOnRequest: AbortSignal },
   signal: AbortSignal | undefined,
   generate: (signal: AbortSignal) => AsyncIterable<T>,
 ): AsyncIterableIterator<T> {

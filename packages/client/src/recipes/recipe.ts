@@ -14,7 +14,6 @@ import {
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../encoding.ts";
-import type { CallTracker } from "../rpc/context.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { WorkPorts } from "./runWithLease.ts";
@@ -32,7 +31,8 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly hold: () => Cancel;
   /** Aborts when the client is closed. */
   readonly closing: AbortSignal;
-  readonly calls: Pick<CallTracker, "closedOnRequest">;
+  /** See `CallTracker.closedOnRequest`. */
+  readonly calls: { readonly closedOnRequest: AbortSignal };
   readonly closeHooks: CloseHooks;
   /**
    * Returns the id of the cluster that the client currently uses. The id changes after a restore. A revision is
