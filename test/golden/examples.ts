@@ -310,7 +310,11 @@ const results = examples<CommandResult>({
   messageSent: [{ id: 3, duplicate: true }],
   queueFull: [{ messages: 9 }],
   messagesReceived: [
-    { term, messages: [{ id: 3, attempt: 2, hasCrashedRecently: true, ...body }], more: true },
+    {
+      term,
+      messages: [{ id: 3, attempt: 2, hasCrashedRecently: true, isLastChance: true, ...body }],
+      more: true,
+    },
   ],
   messageChanged: [{ outcome: "dead" }],
   messagesChanged: [{ count: 1, next: 2, to: 3 }],

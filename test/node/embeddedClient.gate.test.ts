@@ -20,8 +20,9 @@ function withJob(
   kind: keyof typeof jobs,
   workMs: number,
   script: (world: VirtualWorld, starts: readonly string[]) => Promise<void>,
+  nodes: number = 3,
 ): Promise<void> {
-  return onStage({ withinMs: 200_000 }, async (world, stage) => {
+  return onStage({ nodes, withinMs: 200_000 }, async (world, stage) => {
     const starts: string[] = [];
     for (const name of world.nodes)
       world.process(name, async ({ cluster }) => {
@@ -104,12 +105,32 @@ describe("a closing voter", () => {
     }),
   );
 
-  it("stays for a member that is stopped only after another has exited, as PM2 does", () =>
-    withJob("message", 4_000, async (world, starts) => {
-      await Promise.race(idle(world, starts).map((name) => close(world, [name])));
-      await world.sleep(1_000);
-      await close(world, starts);
-      await expectAckAfterRestart(world);
+  it.each([3, 5])(
+    "stays for the last of %i members, which PM2 stops only after another has exited",
+    (nodes) =>
+      withJob(
+        "message",
+        4_000,
+        async (world, starts) => {
+          await Promise.race(idle(world, starts).map((name) => close(world, [name])));
+          await world.sleep(1_000);
+          await close(world, starts);
+          await expectAckAfterRestart(world);
+        },
+        nodes,
+      ),
+  );
+
+  it("has stopped before lead() resolves", () =>
+    onStage({}, async (world) => {
+      const events: string[] = [];
+      world.process("n1", async ({ cluster }) => {
+        const stop = () => void cluster.close().then(() => events.push("closed"));
+        await cluster.election("job").lead(stop);
+        events.push("resolved");
+      });
+      await world.until(() => world.stateOf("n1") === "down");
+      expect(events).toEqual(["closed", "resolved"]);
     }));
 
   it("stays no longer than its own limit", () =>

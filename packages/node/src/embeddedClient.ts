@@ -31,8 +31,8 @@ interface OtherMembers {
   /** True if the other voters that are ready and not stopping form a quorum. */
   readonly haveQuorum: boolean;
   readonly isVoterMissing: boolean;
-  /** Closing voters leave in the order of their ids. True if one of them comes after this node. */
-  readonly hasLaterCloser: boolean;
+  /** Closing voters leave in the order of their ids. Like `haveQuorum`, but counts those after this node. */
+  readonly haveQuorumForNow: boolean;
   readonly jobs: readonly JobState[];
 }
 
@@ -50,11 +50,16 @@ export class EmbeddedClient {
   #fetching: Promise<OtherMembers> | undefined;
   /** Exists from the first `close()`. Ends when the node no longer stays for other members. */
   #staying: AbortScope | undefined;
+  #stopping: Promise<void> | undefined;
 
   constructor(ports: ClusterPorts, options: ClusterOptions, node: OwnNode) {
     this.#clock = ports.clock;
     this.#node = node;
-    const embedded = { onJobState: node.setJobState, isQuorumAtRisk: () => this.#isQuorumAtRisk() };
+    const embedded = {
+      onJobState: node.setJobState,
+      isQuorumAtRisk: () => this.#isQuorumAtRisk(),
+      whenClosed: () => Promise.allSettled([this.#stopping]),
+    };
     this.cluster = createCluster({ ...ports, node: embedded }, options);
   }
 
@@ -81,7 +86,8 @@ export class EmbeddedClient {
     if (draining !== undefined) await draining;
     if (this.#node.status().peers.some(({ connected }) => connected)) await this.#stay(staying, startMs);
     staying.abort();
-    await this.#node.close(options.leave === true);
+    this.#stopping ??= this.#node.close(options.leave === true);
+    await this.#stopping;
   }
 
   /** The limit is that of this replica's own drain. The default must not shorten the limit of an earlier call. */
@@ -113,7 +119,7 @@ export class EmbeddedClient {
       const others = await within(this.#fetchOthers(), staying);
       if (others === undefined || others.haveQuorum) return;
       isGroupStop ||= others.jobs.some(isStopping);
-      const graceMs = isGroupStop && !others.hasLaterCloser ? nextBatchMs : signalSkewMs;
+      const graceMs = isGroupStop && !others.haveQuorumForNow ? nextBatchMs : signalSkewMs;
       const maySoonDrain = others.jobs.includes("running") && this.#clock.nowMs() - startMs < graceMs;
       if (!others.jobs.includes("draining") && !maySoonDrain) return;
       await sleep(this.#clock, drainPollMs, staying);
@@ -145,11 +151,13 @@ export class EmbeddedClient {
     const jobsOf = (id: MemberId): JobState => statuses.get(id)?.jobs ?? "none";
     const isAvailable = (id: MemberId): boolean =>
       statuses.get(id)?.notReadyReason === "" && !isStopping(jobsOf(id));
+    const isQuorum = (has: (id: MemberId) => boolean): boolean =>
+      !configuration || hasQuorum(configuration, has);
     const voters = configuration?.voters ?? [];
     return {
-      haveQuorum: configuration === undefined || hasQuorum(configuration, isAvailable),
+      haveQuorum: isQuorum(isAvailable),
       isVoterMissing: voters.some(({ id }) => id !== self && !isAvailable(id)),
-      hasLaterCloser: voters.some(({ id }) => id > self && jobsOf(id) === "closed"),
+      haveQuorumForNow: isQuorum((id) => isAvailable(id) || (id > self && jobsOf(id) === "closed")),
       jobs: [...statuses.keys()].map(jobsOf),
     };
   }

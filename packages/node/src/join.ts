@@ -1,3 +1,4 @@
+import { rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import {
@@ -67,7 +68,7 @@ async function addLifelineFile(cluster: NodeCluster, dataDir: string, logger: Lo
   const path = await createLifelineFile(dataDir, logger);
   if (path === undefined) return;
   const deleted = cluster.node.closed
-    .then(() => rm(path, { force: true }))
+    .then(() => rmSync(path, { force: true }))
     .catch((err: unknown) => logger.debug({ err }, `Left ${path} in place.`));
   const { close } = cluster;
   cluster.close = (options) => close(options).then(() => deleted);

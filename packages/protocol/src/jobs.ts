@@ -3,7 +3,7 @@ import { recipeKey } from "./recipeKeys.ts";
 
 /** A run or a message fails after this many attempts that recorded no end. */
 export const maxCrashes = 6;
-/** No work waits longer than this because of a crash. */
+/** The same limit as after a leader or a shard has thrown. */
 export const maxCrashDelayMs = 30_000;
 /** Work that has run this long before its first crash moves at once. */
 const firstVoterWaitMs = 10_000;

@@ -50,7 +50,8 @@ for (const [title, { healthy, failing, messages, workMs, concurrency, keys }] of
     for (let at = 0; at < healthy; at += 1)
       start(world, `healthy${at}`, () => world.sleep(workMs).then(() => done++), options);
     for (let at = 0; at < failing; at += 1) start(world, `broken${at}`, () => ++failed && broken(), options);
-    await world.sleep((messages * workMs) / healthy / concurrency + 3_000);
+    const longestRetryDelayMs = 1_000 * 2 ** (failing - 1);
+    await world.sleep((messages * workMs) / healthy / concurrency + longestRetryDelayMs + 2_000);
     expect(done).toBe(messages);
     expect(failed).toBeGreaterThanOrEqual(messages / 3);
   });

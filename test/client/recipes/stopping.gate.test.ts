@@ -1,5 +1,6 @@
 /** The rules for jobs where a stop, a failure and other work coincide. */
-import { whenAborted } from "@quorate/base";
+import { setTimeout as sleep } from "node:timers/promises";
+import { errorCode, whenAborted } from "@quorate/base";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
 import { metWithin, within } from "../../harness/simulated/stage.ts";
@@ -79,6 +80,53 @@ test("resumes work that throws during a drain, and reports its error", async (wo
   await world.sleep(500);
   expect([resumed, errors]).toEqual([2, ["Error: down", "Error: down"]]);
   expect(await schedule.history()).toMatchObject([{ status: "completed", failures: 0, crashes: 0 }]);
+});
+
+test("resumes work whose command is killed just before the signal handler runs", async (world) => {
+  const cluster = world.connect("a");
+  const queue = cluster.queue("mail", { maxAttempts: 1 });
+  const work = () => {
+    world.clock.after(10, () => void cluster.close());
+    return fail();
+  };
+  await queue.send(1);
+  await queue.process(work, { onError }).closed;
+  expect(await world.connect("b").queue("mail").stats()).toMatchObject({ ready: 1, dead: 0 });
+});
+
+test("rejects lead() if close() follows an uncaught exception", async (world) => {
+  let code: unknown;
+  world.process("a", async ({ cluster }) => {
+    process.on("uncaughtException", () => void cluster.close());
+    setTimeout(() => JSON.parse("not JSON"), 1_000);
+    code = await cluster
+      .election("job")
+      .lead(({ signal }) => whenAborted(signal))
+      .catch(errorCode);
+  });
+  await world.sleep(3_000);
+  expect(code).toBe("CLOSED");
+});
+
+it.each(["run", "message"])("completes a long %s beside a leader that keeps crashing", async (kind) => {
+  await virtualCluster({ nodes: 1, heartbeatMs: 500, seed: 1, withinMs: 600_000 }, async (world) => {
+    let [starts, isDone] = [0, false];
+    const work = async () => {
+      starts += 1;
+      isDone = await sleep(60_000, true);
+    };
+    world.process("a", async ({ cluster }) => {
+      cluster.queue("mail").process(work, { onError });
+      cluster.schedule("job", "@yearly", work, { onError });
+      await sleep(2_000);
+      await cluster.election("deadly").lead(() => process.exit(1), { onError });
+    });
+    await world.sleep(1_000);
+    const producer = world.connect("b");
+    await (kind === "run" ? producer.schedule("job").trigger() : producer.queue("mail").send(1));
+    for (; !isDone; await world.sleep(500)) if (world.stateOf("a") === "down") world.start("a");
+    expect(starts).toBe(6);
+  });
 });
 
 for (const [when, work, fromMs, toMs] of [

@@ -8,17 +8,18 @@ export type { Stage };
 
 export interface StageOptions extends Partial<Profile> {
   readonly seed?: number;
+  readonly nodes?: number;
   readonly withinMs?: number;
   /** If false, the script starts the nodes. */
   readonly startsNodes?: boolean;
 }
 
-/** Runs `script` on three healthy nodes. The seed chooses the snapshot options. */
+/** Runs `script` on healthy nodes, three by default. The seed chooses the snapshot options. */
 export async function onStage(
-  { seed = 1, withinMs, startsNodes = true, ...settings }: StageOptions,
+  { seed = 1, nodes = 3, withinMs, startsNodes = true, ...settings }: StageOptions,
   script: (world: VirtualWorld, stage: Stage) => Promise<void>,
 ): Promise<void> {
-  const stage = openStage({ seed, nodes: 3 }, resolveProfile(seed, { ...healthyProfile, ...settings }, true));
+  const stage = openStage({ seed, nodes }, resolveProfile(seed, { ...healthyProfile, ...settings }, true));
   if (startsNodes) stage.cluster.startAll();
   await runScript(stage, (world) => script(world, stage), withinMs === undefined ? {} : { withinMs });
 }

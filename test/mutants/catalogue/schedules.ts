@@ -99,7 +99,7 @@ export const schedules: readonly Mutant[] = [
     name: "lead() rejects after a requested close()",
     source: "a requested stop is not a failure",
     file: "packages/client/src/supervision/supervisor.ts",
-    find: "if (this.#isCloseRequested) return undefined;",
+    find: "if (isStopRequested()) return undefined;",
     replace: "",
     killedBy: "test/client/recipes/stopping.gate.test.ts",
     search,

@@ -95,7 +95,8 @@ export interface Election {
    * After `cluster.close()`, `lead` resolves with undefined once the client has closed. It rejects with:
    * - the work's error after `maxAttempts` failures
    * - `ABORTED` if the signal aborts while the candidate is waiting
-   * - `CLOSED` if the embedded node has failed, or if the client had closed before the call
+   * - `CLOSED` if the embedded node has failed, if `close()` follows an uncaught exception, or if the client had
+   *   closed before the call
    */
   lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result | undefined>;
   /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */

@@ -75,8 +75,7 @@ export interface Shards extends AsyncDisposable {
    * after a backoff delay, with a new lease term. After two failures, the shard moves to another worker. If `work`
    * returns early, the worker keeps the shard. The worker rejoins after losing its session.
    *
-   * Resolves when the worker has stopped or the client has closed. Rejects with `CLOSED` if the embedded node has
-   * failed, or if the client had closed before the call.
+   * Resolves when the worker has stopped or the client has closed. Rejects with `CLOSED` as `lead` does.
    */
   run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
   /**

@@ -6,13 +6,17 @@ import {
   errorText,
   QuorateError,
   type Random,
+  sleep,
   within,
   withTimeout,
+  yieldTurn,
 } from "@quorate/base";
 import type { HealthMonitor } from "../healthCheck.ts";
 import type { SupervisedTask } from "./supervisor.ts";
 
 export const defaultStopTimeoutMs = 10_000;
+/** A signal to a process group can kill the command of the work before the handler of that signal calls `close()`. */
+const signalDelayMs = 50;
 const maxErrorChars = 500;
 const maxErrors = 5;
 
@@ -25,6 +29,8 @@ export interface AttemptOptions {
   readonly health?: HealthMonitor | undefined;
   /** How long the work may continue after its signal has aborted. Default: 10,000. */
   readonly stopTimeoutMs?: number | undefined;
+  /** See `Supervisor.lastChances`. */
+  readonly isLastChance?: boolean;
 }
 
 export type AttemptEnd<Result> = (
@@ -52,7 +58,13 @@ export function runAttempt<Result, Context>(
 /** Like `runAttempt`, but creates no signal unless the work reads it. A signal costs more than a short job. */
 export async function runScopedAttempt<Result, Context>(
   task: SupervisedTask<Context>,
-  { signals = [], runTimeoutMs, health, stopTimeoutMs = defaultStopTimeoutMs }: AttemptOptions,
+  {
+    signals = [],
+    runTimeoutMs,
+    health,
+    stopTimeoutMs = defaultStopTimeoutMs,
+    isLastChance = false,
+  }: AttemptOptions,
   work: (scope: AbortScope) => Result | Promise<Result>,
 ): Promise<AttemptEnd<Result>> {
   const { clock, subject } = task;
@@ -69,7 +81,7 @@ export async function runScopedAttempt<Result, Context>(
     scope.onEnd(clock.after(runTimeoutMs, expire));
   }
   void health?.until("unhealthy", scope.signal).then(() => fail("UNHEALTHY", "failed its health check"));
-  using _attempt = task.trackAttempt();
+  using _attempt = task.trackAttempt(isLastChance);
   const running = (async () => work(scope))().then(
     (result) => ({ result }),
     (error: unknown) => ({ error }),
@@ -87,6 +99,7 @@ export async function runScopedAttempt<Result, Context>(
   if (failure !== undefined) return { kind: "failed", error: failure, isAbandoned };
   if (end === undefined || scope.ended) return { kind: "interrupted", isAbandoned };
   if ("result" in end) return { kind: "done", ...end, isAbandoned };
+  if (await sleep(clock, signalDelayMs, task.stopping)) await yieldTurn(clock);
   return { kind: task.stopping.aborted ? "interrupted" : "failed", ...end, isAbandoned };
 }
 

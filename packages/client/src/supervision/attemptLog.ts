@@ -15,18 +15,22 @@ import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions } from "../api/recipes.ts";
 import { failureText, retryWaitMs } from "./attempt.ts";
-import { recordWaitMs, type SupervisedTask, type SupervisorPorts } from "./supervisor.ts";
+import { recordWaitMs, type SupervisedTask, type Supervisor, type SupervisorPorts } from "./supervisor.ts";
 
 export type Verdict =
   /** After `healthy`, earlier attempts no longer matter. An `excused` attempt did not end because of the work. */
   { readonly kind: "healthy" | "excused" } | { readonly kind: "failed" | "crashed"; readonly error: unknown };
 
-type LogPorts = Pick<SupervisorPorts, "clock" | "logger" | "random"> & { readonly kv: KeyValueStore };
+type LogPorts = Pick<SupervisorPorts, "clock" | "logger" | "random"> & {
+  readonly kv: KeyValueStore;
+  readonly supervisor: Pick<Supervisor, "lastChances">;
+};
 type LogOptions = JobOptions & { readonly shard?: string };
 
 const maxRetryDelayMs = 30_000;
-/** Crashes never end a leader or a shard, so their delays need not separate neighbours, and can start small. */
-const crashBaseMs = 1_000;
+const crashBaseMs = 2_000;
+/** A leader or shard that keeps crashing would make every long run or message fail, so it lets a last attempt finish. */
+const lastChanceWaitMs = 300_000;
 const healthyAfterMs = 60_000;
 /** The record raises the alarm, so it stays longer if no further attempt may follow. */
 const recordTtlMs = { retried: 600_000, exhausted: 86_400_000 };
@@ -65,7 +69,7 @@ export class AttemptLog {
 
   /** Waits for the backoff after a crash, and records an attempt under `lease`. */
   async begin(lease: Lease, signal: AbortSignal, waitedMs: number = 0): Promise<void> {
-    const { clock, kv, logger } = this.#ports;
+    const { clock, kv, logger, supervisor } = this.#ports;
     const key = attemptsPrefix + lease.name;
     const request = { signal, timeoutMs: maxRequestTimeoutMs };
     const entry = await kv.get(key, request);
@@ -74,18 +78,20 @@ export class AttemptLog {
       this.#last?.term === found.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
     this.stored = found.term === 0 ? found : after(found, verdict);
     const { crashes, startedMs, reason } = this.stored;
-    const elapsedMs = clock.wallMs() - startedMs;
-    // `waitedMs` limits the wait if another clock has set `startedMs`.
-    const leftMs = crashDelayMs(lease.name, crashes, crashBaseMs) - Math.max(elapsedMs, waitedMs);
+    // `waitedMs` limits the waits if another clock has set `startedMs`.
+    const elapsedMs = (): number => Math.max(clock.wallMs() - startedMs, waitedMs);
+    await this.#task.untilVoterIsBack(voterWaitMs(crashes, elapsedMs()), signal);
+    const endangersOthers = crashes > 1 && supervisor.lastChances > 0;
+    const delayMs = endangersOthers ? lastChanceWaitMs : crashDelayMs(lease.name, crashes, crashBaseMs);
+    const leftMs = delayMs - elapsedMs();
     if (leftMs > 0) {
       const message = `The work waits ${Math.ceil(leftMs / 1_000)} s after ${crashes} crashes. ${reason}`;
       if (waitedMs === 0)
         this.#task.reportFailure(new QuorateError("LEASE_LOST", message), this.options.shard);
       // A holder that was only disconnected may still excuse its attempt.
       await sleep(clock, Math.min(leftMs, pollMs), signal);
-      return this.begin(lease, signal, waitedMs + pollMs);
+      return this.begin(lease, signal, waitedMs + Math.min(leftMs, pollMs));
     }
-    await this.#task.untilVoterIsBack(voterWaitMs(crashes, elapsedMs), signal);
     const next = { ...this.stored, term: lease.term, startedMs: clock.wallMs() };
     const unchanged = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
     try {

@@ -68,6 +68,8 @@ export interface EmbeddedNode {
   onJobState(state: JobState): void;
   /** Resolves with true if a voter is down, and the quorum would be lost with this node. Never rejects. */
   isQuorumAtRisk(): Promise<boolean>;
+  /** Resolves when the `close()` that is in progress, if any, has stopped the node. Never rejects. */
+  whenClosed(): Promise<unknown>;
 }
 
 export interface SupervisorPorts {
@@ -135,6 +137,8 @@ export class Supervisor {
    * then wait only for their attempts, so that the waits of several `close()` calls do not add up.
    */
   isCutOff = false;
+  /** The number of running attempts whose run or message would fail with one more crash. */
+  lastChances = 0;
   /** The client ends this when it has closed. */
   readonly closed: AbortScope = new AbortScope();
   readonly #tasks: Set<SupervisedTask<never>> = new Set();
@@ -195,16 +199,21 @@ export class Supervisor {
     // A loop around the call would otherwise never yield.
     if (this.closed.ended) this.requireOpen();
     const { task, done } = this.start({ ...options, isAwaited: true }, body);
+    const isStopRequested = (): boolean => this.#isCloseRequested && task.crash === undefined;
     try {
       const result = await within(done, this.closed);
-      return this.#isCloseRequested ? result : await done;
+      return isStopRequested() ? result : await done;
     } catch (error) {
       const isAborted = errorCode(error) === "ABORTED" || Object(error).name === "AbortError";
       if (this.#closeReason === undefined && !isAborted) task.reportStop(error);
-      // The caller may end the process, so the other jobs must finish and the leases must be released first.
-      if (this.#closeReason !== undefined) await whenAborted(this.closed);
-      if (this.#isCloseRequested) return undefined;
+      if (isStopRequested()) return undefined;
       throw error;
+    } finally {
+      // The caller may end the process, so the other jobs, the client and its node must stop first.
+      if (this.#closeReason !== undefined) {
+        await whenAborted(this.closed);
+        await this.ports.node?.whenClosed();
+      }
     }
   }
 
@@ -502,11 +511,13 @@ export class SupervisedTask<Context = never> {
   }
 
   /** Marks the application's work as running. */
-  trackAttempt(): Disposable {
+  trackAttempt(isLastChance: boolean): Disposable {
     this.#attempts += 1;
+    this.#supervisor.lastChances += Number(isLastChance);
     return {
       [Symbol.dispose]: () => {
         this.#attempts -= 1;
+        this.#supervisor.lastChances -= Number(isLastChance);
         this.#attemptEndMs = this.clock.nowMs();
         if (this.#isClosing)
           void sleep(this.clock, recordWaitMs, this.#ended).then(() => this.#endIfCutOff());

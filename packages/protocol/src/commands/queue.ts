@@ -130,6 +130,8 @@ const receivedMessage = struct({
   ...bodyFields,
   /** See `voterWaitMs`. */
   hasCrashedRecently: flag,
+  /** One more crash would make the message a dead letter. */
+  isLastChance: flag,
 });
 export type ReceivedMessage = ValueOf<typeof receivedMessage>;
 

@@ -43,6 +43,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   readonly term: number;
   readonly #queue: QueueContext;
   readonly #receipt: Receipt;
+  readonly #isLastChance: boolean;
   readonly #cleanups: readonly Cancel[];
   /** Created on demand, because a signal and its error cost more than the rest of a delivery. */
   #controller: AbortController | undefined;
@@ -61,8 +62,13 @@ export class Delivery<Body> implements QueueMessage<Body> {
     this.term = receipt.term;
     this.#queue = queue;
     this.#receipt = receipt;
+    this.#isLastChance = message.isLastChance === true;
     this.#cleanups = [queue.meter.track("in_flight"), onAbort(queue.closing, () => this.#end("closed"))];
     this.#setDeadline(receipt.deadlineMs);
+  }
+
+  get isLastChance(): boolean {
+    return this.#isLastChance;
   }
 
   get signal(): AbortSignal {

@@ -179,7 +179,7 @@ class Worker<Body> {
     const held = new HeldMessage(this.#queue, message);
     this.#running.add(held);
     this.#unsettled += 1;
-    const limits = { signals: [unhealthy], runTimeoutMs };
+    const limits = { signals: [unhealthy], runTimeoutMs, isLastChance: message.isLastChance };
     const end = await runScopedAttempt(task, limits, async (scope) => {
       this.#calls += 1;
       try {
@@ -192,6 +192,7 @@ class Worker<Body> {
         if (scope.ended) throw scope.signal.reason;
       } finally {
         this.#calls -= 1;
+        this.#running.delete(held);
         this.#wakeSoon();
       }
     });

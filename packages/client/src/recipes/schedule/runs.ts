@@ -158,7 +158,9 @@ export class Runs {
     let running: unknown;
     const { runTimeoutMs, job } = plan;
     this.#attempting += 1;
-    const end = await runAttempt(task, { signals: [interrupt.signal, cancelled], runTimeoutMs }, (signal) => {
+    const isLastChance = run.crashes + 1 >= maxCrashes;
+    const options = { signals: [interrupt.signal, cancelled], runTimeoutMs, isLastChance };
+    const end = await runAttempt(task, options, (signal) => {
       context = this.#runOf(run, signal, unsettled.signal);
       context.check();
       running = job(context);

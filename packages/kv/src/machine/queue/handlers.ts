@@ -194,6 +194,7 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
       value,
       format,
       ...(hasCrashedRecently && { hasCrashedRecently }),
+      ...(message.crashes + 1 >= maxCrashes && { isLastChance: true }),
     });
   }
 }
