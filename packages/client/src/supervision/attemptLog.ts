@@ -29,7 +29,7 @@ type LogOptions = JobOptions & { readonly shard?: string };
 
 const maxRetryDelayMs = 30_000;
 const crashBaseMs = 2_000;
-/** A leader or shard that keeps crashing would make every long run or message fail, so it lets a last attempt finish. */
+/** A leader or shard that keeps crashing would fail every long run or message, so it lets a last attempt finish. */
 const lastChanceWaitMs = 300_000;
 const healthyAfterMs = 60_000;
 /** The record raises the alarm, so it stays longer if no further attempt may follow. */
