@@ -80,7 +80,7 @@ const patch: readonly Edit[] = [
   ["client/src/kv/store.ts", "...keyTtl(options.ttlMs),", "$& ...(options.announce && { announce: true }),"],
 
   // A new field in a list inside the response that every client needs first.
-  ["protocol/src/rpc/admin.ts", /^import/m, 'import { optional, since } from "@quorate/base/pure";\n$&'],
+  ["protocol/src/rpc/admin.ts", /^import/m, importSince],
   [
     "protocol/src/rpc/admin.ts",
     "const reportedMember = struct({",
