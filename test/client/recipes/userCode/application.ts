@@ -117,6 +117,7 @@ export class Replica {
   readonly #running: Set<Attempt> = new Set();
   readonly #close: ReturnType<Recipe["start"]>;
   #stuck = 0;
+  #hasClosed = false;
 
   constructor(application: Application, cluster: Cluster) {
     this.#application = application;
@@ -171,7 +172,8 @@ export class Replica {
     if (fault === "crash") process.exit(1);
     if (fault === "deploy") void this.#shutDown();
     if (fault === "restartAll") {
-      for (const each of this.#application.replicas.values()) each.#terminateAfter(Math.random() * 500);
+      const all = [...this.#application.replicas.values()];
+      for (const each of all) each.#terminateAfter(Math.random() * 500, all);
       // The work succeeds within the drain.
       return sleep(2_000, false);
     }
@@ -201,9 +203,9 @@ export class Replica {
     application.progress(unit);
   }
 
-  #terminateAfter(delayMs: number): void {
+  #terminateAfter(delayMs: number, group: readonly Replica[]): void {
     const runtime = this.#runtime;
-    runtime.process.clock.after(delayMs, () => runtime.dispatch(() => void this.#shutDown()));
+    runtime.process.clock.after(delayMs, () => runtime.dispatch(() => void this.#shutDown(group)));
   }
 
   async #readHealth(): Promise<void> {
@@ -213,12 +215,15 @@ export class Replica {
   }
 
   /** Counts timers instead of reading a clock, so that a pause does not count. Docker waits 10 s. */
-  async #shutDown(): Promise<void> {
+  async #shutDown(group: readonly Replica[] = []): Promise<void> {
     if (this.isStopping) return;
     this.isStopping = true;
     let ticks = 0;
     setInterval(() => this.#application.require(++ticks < 10, "close() is bounded", () => this.id), 990);
     await Promise.all([Math.random() < 0.5 && this.#close({}), this.cluster.close()]);
+    this.#hasClosed = true;
+    // An early restart would bring the quorum back in time for the others.
+    while (group.some((each) => !each.#hasClosed)) await sleep(100);
     process.exit(0);
   }
 }
