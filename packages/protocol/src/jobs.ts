@@ -8,6 +8,11 @@ export const maxCrashDelayMs = 30_000;
 /** Work that has run this long before its first crash moves at once. */
 const firstVoterWaitMs = 10_000;
 
+/** Returns true if one more crash would fail a run or a message. */
+export function isLastChance(crashes: number): boolean {
+  return crashes + 1 >= maxCrashes;
+}
+
 /**
  * Returns how long the work `id` waits after its latest crash. The first crash causes no delay. The limit then starts
  * at twice `baseMs`, and doubles.

@@ -9,8 +9,8 @@ import {
   type ByteString,
   type CommandOf,
   type Format,
+  isLastChance,
   type MessageState,
-  maxCrashes,
 } from "@quorate/protocol";
 import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
 import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
@@ -244,7 +244,7 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
 }
 
 function lineOf({ crashes, failedBy }: Message): "available" | "retries" | "lastChance" {
-  if (crashes + 1 >= maxCrashes) return "lastChance";
+  if (isLastChance(crashes)) return "lastChance";
   return failedBy.length === 0 ? "available" : "retries";
 }
 

@@ -1,7 +1,7 @@
 /** Takes the active runs of a schedule through their attempts, until each has a result or the runner's term ends. */
 
 import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
-import { crashDelayMs, maxCrashes, voterWaitMs } from "@quorate/protocol";
+import { crashDelayMs, isLastChance, maxCrashes, voterWaitMs } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import type { Value } from "../../api/types.ts";
@@ -158,8 +158,11 @@ export class Runs {
     let running: unknown;
     const { runTimeoutMs, job } = plan;
     this.#attempting += 1;
-    const isLastChance = run.crashes + 1 >= maxCrashes;
-    const options = { signals: [interrupt.signal, cancelled], runTimeoutMs, isLastChance };
+    const options = {
+      signals: [interrupt.signal, cancelled],
+      runTimeoutMs,
+      isLastChance: isLastChance(run.crashes),
+    };
     const end = await runAttempt(task, options, (signal) => {
       context = this.#runOf(run, signal, unsettled.signal);
       context.check();

@@ -5,6 +5,7 @@ import {
   type CommandOf,
   type CommandResult,
   crashDelayMs,
+  isLastChance,
   type MessageState,
   maxBatchedItems,
   maxCrashes,
@@ -198,7 +199,7 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
       value,
       format,
       ...(hasCrashedRecently && { hasCrashedRecently }),
-      ...(message.crashes + 1 >= maxCrashes && { isLastChance: true }),
+      ...(isLastChance(message.crashes) && { isLastChance: true }),
     });
   }
 }
