@@ -74,7 +74,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "kv/src": "machine server",
   "kv/src/machine": "mvcc access queue snapshot",
   "kv/src/server": "access costs tasks watches handlers connections",
-  "node/src": "autopilot hosting jobs restore etcd isolation http dashboard",
+  "node/src": "application autopilot hosting jobs restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",

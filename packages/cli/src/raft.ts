@@ -1,4 +1,12 @@
 /** Raft without the key-value store. See docs/guide/raft.md. */
+
+export type {
+  CommandEntry,
+  RestoreContext,
+  SnapshotContext,
+  SnapshotSource,
+  StateMachine,
+} from "@quorate/node/application";
 export {
   decodeConfiguration,
   type Effects,
@@ -11,7 +19,6 @@ export {
   type RaftOptions,
   type RaftStatus,
   type RestoredState,
-  type StateMachine,
   type Term,
 } from "@quorate/raft";
 export { createCore, type RaftCore, type RaftCoreOptions } from "./raft/core.ts";

@@ -4,11 +4,15 @@
  */
 const lineageDigits = 16;
 
+export function lineageOf(clusterId: string): string {
+  return clusterId.slice(-lineageDigits);
+}
+
 /** Combines a new, random cluster id with the lineage of `predecessor`. */
 export function successorId(randomId: string, predecessor: string): string {
-  return randomId.slice(0, -lineageDigits) + predecessor.slice(-lineageDigits);
+  return randomId.slice(0, -lineageDigits) + lineageOf(predecessor);
 }
 
 export function isSameLineage(clusterId: string, other: string): boolean {
-  return clusterId.slice(-lineageDigits) === other.slice(-lineageDigits);
+  return lineageOf(clusterId) === lineageOf(other);
 }

@@ -1,7 +1,7 @@
 /** @quorate/raft: a pure Raft core, the runtime that drives it, and the interfaces (ports) for its I/O. */
 export * from "./core/index.ts";
 export { type Features, fitness, formatFeatures, maxFeatures, parseFeatures } from "./node/features.ts";
-export { type StartOptions, startNode } from "./node/node.ts";
+export { startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {
   Applied,
@@ -16,6 +16,7 @@ export type {
   RaftRequests,
   RaftStatus,
   ReadPoint,
+  SnapshotStatus,
   TransferOptions,
   TransferResult,
   WaitOptions,
@@ -28,4 +29,5 @@ export {
   type WorkClass,
   type WorkQueue,
 } from "./node/scheduler.ts";
+export type { StartOptions } from "./node/startOptions.ts";
 export * from "./ports/index.ts";

@@ -77,6 +77,8 @@ export interface StateRecord {
   /** The checksum of the stored peer watermarks (the highest counters that each peer has reported). */
   readonly peersChecksum: number;
   readonly rollbackReport: RollbackReport | undefined;
+  /** See `LogStore.isRestoring`. */
+  readonly isRestoring?: true | undefined;
 }
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
@@ -145,7 +147,7 @@ export function isMembership(value: unknown): value is Membership {
 /** Validates the type of each field, because a checksum proves only that the bytes are unchanged. */
 function validateRecord(value: Fields): StateRecord | undefined {
   const { member, sequence, generation, bootCount, term, vote, recoveryTarget, lastIncluded, last } = value;
-  const { membership, promisedTo, peersChecksum, rollbackReport } = value;
+  const { membership, promisedTo, peersChecksum, rollbackReport, isRestoring } = value;
   if (!isMember(member) || !isCount(sequence) || !isCount(generation)) return undefined;
   if (!isCount(bootCount) || !isCount(term) || !isCount(peersChecksum)) return undefined;
   if (!isPosition(lastIncluded) || !isPosition(last)) return undefined;
@@ -154,6 +156,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (membership !== undefined && !isMembership(membership)) return undefined;
   if (promisedTo !== undefined && !isMember(promisedTo)) return undefined;
   if (rollbackReport !== undefined && !isRollbackReport(rollbackReport)) return undefined;
+  if (isRestoring !== undefined && isRestoring !== true) return undefined;
   return {
     member,
     sequence,
@@ -168,6 +171,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
     promisedTo,
     peersChecksum,
     rollbackReport,
+    ...(isRestoring && { isRestoring }),
   };
 }
 

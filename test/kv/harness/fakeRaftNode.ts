@@ -95,6 +95,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return { leader: target as NodeId, term: asTerm(this.#term) };
   }
 
+  snapshot(): never {
+    throw new Error("The store never requests a snapshot.");
+  }
+
   retire(): Promise<void> {
     return Promise.resolve();
   }

@@ -7,7 +7,7 @@ function entry(index: number): Entry {
 }
 
 interface Rig {
-  readonly applier: Applier;
+  readonly applier: Applier<unknown>;
   readonly seen: number[];
   readonly failures: unknown[];
   readonly deferred: (() => void)[];

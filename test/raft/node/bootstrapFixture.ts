@@ -58,6 +58,8 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     install: unexpected,
     recordPeer: () => Promise.resolve(),
     rollbackReport: undefined,
+    isRestoring: false,
+    setRestoring: () => Promise.resolve(),
     setRollbackReport: () => Promise.resolve(),
     close: () => Promise.resolve(),
   };

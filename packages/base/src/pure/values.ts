@@ -64,3 +64,8 @@ export function showValue(value: unknown): string {
   if (typeof value === "bigint") return `${value}n`;
   return typeof value === "function" ? "a function" : isRecord(value) ? "an object" : String(value);
 }
+
+/** Returns true for anything that `await` would wait for. */
+export function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
+  return typeof (value as Partial<PromiseLike<T>> | null | undefined)?.then === "function";
+}

@@ -1,5 +1,6 @@
 /** Connects a Raft node to WebSockets, LevelDB and the system's clock. */
 import {
+  errorText,
   guardLogger,
   invalidArgument,
   isBytes,
@@ -10,6 +11,7 @@ import {
   systemRandom,
 } from "@quorate/base";
 import {
+  abortSignal,
   boolean,
   optionSet,
   parseOptions,
@@ -21,6 +23,7 @@ import {
   unchecked,
   withMethods,
 } from "@quorate/base/options";
+import { MachineAdapter, type StateMachine } from "@quorate/node/application";
 import {
   isMemberId,
   isNodeId,
@@ -29,10 +32,10 @@ import {
   type MemberChange,
   type MemberId,
   type NodeId,
+  type RaftNode as NodeOnPorts,
   type RaftOptions,
   type RaftRequests,
   type RaftStatus,
-  type StateMachine,
   startNode as startOnPorts,
 } from "@quorate/raft";
 import { resolveRaftOptions } from "@quorate/raft/internal";
@@ -51,7 +54,7 @@ export interface RaftNodeOptions<Result> extends CredentialOptions {
   readonly id: string;
   /** The address of every node, including this one. A new cluster starts once all of them are running. */
   readonly peers: Readonly<Record<string, string>>;
-  /** A state machine in its initial state. The node restores it from the data directory. */
+  /** The state machine. Unless it has `lastApplied`, it must be in its initial state. */
   readonly machine: StateMachine<Result>;
   /** The directory of the log and the snapshots. Required unless `memory` is true. */
   readonly dataDir?: string | undefined;
@@ -65,8 +68,10 @@ export interface RaftNodeOptions<Result> extends CredentialOptions {
   readonly insecure?: boolean | undefined;
   /** Timeouts, limits and the frequency of snapshots. */
   readonly raft?: RaftOptions | undefined;
-  /** A pino-compatible logger. Default: no logging. */
+  /** A pino-compatible logger. Default: none. Stalls and failures then become process warnings. */
   readonly logger?: Logger | undefined;
+  /** Ends the wait for `machine.lastApplied()`. Has no effect once the node has started. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface RaftNode<Result> extends RaftRequests<Result>, AsyncDisposable {
@@ -92,11 +97,13 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
   insecure: boolean,
   raft: unchecked,
   logger: unchecked,
+  signal: abortSignal,
 });
 
 /**
  * Starts a Raft node that replicates `machine`. Resolves once the node listens, even if its peers do not. Rejects with
- * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `DATA_LOST` or `STORAGE_FAILED`.
+ * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `DATA_LOST`, `STORAGE_FAILED`, `ABORTED` or
+ * `STATE_MACHINE_FAILED`.
  */
 export async function startNode<Result>(options: RaftNodeOptions<Result>): Promise<RaftNode<Result>> {
   const parsed = parseOptions(nodeOptions, options, "startNode()") as RaftNodeOptions<Result>;
@@ -121,39 +128,72 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
   const raft = resolveRaftOptions(parsed.raft);
 
   const [clock, random, logger] = [systemClock(), systemRandom(), guardLogger(parsed.logger)];
+  const warn = (message: string): void => {
+    if (parsed.logger !== undefined) logger.warn({}, message);
+    else process.emitWarning(`Node ${nodeId}: ${message}`, { code: "QUORATE_CALLBACK_FAILED" });
+  };
+  let node: NodeOnPorts<Result> | undefined;
+  const blocked = (): void => node && handOver(node, logger);
+  const adapter = new MachineAdapter(machine, { clock, stallMs: raft.diskStallMs, warn, blocked });
   const allowedHosts = [parseAddress(address).host];
   const network = websocketNetwork({ nodeId, secret, secretFile, tls, insecure, allowedHosts, logger });
   const transport = createTransport({ network, clock, random, logger, linkSettings: linkSettingsFor(raft) });
   const listener = await network.listen(listen, (hello) => transport.accept(hello));
   let log: LogStore | undefined;
   try {
-    log = await openStorage(dataDir, { nodeId: nodeId as NodeId, random, logger });
-    const ports = { log, transport, machine, clock, random, logger };
-    const node = startOnPorts({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });
+    const storedIndex = async () => (await adapter.lastApplied(parsed.signal))?.index;
+    log = await openStorage(dataDir, { nodeId: nodeId as NodeId, random, logger, storedIndex });
+    await adapter.open(log, parsed.signal);
+    const ports = { log, transport, machine: adapter.port, clock, random, logger };
+    node = startOnPorts({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });
+    // With a logger, the node has already logged its failure.
+    if (parsed.logger === undefined)
+      node.closed.catch((error) => warn(`${errorText(error)} The node stopped.`));
     const closed = node.closed.finally(() => listener.close());
-    // Only `closed` reports a failure, and the application need not await it.
-    const ended = closed.catch(() => {});
-    const close = (): Promise<void> => node.close().finally(() => ended);
-    return {
-      member: node.member,
-      propose: async (data, given) => node.propose(copyOfCommand(data), given),
-      readIndex: (given) => node.readIndex(given),
-      async changeMembers(changes, given) {
-        const names = { ifIndex: "the index of the configuration" };
-        rejectUndefinedConditions(given, { call: "changeMembers()", names }, names);
-        return node.changeMembers(copyOfChanges(changes), given);
-      },
-      transferLeadership: (given) => node.transferLeadership(given),
-      status: () => node.status(),
-      observe: (onEvent) => node.observe(onEvent),
-      closed,
-      close,
-      [Symbol.asyncDispose]: close,
-    };
+    return publicNode(node, adapter, closed);
   } catch (error) {
     await Promise.all([listener.close(), log?.close()]);
     throw error;
   }
+}
+
+/** A leader whose state machine hangs still sends heartbeats, so no follower would replace it. */
+function handOver(node: NodeOnPorts<unknown>, logger: Logger): void {
+  if (node.status().role !== "leader") return;
+  node.transferLeadership().catch((error: unknown) => {
+    logger.warn({ reason: errorText(error) }, "No other node took over from the stalled state machine.");
+  });
+}
+
+function publicNode<Result>(
+  node: NodeOnPorts<Result>,
+  adapter: MachineAdapter<Result>,
+  closed: Promise<void>,
+): RaftNode<Result> {
+  // The application need not await `closed`.
+  const ended = closed.catch(() => {});
+  const close = (): Promise<void> => node.close().finally(() => ended);
+  return {
+    member: node.member,
+    propose: async (data, given) => node.propose(copyOfCommand(data), given),
+    readIndex: (given) => node.readIndex(given),
+    async changeMembers(changes, given) {
+      const names = { ifIndex: "the index of the configuration" };
+      rejectUndefinedConditions(given, { call: "changeMembers()", names }, names);
+      return node.changeMembers(copyOfChanges(changes), given);
+    },
+    transferLeadership: (given) => node.transferLeadership(given),
+    snapshot: (given) => node.snapshot(given),
+    status() {
+      const status = node.status();
+      const notReadyReason = status.notReadyReason ?? adapter.notReadyReason;
+      return { ...status, notReadyReason, warnings: [...status.warnings, ...adapter.warnings] };
+    },
+    observe: (onEvent) => node.observe(onEvent),
+    closed,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
 }
 
 /** The log keeps the bytes, so the caller must not be able to change them. */

@@ -81,6 +81,8 @@ export interface RestoredState {
    * committed. If there is no snapshot, the log starts at index 1.
    */
   readonly snapshot: SnapshotHeader | undefined;
+  /** An entry of the log that is known to be committed, because the state machine has stored it. Default: none. */
+  readonly commitIndex?: Index | undefined;
   readonly lastIndex: Index;
   /** The terms of the entries after `lastIncluded`, in ascending order. */
   readonly termRuns: readonly TermRun[];

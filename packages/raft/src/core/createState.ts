@@ -8,12 +8,14 @@ import { isJoint, isVoter } from "./quorum.ts";
 import { createRandom, nextBetween } from "./random.ts";
 import { createSnapshots } from "./snapshot/compaction.ts";
 import { createFollowerState, finishRecoveryIfCaughtUp, type HardState, type RaftState } from "./state.ts";
+import { asIndex } from "./types.ts";
 
 /** Creates the state of a follower from its persistent state. */
 export function createState(options: CoreOptions, restored: RestoredState, nowMs: number): RaftState {
   const log = createLog(restored);
   // Entries in the snapshot are committed, and the restored state machine already includes them.
-  const settled = restored.snapshot?.lastIncluded.index ?? log.lastIncluded.index;
+  const covered = restored.snapshot?.lastIncluded.index ?? log.lastIncluded.index;
+  const settled = asIndex(Math.max(covered, restored.commitIndex ?? 0));
   checkRestoredLog(log, restored, settled);
   const durable: HardState = {
     term: restored.term,

@@ -3,16 +3,21 @@
  * step. The scheduler can yield to the event loop between steps, so a backlog cannot delay heartbeats. Entries that are
  * not cached are read from the log store.
  */
+import { isThenable } from "@quorate/base";
 import { asIndex, type Entry, type Index } from "../core/types.ts";
 import type { WorkQueue } from "./scheduler.ts";
 
-export interface ApplierPorts {
+export interface ApplierPorts<Result> {
   /** Returns cached entries, or undefined if they must be read from the log store. */
   cached(from: Index, to: Index, maxBytes: number): readonly Entry[] | undefined;
   read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]>;
   /** See `StateMachine.prepare`. */
   prepare?(entry: Entry): Iterator<void, void> | undefined;
-  apply(entry: Entry): void;
+  /** If this returns a promise, the next entry waits for it. */
+  apply(entry: Entry): Result | Promise<Result>;
+  finished?(entry: Entry, result: Result): void;
+  /** Called after the promise of an entry has resolved, before the next entry. */
+  awaited?(): void;
   /** Called after each entry. */
   applied(upTo: Index): void;
   readonly queue: WorkQueue;
@@ -22,15 +27,16 @@ export interface ApplierPorts {
 const batchBytes = 1_048_576;
 const batchEntries = 2_000;
 
-export class Applier {
-  readonly #ports: ApplierPorts;
+export class Applier<Result> {
+  readonly #ports: ApplierPorts<Result>;
   #appliedIndex: Index;
   #target: Index;
   #running = false;
+  #isWaiting = false;
   #held = false;
   #stopped = false;
 
-  constructor(lastIncluded: Index, ports: ApplierPorts) {
+  constructor(lastIncluded: Index, ports: ApplierPorts<Result>) {
     this.#ports = ports;
     this.#appliedIndex = lastIncluded;
     this.#target = lastIncluded;
@@ -38,6 +44,11 @@ export class Applier {
 
   get appliedIndex(): Index {
     return this.#appliedIndex;
+  }
+
+  /** True while an entry is half applied, because its promise is pending. */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
   }
 
   advance(commitIndex: Index): void {
@@ -82,33 +93,55 @@ export class Applier {
   #take(entries: readonly Entry[], before: Index): void {
     let at = 0;
     let preparation: Iterator<void, void> | undefined;
-    this.#ports.queue.repeat(() => {
+    const step = (): boolean => {
       const entry = entries[at];
       // A snapshot may have replaced these entries since they were read.
       const isCurrent = !this.#stopped && !this.#held && this.#appliedIndex === before + at;
       if (entry !== undefined && isCurrent) {
-        preparation = this.#apply(entry, preparation);
+        preparation = this.#apply(entry, preparation, step);
         if (preparation !== undefined) return true;
         at += 1;
+        if (this.#isWaiting) return false;
         if (at < entries.length) return true;
       }
       this.#continue();
       return false;
-    });
+    };
+    this.#ports.queue.repeat(step);
   }
 
-  /** Returns the entry's preparation if it needs another step. */
-  #apply(entry: Entry, started: Iterator<void, void> | undefined): Iterator<void, void> | undefined {
+  /** Returns the entry's preparation if it needs another step. Queues `next` after an asynchronous entry. */
+  #apply(
+    entry: Entry,
+    started: Iterator<void, void> | undefined,
+    next: () => boolean,
+  ): Iterator<void, void> | undefined {
     try {
       const preparation = started ?? this.#ports.prepare?.(entry);
       if (preparation !== undefined && !preparation.next().done) return preparation;
-      this.#ports.apply(entry);
-      this.#appliedIndex = entry.index;
-      this.#ports.applied(entry.index);
+      const result = this.#ports.apply(entry);
+      if (isThenable(result)) this.#await(entry, result, next).catch((error: unknown) => this.#fail(error));
+      else this.#finish(entry, result);
     } catch (error) {
       this.#fail(error);
     }
     return undefined;
+  }
+
+  async #await(entry: Entry, pending: PromiseLike<Result>, next: () => boolean): Promise<void> {
+    this.#isWaiting = true;
+    const result = await pending;
+    if (this.#stopped) return;
+    this.#isWaiting = false;
+    this.#finish(entry, result);
+    this.#ports.awaited?.();
+    this.#ports.queue.repeat(next);
+  }
+
+  #finish(entry: Entry, result: Result): void {
+    this.#ports.finished?.(entry, result);
+    this.#appliedIndex = entry.index;
+    this.#ports.applied(entry.index);
   }
 
   #fail(error: unknown): void {

@@ -9,7 +9,7 @@
  * The driver contains no Raft logic.
  */
 
-import { type Cancel, type Clock, Histogram } from "@quorate/base";
+import { type Cancel, type Clock, Histogram, QuorateError } from "@quorate/base";
 import {
   asIndex,
   type CoreOptions,
@@ -31,11 +31,11 @@ import {
   takeEffects,
   tickNeedsInput,
 } from "../core/index.ts";
-import { isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
+import { continuesFromLog, isSnapshotting, type LogStore, type MachinePort } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
-import type { ReadPoint, SnapshotEvent } from "./raftNode.ts";
+import type { ReadPoint, SnapshotEvent, SnapshotStatus } from "./raftNode.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { SnapshotCoordinator } from "./snapshot/coordinator.ts";
 import type { MembershipWaiters, Waiters } from "./waiters.ts";
@@ -51,7 +51,7 @@ export interface DriverPorts<Result> {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly log: LogStore;
-  readonly machine: StateMachine<Result>;
+  readonly machine: MachinePort<Result>;
   readonly waiters: Waiters<Result>;
   readonly memberships: MembershipWaiters;
   readonly observer: CoreObserver;
@@ -70,7 +70,7 @@ export class CoreDriver<Result> {
   readonly state: RaftState;
   readonly logWrites: Histogram = new Histogram();
   readonly #ports: DriverPorts<Result>;
-  readonly #applier: Applier;
+  readonly #applier: Applier<Result>;
   /** Undefined if the state machine does not support snapshots. */
   readonly #snapshots: SnapshotCoordinator | undefined;
   #inbox: Event[] = [];
@@ -89,18 +89,23 @@ export class CoreDriver<Result> {
     this.#turn();
   };
 
-  /** The state machine must already be restored from `restored.snapshot`, if there is one. */
+  /** The state machine must already be restored from `restored.snapshot`, unless it continues from the log. */
   constructor(options: CoreOptions, restored: RestoredState, ports: DriverPorts<Result>) {
     this.#ports = ports;
-    this.state = createState(options, restored, ports.clock.nowMs());
+    const { storedIndex } = ports.machine;
+    const startIndex = continuesFromLog(storedIndex, restored.lastIncluded) ? storedIndex : undefined;
+    const commitIndex = (startIndex ?? 0) <= restored.lastIndex ? startIndex : undefined;
+    this.state = createState(options, { ...restored, commitIndex }, ports.clock.nowMs());
     this.#reportedAppliedIndex = this.state.appliedIndex;
     this.#snapshots = this.#createSnapshotCoordinator();
-    this.#applier = new Applier(this.state.appliedIndex, {
+    this.#applier = new Applier<Result>(startIndex ?? this.state.appliedIndex, {
       cached: (from, to, maxBytes) => cachedEntries(this.state, from, to, maxBytes),
       read: (from, to, maxBytes) => ports.log.read(from, this.#lastOnDisk(to), maxBytes),
       prepare: (entry) => ports.machine.prepare?.(entry),
-      apply: (entry) => {
-        const result = ports.machine.apply(entry);
+      apply: (entry) => ports.machine.apply(entry),
+      // Under load, every turn may end while an entry is pending.
+      awaited: () => this.#snapshots?.progressed(this.#snapshotIndex),
+      finished: (entry, result) => {
         ports.waiters.entryApplied(entry.index, entry.term, result);
         this.#snapshots?.applied(entry.data.length, ports.machine.commandCount?.(result));
       },
@@ -138,9 +143,28 @@ export class CoreDriver<Result> {
     return this.#applier.appliedIndex;
   }
 
-  /** Number of events queued for the next turn. */
+  /** The applied index, unless the machine is ahead of a log that lost entries and is receiving them again. */
+  get #knownAppliedIndex(): Index {
+    return asIndex(Math.min(this.#applier.appliedIndex, this.state.commitIndex));
+  }
+
+  /** The entry at which a snapshot could be taken now, if there is one. */
+  get #snapshotIndex(): Index | undefined {
+    const { appliedIndex, isWaiting } = this.#applier;
+    return isWaiting || appliedIndex > this.state.commitIndex ? undefined : appliedIndex;
+  }
+
+  /** Number of events queued for the next turn, and of requests that wait for an asynchronous state machine. */
   get backlog(): number {
-    return this.#inbox.length;
+    return this.#inbox.length + (this.#applier.isWaiting ? this.#ports.waiters.size : 0);
+  }
+
+  /** See `RaftRequests.snapshot`. */
+  async snapshot(signal: AbortSignal | undefined): Promise<SnapshotStatus> {
+    if (this.#snapshots === undefined)
+      throw new QuorateError("INVALID_STATE", "The state machine has no snapshot() and restore().");
+    this.#scheduleTurn();
+    return this.#snapshots.request(this.appliedIndex, signal);
   }
 
   push(event: Event): void {
@@ -184,8 +208,8 @@ export class CoreDriver<Result> {
     const nowMs = this.#ports.clock.nowMs();
     try {
       for (const event of events) this.#step(event, nowMs);
-      if (this.#applier.appliedIndex > this.#reportedAppliedIndex) {
-        this.#reportedAppliedIndex = this.#applier.appliedIndex;
+      if (this.#knownAppliedIndex > this.#reportedAppliedIndex) {
+        this.#reportedAppliedIndex = this.#knownAppliedIndex;
         this.#step({ kind: "applied", upTo: this.#reportedAppliedIndex }, nowMs);
       }
       // Handle the tick after all other events, so that messages that have already arrived can prevent a timeout.
@@ -226,9 +250,10 @@ export class CoreDriver<Result> {
     for (const load of effects.loads) this.#load(load);
     this.#snapshots?.perform(effects);
     if (effects.chunks.length > 0) waiters.rejectConfirmedReads();
-    this.#applier.advance(effects.commitIndex);
+    const isOnDisk = this.#ports.machine.storedIndex !== undefined;
+    this.#applier.advance(isOnDisk ? this.#lastOnDisk(effects.commitIndex) : effects.commitIndex);
     for (const outcome of effects.reads) waiters.onReadOutcome(outcome, this.#applier.appliedIndex);
-    this.#snapshots?.turnEnded(this.#applier.appliedIndex);
+    this.#snapshots?.progressed(this.#snapshotIndex);
     this.#ports.turnEnded?.(nowMs);
     this.#armTimer(effects.nextDeadlineMs, nowMs);
   }

@@ -19,7 +19,14 @@
 import type { Cancel, Clock, Logger } from "@quorate/base";
 import { QuorateError } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, membersOf, type RaftState } from "../core/index.ts";
-import type { DiskLevel, DiskReport, DiskSpace, LogStore, Snapshotting, Transport } from "../ports/index.ts";
+import type {
+  DiskLevel,
+  DiskReport,
+  DiskSpace,
+  LogStore,
+  SnapshottingPort,
+  Transport,
+} from "../ports/index.ts";
 import type { DiskStatus, LowDisk } from "./raftNode.ts";
 
 export interface DiskPorts {
@@ -27,7 +34,7 @@ export interface DiskPorts {
   readonly logger: Logger;
   readonly self: MemberId;
   readonly log: Pick<LogStore, "snapshots">;
-  readonly machine: Partial<Snapshotting>;
+  readonly machine: Partial<SnapshottingPort>;
   readonly transport: Pick<Transport, "send">;
   /** Undefined until the core runs. */
   state(): RaftState | undefined;
@@ -45,7 +52,7 @@ export class DiskMonitor {
   readonly #reports = new Map<MemberId, { readonly level: DiskLevel; readonly untilMs: number }>();
   #status: DiskStatus | undefined;
   #reserveBytes = maxReserveBytes;
-  /** How much larger the last snapshot was than `Snapshotting.sizeBytes`. */
+  /** How much larger the last snapshot was than `SnapshottingPort.sizeBytes`. */
   #unknownBytes = 0;
   /** Bytes written since the last measurement began. */
   #writtenBytes = 0;
@@ -80,7 +87,7 @@ export class DiskMonitor {
     return (this.#ports.machine.sizeBytes?.() ?? 0) + this.#unknownBytes;
   }
 
-  /** Records the real size of a snapshot, and the value of `Snapshotting.sizeBytes` for the same state. */
+  /** Records the real size of a snapshot, and the value of `SnapshottingPort.sizeBytes` for the same state. */
   calibrate(snapshotBytes: number, stateBytes: number): void {
     this.#unknownBytes = Math.max(0, snapshotBytes - stateBytes);
   }

@@ -5,26 +5,21 @@
 
 import {
   asStopReason,
-  type Clock,
   type CloseCause,
   callGuarded,
   deferred,
   guardLogger,
   Histogram,
-  invalidArgument,
   invariant,
   type Latencies,
-  type Logger,
   type Outcome,
   QuorateError,
-  type Random,
   type Refusal,
   randomHex,
 } from "@quorate/base";
 import {
   type ConfigurationAt,
   type Index,
-  isNodeId,
   type MemberChange,
   type MemberId,
   type MembershipView,
@@ -37,29 +32,21 @@ import {
 } from "../core/index.ts";
 import type {
   BootstrapRecord,
-  LogStore,
   PeerHello,
   PeerMessage,
   PeerTarget,
-  StateMachine,
-  Transport,
   TransportHandlers,
 } from "../ports/index.ts";
+import { continuesFromLog } from "../ports/stateMachine.ts";
 import { isBootstrapMessage, type PeerAddress } from "../ports/transport.ts";
 import { Bootstrapper } from "./bootstrap.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
-import { type Features, formatFeatures } from "./features.ts";
+import { formatFeatures } from "./features.ts";
 import { Greeter, unreached } from "./greeter.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
-import {
-  commandRefusal,
-  coreOptions,
-  type RaftOptions,
-  type ResolvedRaftOptions,
-  resolveRaftOptions,
-} from "./options.ts";
+import { commandRefusal, coreOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
 import type {
   Applied,
@@ -71,6 +58,7 @@ import type {
   RaftNode,
   ReadPoint,
   SnapshotEvent,
+  SnapshotStatus,
   TransferOptions,
   TransferResult,
   WaitOptions,
@@ -79,59 +67,9 @@ import { Readiness } from "./readiness.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
 import { Scheduler } from "./scheduler.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
+import { resolvePeers, type StartOptions } from "./startOptions.ts";
 import { dataLossWarning, isTransient, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
 import { MembershipWaiters, Waiters } from "./waiters.ts";
-
-export interface StartOptions<Result> {
-  readonly nodeId: string;
-  /**
-   * The address of every node, including this one. The list must be complete at the first start. At later starts, it
-   * may omit other nodes.
-   */
-  readonly peers: Readonly<Record<string, string>>;
-  /**
-   * Id of the existing cluster that this node was added to. If this option is set, the node does not bootstrap, but
-   * waits for a member to contact it. `peers` then lists only this node. The option is ignored if the node is already
-   * initialized.
-   */
-  readonly joins?: string | undefined;
-  /**
-   * Set this option if your code searches for an existing cluster and asks that cluster to add this node. Report the
-   * progress of the search through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps
-   * a new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. That delay starts when the
-   * coordinator is known to be reachable. If the delay is `Infinity`, the
-   * node never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
-   * maximum number of voters.
-   */
-  readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
-  /**
-   * If false, the node neither coordinates a bootstrap nor promises to take part in one. The setting is not stored, so
-   * the same directory can bootstrap after a restart without it. Default: true.
-   */
-  readonly bootstrap?: boolean | undefined;
-  /** True if this node listens at exactly `address`, so that no proxy or name can make it reachable late. */
-  readonly isBound?: boolean | undefined;
-  /** See `PeerHello.isVolatile`. */
-  readonly isVolatile?: boolean | undefined;
-  /** The address that this node advertises. */
-  readonly address: string;
-  /** An open log store for `nodeId`. The node closes the store when it shuts down. */
-  readonly log: LogStore;
-  /** The node starts and closes the transport. */
-  readonly transport: Transport;
-  readonly machine: StateMachine<Result>;
-  readonly features?: Features;
-  readonly clock: Clock;
-  /**
-   * The time limit for scheduled work in each event-loop turn, in milliseconds. At least one step of that work runs in
-   * each turn. Default: 5.
-   */
-  readonly turnBudgetMs?: number | undefined;
-  readonly random: Random;
-  readonly options?: RaftOptions;
-  readonly logger?: Logger;
-  readonly observer?: CoreObserver | undefined;
-}
 
 /**
  * Starts a node. Throws `INVALID_ARGUMENT` or `WRONG_DIRECTORY`.
@@ -161,33 +99,6 @@ export function startNode<Result>(options: StartOptions<Result>): RaftNode<Resul
   });
   node.start();
   return node;
-}
-
-function resolvePeers({
-  nodeId,
-  peers,
-  autoJoin,
-}: Pick<StartOptions<unknown>, "nodeId" | "peers" | "autoJoin">): readonly PeerAddress[] {
-  const names = Object.keys(peers).sort();
-  for (const name of [nodeId, ...names]) {
-    if (!isNodeId(name)) {
-      throw invalidArgument(
-        `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` +
-          "starting with a letter or digit.",
-      );
-    }
-  }
-  if (!names.includes(nodeId) && autoJoin?.bootstrapDelayMs !== Number.POSITIVE_INFINITY) {
-    throw invalidArgument(
-      `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
-    );
-  }
-  if (names.length > maxVoters && autoJoin === undefined) {
-    throw invalidArgument(
-      `The peers option lists ${names.length} nodes, but a cluster can have at most ${maxVoters} voters.`,
-    );
-  }
-  return names.map((name) => ({ nodeId: name as NodeId, address: peers[name] as string }));
 }
 
 interface RunningOptions<Result>
@@ -361,6 +272,11 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   transferLeadership(options: TransferOptions = {}): Promise<TransferResult> {
     return this.#leadership.transfer(options);
+  }
+
+  snapshot({ signal }: WaitOptions = {}): Promise<SnapshotStatus> {
+    const driver = this.#readyDriver();
+    return driver instanceof QuorateError ? Promise.reject(driver) : driver.snapshot(signal);
   }
 
   retire(): Promise<void> {
@@ -583,13 +499,14 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#emit({ kind: "initialized", clusterId: bootstrap.clusterId });
   }
 
-  /** Restores the snapshot, if there is one, and then starts the core. */
+  /** Restores the snapshot, if the state machine needs it, and then starts the core. */
   #run(): void {
     const { clock, log, machine } = this.#options;
     const { lifecycle } = log;
     invariant(lifecycle.kind === "initialized", "a running node is initialized", { member: this.member });
-    const { snapshot } = lifecycle.restored;
-    if (snapshot === undefined) this.#drive(lifecycle.restored);
+    const { snapshot, lastIncluded } = lifecycle.restored;
+    if (snapshot === undefined || continuesFromLog(machine.storedIndex, lastIncluded))
+      this.#drive(lifecycle.restored);
     else {
       restoreMachine(machine, log.snapshots, snapshot, clock).then(
         () => this.#closing === undefined && this.#drive(lifecycle.restored),
@@ -679,7 +596,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   async #shutDown(reason: QuorateError | undefined): Promise<void> {
-    const { log, transport } = this.#options;
+    const { log, machine, transport } = this.#options;
     this.#driver?.stop();
     this.#disk.stop();
     this.#leadership.stop();
@@ -690,8 +607,10 @@ class RunningNode<Result> implements RaftNode<Result> {
       new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });
     this.#waiters.end(closed);
     this.#memberships.end(closed);
+    // The log's lock keeps another process away until the state machine has finished its writes.
+    const closeLog = (): Promise<void> => machine.close?.().then(() => log.close()) ?? log.close();
     // Close both the transport and the log, even if one of them fails to close. Only a failure of the log is reported.
-    const [, logClosed] = await Promise.allSettled([transport.close(), log.close()]);
+    const [, logClosed] = await Promise.allSettled([transport.close(), closeLog()]);
     if (reason !== undefined) this.#closed.reject(reason);
     else if (logClosed.status === "rejected") this.#closed.reject(asStopReason(logClosed.reason));
     else this.#closed.resolve();

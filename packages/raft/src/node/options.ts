@@ -1,7 +1,7 @@
 import { invalidArgument, QuorateError } from "@quorate/base";
 import { integer, type OptionSet, optionSet, parseOptions, withDefault } from "@quorate/base/options";
 import type { CoreOptions } from "../core/contract.ts";
-import type { StateMachine } from "../ports/index.ts";
+import type { MachinePort } from "../ports/index.ts";
 
 /** Tuning options of a node. Durations are in milliseconds and sizes in bytes. */
 export interface RaftOptions {
@@ -148,7 +148,7 @@ export function coreOptions(
 export function commandRefusal(
   data: Uint8Array,
   { maxCommandBytes }: ResolvedRaftOptions,
-  machine: StateMachine<unknown>,
+  machine: MachinePort<unknown>,
 ): QuorateError | undefined {
   if (data.byteLength > maxCommandBytes)
     return new QuorateError(

@@ -235,6 +235,14 @@ export interface RaftRequests<Result> {
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
+   * Takes a snapshot on this node, unless the newest one covers every applied entry. Resolves once that snapshot is
+   * durable. `signal` ends the wait, but not the snapshot.
+   *
+   * Rejects with `INVALID_STATE` (the state machine has no snapshots), `STATE_MACHINE_FAILED`, `STORAGE_FAILED`,
+   * `UNAVAILABLE`, `OVERLOADED`, `CLOSED` or `ABORTED`.
+   */
+  snapshot(options?: WaitOptions): Promise<SnapshotStatus>;
+  /**
    * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the
    * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
    */

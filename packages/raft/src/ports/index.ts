@@ -1,12 +1,17 @@
 /** The interfaces through which a node performs I/O. */
 
 export {
+  continuesFromLog,
   isSnapshotting,
+  type MachinePort,
   type MachineVersions,
+  type RestorationPort,
   type Snapshotting,
+  type SnapshottingPort,
   type StateMachine,
   type StateRestoration,
   type StateView,
+  type ViewPort,
 } from "./stateMachine.ts";
 export type {
   BatchOperation,

@@ -1,4 +1,4 @@
-import type { Entry } from "../core/types.ts";
+import type { Entry, Index, LastIncluded } from "../core/types.ts";
 
 /** A point-in-time view of the whole state. Applying later entries does not change it. */
 export interface StateView {
@@ -53,7 +53,7 @@ export interface MachineVersions {
 }
 
 /**
- * The state machine that applies committed entries. Without `Snapshotting`, the log is never compacted and is
+ * A synchronous state machine that applies committed entries. Without `Snapshotting`, the log is never compacted and is
  * replayed in full at every start.
  */
 export interface StateMachine<Result> extends Partial<Snapshotting> {
@@ -79,9 +79,52 @@ export interface StateMachine<Result> extends Partial<Snapshotting> {
   commandCount?(result: Result): number;
 }
 
+/** A `StateView` that may be asynchronous. */
+export interface ViewPort {
+  chunks(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+  /** Called once the snapshot has ended, even if it was never read. */
+  release?(): void;
+}
+
+/** A `StateRestoration` whose methods may return promises. */
+export interface RestorationPort {
+  add(chunk: Uint8Array): unknown;
+  finish(): unknown;
+}
+
+export interface SnapshottingPort extends Omit<Snapshotting, "view" | "restore"> {
+  /** Called between entries. `signal` aborts if the snapshot is cancelled or fails. */
+  view(index: Index, signal: AbortSignal): ViewPort;
+  /** May be called while the promise of an entry is pending. The restoration must then wait for that entry. */
+  restore(lastIncluded: LastIncluded): RestorationPort;
+}
+
+/** What a node accepts: a `StateMachine`, which may also be asynchronous or keep its state on disk. */
+export interface MachinePort<Result>
+  extends Omit<StateMachine<Result>, "apply" | keyof Snapshotting>,
+    Partial<SnapshottingPort> {
+  /**
+   * Set if the state survives restarts. The value is the last entry that the state included when the node started, or
+   * 0. Such a machine receives only entries that are durable in the local log, so it is never ahead after a crash.
+   */
+  readonly storedIndex?: Index | undefined;
+  /** If this returns a promise, the next entry waits for it. */
+  apply(entry: Entry): Result | Promise<Result>;
+  /** Called when the node stops, before the log is closed. Must not reject. */
+  close?(): Promise<void>;
+}
+
 /** Returns true if the state machine supports snapshots. */
 export function isSnapshotting<Result>(
-  machine: StateMachine<Result>,
-): machine is StateMachine<Result> & Snapshotting {
+  machine: MachinePort<Result>,
+): machine is MachinePort<Result> & SnapshottingPort {
   return machine.view !== undefined && machine.restore !== undefined;
+}
+
+/** Returns true if a machine that has stored the entries up to `storedIndex` needs no snapshot to start. */
+export function continuesFromLog(
+  storedIndex: Index | undefined,
+  logStart: LastIncluded,
+): storedIndex is Index {
+  return storedIndex !== undefined && storedIndex > 0 && storedIndex >= logStart.index;
 }

@@ -66,6 +66,8 @@ export interface LogStore {
   /** The stored watermarks, including updates from `recordPeer`. */
   readonly peerWatermarks: ReadonlyMap<MemberId, PeerWatermark>;
   readonly rollbackReport: RollbackReport | undefined;
+  /** True if a state machine that keeps its state on disk has begun to restore a snapshot, and has not finished. */
+  readonly isRestoring: boolean;
   readonly snapshots: SnapshotStore;
 
   /**
@@ -99,6 +101,8 @@ export interface LogStore {
   recordPeer(peer: MemberId, watermark: PeerWatermark, mustPersist?: boolean): Promise<void>;
   /** Durably replaces or removes `rollbackReport`. */
   setRollbackReport(report: RollbackReport | undefined): Promise<void>;
+  /** Durably sets `isRestoring`. */
+  setRestoring(isRestoring: boolean): Promise<void>;
   /** Records that the data needs a version, so that a release without it refuses the store before changing anything. */
   requireVersion?(required: RequiredVersion): Promise<void>;
   /** Waits for the write in flight and closes the store. Idempotent. */

@@ -156,6 +156,10 @@ export class Checks {
       get rollbackReport() {
         return inner.rollbackReport;
       },
+      get isRestoring() {
+        return inner.isRestoring;
+      },
+      setRestoring: (isRestoring) => inner.setRestoring(isRestoring),
       setRollbackReport: (report) => inner.setRollbackReport(report),
       close: () => inner.close(),
     };

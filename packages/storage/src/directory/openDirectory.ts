@@ -21,7 +21,7 @@ import {
 import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
 import { decodeSlots } from "../log/superblock.ts";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory.ts";
-import { initialSlots, openLog } from "../recovery/open.ts";
+import { initialSlots, type LogOptions, openLog } from "../recovery/open.ts";
 import {
   createDirectory,
   createDurably,
@@ -56,7 +56,7 @@ import {
 /** How long `close()` waits for a disk that does not respond. */
 const closeTimeoutMs = 10_000;
 
-export interface DirectoryOptions {
+export interface DirectoryOptions extends Pick<LogOptions, "storedIndex"> {
   readonly nodeId: NodeId;
   /** The source of randomness for the incarnation of a new directory. */
   readonly random: Random;
@@ -192,6 +192,7 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
     logger,
     location: layout.directory,
     mayCreate: false,
+    storedIndex: options.storedIndex,
   }).catch((error: unknown) => {
     throw error instanceof QuorateError && isCorruption(error.cause) ? corrupt(layout, error.cause) : error;
   });

@@ -261,6 +261,14 @@ export class ChainedLog implements LogStore {
     return this.enqueue(() => this.commit([], { rollbackReport }));
   }
 
+  get isRestoring(): boolean {
+    return this.record.isRestoring === true;
+  }
+
+  setRestoring(isRestoring: boolean): Promise<void> {
+    return this.enqueue(() => this.commit([], { isRestoring: isRestoring || undefined }));
+  }
+
   close(): Promise<void> {
     this.closing ??= this.lastStep.then(async () => {
       this.failure ??= new QuorateError("CLOSED", `The log in ${this.location} is closed.`);

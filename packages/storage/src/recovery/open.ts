@@ -39,12 +39,10 @@ import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
 import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
 import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "../stateRecord.ts";
 import { decideRecovery, readStoredState, type StoredState } from "./decide.ts";
-import { outcomeMessage, planRecovery, type RecoveryPlan } from "./plan.ts";
+import { outcomeMessage, planRecovery, type RecoveryPlan, type Sources } from "./plan.ts";
 
-export interface LogOptions {
-  readonly batches: BatchStore;
+export interface LogOptions extends Sources {
   readonly slots: SlotFile;
-  readonly snapshots: SnapshotFiles;
   readonly nodeId: NodeId;
   /** The source of randomness for the incarnation id of a new log. */
   readonly random: Random;
@@ -90,7 +88,7 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   }
   if (decision.kind === "refuse") throw new QuorateError(decision.code, `${location}: ${decision.reason}`);
   invariant(decision.kind === "open", "a newly created log can be opened");
-  const plan = await planRecovery({ batches, snapshots }, stored, decision);
+  const plan = await planRecovery(options, stored, decision);
   report(logger, location, plan);
   for (const slot of stored.journal.corruptSlots) await slots.write(slot, encodeChecked([]));
   if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);

@@ -8,6 +8,7 @@ import {
   asTerm,
   type BatchStore,
   type BootstrapRecord,
+  continuesFromLog,
   type Index,
   type MemberId,
   type PeerWatermark,
@@ -50,10 +51,15 @@ export interface RecoveryPlan {
 export interface Sources {
   readonly batches: BatchStore;
   readonly snapshots: SnapshotFiles;
+  /**
+   * Returns the last entry that the state machine has stored by itself. If the machine can continue from the log, the
+   * snapshot is not read. A follower that receives the snapshot later verifies it.
+   */
+  readonly storedIndex?: (() => Promise<Index | undefined>) | undefined;
 }
 
 export async function planRecovery(
-  { batches: database, snapshots }: Sources,
+  { batches: database, snapshots, storedIndex }: Sources,
   stored: StoredState,
   decision: OpenDecision,
 ): Promise<RecoveryPlan> {
@@ -73,6 +79,8 @@ export async function planRecovery(
     scan,
     keepTo: verifiedTo,
     found,
+    needsSnapshot:
+      faulty || record.isRestoring || !continuesFromLog(await storedIndex?.(), record.lastIncluded),
     positionAt: (index) => positionAt(batches, scan.tail, index),
   });
   const recoveryTarget =
@@ -203,7 +211,7 @@ export interface LogBase {
   readonly scan: Scan;
   /** The index of the last entry to keep. Later entries are removed. */
   readonly keepTo: Index;
-  /** At most two snapshots, newest first. The newest has been verified. */
+  /** At most two snapshots, newest first. The newest has been verified, if the state machine needs it. */
   readonly kept: readonly StoredSnapshot[];
   /**
    * True if no snapshot covers the compacted entries. In that case, the state machine cannot be rebuilt, so the
@@ -219,6 +227,7 @@ export interface BaseCandidates {
   /** The end of the verified part of the log. */
   readonly keepTo: Index;
   readonly found: FoundSnapshots;
+  readonly needsSnapshot: boolean;
   /** Returns undefined if the log does not contain the entry. */
   positionAt(index: Index): Promise<Position | undefined>;
 }
@@ -274,7 +283,8 @@ async function usableSnapshots(
   for (const snapshot of candidates.found.complete) {
     if (kept.length === 2) break;
     if (!(await matchesLog(snapshot, candidates))) continue;
-    const damage = kept.length > 0 ? undefined : await corruptionOf(files, snapshot);
+    const isNeeded = kept.length === 0 && candidates.needsSnapshot;
+    const damage = isNeeded ? await corruptionOf(files, snapshot) : undefined;
     if (damage === undefined) kept.push(snapshot);
     else findings.push(loss(`the snapshot at entry ${snapshot.header.lastIncluded.index} ${damage}`));
   }

@@ -6,23 +6,33 @@
  * is retried later. The failure does not stop the node, because it only delays compaction.
  */
 
-import { type Backoff, backoffMs, type Cancel, type Clock, sleep, Wakeup, yieldTurn } from "@quorate/base";
+import {
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  type Clock,
+  QuorateError,
+  sleep,
+  Wakeup,
+  yieldTurn,
+} from "@quorate/base";
 import {
   configurationAt,
   configurationOf,
   type Index,
+  type LastIncluded,
   type RaftState,
   type SnapshotHeader,
   termAt,
 } from "../../core/index.ts";
-import type { LogStore, Snapshotting, SnapshotWriter, StateView } from "../../ports/index.ts";
+import type { LogStore, SnapshottingPort, SnapshotWriter, ViewPort } from "../../ports/index.ts";
 import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
 
 export interface BuilderPorts {
   readonly clock: Clock;
   readonly log: LogStore;
-  readonly machine: Snapshotting;
+  readonly machine: SnapshottingPort;
   readonly options: ResolvedRaftOptions;
   readonly state: RaftState;
   readonly disk?: DiskMonitor | undefined;
@@ -47,7 +57,13 @@ export class SnapshotBuilder {
   #extraCommands = 0;
   #isWanted = false;
   #taking: Promise<void> | undefined;
-  #isCancelled = false;
+  /** The entry that callers of `request` need a snapshot to cover. */
+  #requestedIndex = 0;
+  #cancellation = new AbortController();
+  #isStopped = false;
+  /** Wakes when a snapshot has ended or was installed, and when the node stops. */
+  readonly #ended = new Wakeup();
+  #lastFailure: { readonly error: unknown } | undefined;
   readonly #progress = new Wakeup();
   #cancelRetry: Cancel | undefined;
   #failures = 0;
@@ -72,24 +88,45 @@ export class SnapshotBuilder {
     this.#isWanted = true;
   }
 
-  /** Called after each turn. */
-  progressed(appliedIndex: Index): void {
+  /** Resolves once a snapshot covers the entry at `index`, or the node has stopped. Rejects if a snapshot fails. */
+  async request(index: Index, signal: AbortSignal | undefined): Promise<void> {
+    const failureBefore = this.#lastFailure;
+    while (this.#takenIndex < index && !this.#isStopped && !signal?.aborted) {
+      this.#requestedIndex = Math.max(this.#requestedIndex, index);
+      await this.#ended.wait(signal);
+      if (this.#lastFailure !== failureBefore) throw this.#lastFailure?.error;
+    }
+    if (!signal?.aborted) return;
+    throw new QuorateError("ABORTED", "The operation was aborted.", {
+      outcome: "unknown",
+      cause: signal.reason,
+    });
+  }
+
+  /** Called after each turn. `appliedIndex` is undefined while the state is not that of one committed entry. */
+  progressed(appliedIndex: Index | undefined): void {
     if (this.#taking !== undefined) this.#progress.wake();
-    else if (this.#cancelRetry === undefined && this.#isDue(appliedIndex)) this.#begin(appliedIndex);
+    else if (appliedIndex !== undefined && this.#isDue(appliedIndex)) this.#begin(appliedIndex);
+  }
+
+  get #isCancelled(): boolean {
+    return this.#cancellation.signal.aborted;
   }
 
   #isDue(appliedIndex: Index): boolean {
     const { options, state, disk } = this.#ports;
+    if (appliedIndex <= this.#takenIndex || this.#isStopped) return false;
+    if (this.#requestedIndex > this.#takenIndex) return true;
+    if (this.#cancelRetry !== undefined) return false;
     const entries = appliedIndex - this.#takenIndex + this.#extraCommands;
     const lastBytes = state.snapshots.newest?.bytes ?? 0;
-    if (disk?.isTight && entries > 0) {
+    if (disk?.isTight) {
       if (!disk.hasRoom(disk.snapshotBytes)) return false;
       const shrunkBytes = Math.max(0, lastBytes - disk.snapshotBytes);
       if (disk.wantsSnapshot(this.#bytes + entries * entryOverheadBytes + shrunkBytes)) return true;
     }
-    if (this.#isWanted && entries > 0) return true;
-    if (entries < options.snapshotEntries && (entries === 0 || this.#bytes < options.snapshotBytes))
-      return false;
+    if (this.#isWanted) return true;
+    if (entries < options.snapshotEntries && this.#bytes < options.snapshotBytes) return false;
     return this.#bytes * 100 >= lastBytes * options.snapshotGrowthPercent * (1 + this.#stagger());
   }
 
@@ -107,7 +144,7 @@ export class SnapshotBuilder {
   }
 
   #begin(index: Index): void {
-    this.#isCancelled = false;
+    this.#cancellation = new AbortController();
     const extraBefore = this.#extraCommands;
     const bytesBefore = this.#bytes;
     this.#bytes = 0;
@@ -119,10 +156,17 @@ export class SnapshotBuilder {
         this.#failures = 0;
         this.#isWanted = false;
         this.#takenIndex = header.lastIncluded.index;
+        this.#ended.wake();
       },
       (error: unknown) => {
         this.#taking = undefined;
+        // A cancelled stream ends with an error.
+        if (this.#isCancelled) return;
+        this.#cancellation.abort();
         this.#bytes += bytesBefore;
+        this.#requestedIndex = 0;
+        this.#lastFailure = { error };
+        this.#ended.wake();
         this.#retryLater();
         this.#ports.failed(error);
       },
@@ -130,12 +174,23 @@ export class SnapshotBuilder {
   }
 
   async #take(index: Index): Promise<SnapshotHeader | undefined> {
-    const { clock, log, machine, state } = this.#ports;
+    const { clock, machine, state } = this.#ports;
     const beganMs = clock.nowMs();
     const term = termAt(state.log, index);
     if (term === undefined) return undefined;
+    const view = machine.view(index, this.#cancellation.signal);
+    try {
+      const header = await this.#save(view, { index, term });
+      if (header !== undefined && !this.#isCancelled) this.#ports.taken(header, clock.nowMs() - beganMs);
+      return header;
+    } finally {
+      view.release?.();
+    }
+  }
+
+  async #save(view: ViewPort, { index, term }: LastIncluded): Promise<SnapshotHeader | undefined> {
+    const { log, state } = this.#ports;
     const configuration = configurationAt(state.log, index);
-    const view = machine.view();
     const stateBytes = this.#stateBytes();
     await this.#untilDurable(index);
     if (this.#isCancelled) return undefined;
@@ -148,7 +203,6 @@ export class SnapshotBuilder {
       }
       const header = await writer.finish();
       this.#ports.disk?.calibrate(header.bytes, stateBytes);
-      if (!this.#isCancelled) this.#ports.taken(header, clock.nowMs() - beganMs);
       return header;
     } catch (error) {
       await writer.abort();
@@ -156,12 +210,12 @@ export class SnapshotBuilder {
     }
   }
 
-  async #writeAll(view: StateView, stateBytes: number, writer: SnapshotWriter): Promise<boolean> {
+  async #writeAll(view: ViewPort, stateBytes: number, writer: SnapshotWriter): Promise<boolean> {
     const { clock, disk } = this.#ports;
     const throttle = new Throttle(clock);
     const expectedBytes = disk?.snapshotBytes ?? 0;
     let bytes = 0;
-    for (const chunk of view.chunks()) {
+    for await (const chunk of view.chunks()) {
       bytes += chunk.length;
       // Correct a low estimate at once, because this snapshot may turn out not to fit.
       if (bytes > expectedBytes) disk?.calibrate(bytes, stateBytes);
@@ -187,6 +241,7 @@ export class SnapshotBuilder {
   }
 
   #retryLater(): void {
+    this.#cancelRetry?.();
     this.#cancelRetry = this.#ports.clock.after(backoffMs(undefined, backoff, this.#failures), () => {
       this.#cancelRetry = undefined;
     });
@@ -200,17 +255,20 @@ export class SnapshotBuilder {
     this.#bytes = 0;
     this.#extraCommands = 0;
     this.#isWanted = false;
+    this.#ended.wake();
   }
 
   /** Cancels the snapshot that is being taken, and resolves when the work on it has stopped. */
   async cancel(): Promise<void> {
-    this.#isCancelled = true;
+    this.#cancellation.abort();
     this.#progress.wake();
     await this.#taking;
   }
 
   stop(): void {
-    this.#isCancelled = true;
+    this.#isStopped = true;
+    this.#cancellation.abort();
+    this.#ended.wake();
     this.#cancelRetry?.();
     this.#progress.wake();
   }

@@ -12,20 +12,20 @@ import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../../cor
 import {
   isSnapshotting,
   type LogStore,
+  type MachinePort,
   type SnapshotStore,
-  type Snapshotting,
-  type StateMachine,
+  type SnapshottingPort,
 } from "../../ports/index.ts";
 import type { DiskMonitor } from "../diskSpace.ts";
 import type { ResolvedRaftOptions } from "../options.ts";
-import type { SnapshotEvent } from "../raftNode.ts";
+import type { SnapshotEvent, SnapshotStatus } from "../raftNode.ts";
 import { SnapshotBuilder } from "./builder.ts";
 import { SnapshotDownload, SnapshotSender } from "./chunks.ts";
 
 export interface SnapshotPorts {
   readonly clock: Clock;
   readonly log: LogStore;
-  readonly machine: StateMachine<unknown> & Snapshotting;
+  readonly machine: MachinePort<unknown> & SnapshottingPort;
   readonly options: ResolvedRaftOptions;
   readonly state: RaftState;
   readonly disk?: DiskMonitor | undefined;
@@ -50,6 +50,7 @@ export class SnapshotCoordinator {
   #reading = 0;
   #compactDue: Index | undefined;
   #isCompacting = false;
+  #isInstalling = false;
   #isStopped = false;
 
   constructor(ports: SnapshotPorts) {
@@ -91,17 +92,32 @@ export class SnapshotCoordinator {
     this.#builder.applied(bytes, commands);
   }
 
-  turnEnded(appliedIndex: Index): void {
+  /** See `SnapshotBuilder.progressed`. */
+  progressed(appliedIndex: Index | undefined): void {
     const { disk } = this.#ports;
-    if (disk?.isTight) this.#dropOlder(disk);
-    this.#builder.progressed(appliedIndex);
+    if (disk?.isTight && appliedIndex !== undefined) this.#dropOlder(disk, appliedIndex);
+    this.#builder.progressed(this.#isInstalling ? undefined : appliedIndex);
+  }
+
+  /** Resolves with the newest snapshot, once it covers the entry at `index`. */
+  async request(index: Index, signal: AbortSignal | undefined): Promise<SnapshotStatus> {
+    const { clock, state } = this.#ports;
+    await this.#builder.request(index, signal);
+    await yieldTurn(clock); // The core learns of the snapshot in the next turn.
+    const { newest } = state.snapshots;
+    if (this.#isStopped) throw new QuorateError("CLOSED", "This node is closed.", { outcome: "unknown" });
+    if (newest === undefined)
+      throw new QuorateError("UNAVAILABLE", "This node has not applied any entry yet.", { retryable: true });
+    return { index: newest.lastIncluded.index, bytes: newest.bytes };
   }
 
   /** Frees everything that the newest snapshot makes redundant, unless reading that snapshot has failed. */
-  #dropOlder(disk: DiskMonitor): void {
+  #dropOlder(disk: DiskMonitor, appliedIndex: Index): void {
     const { log, state, push } = this.#ports;
     const [header] = log.snapshots.kept;
     if (header === undefined || state.snapshots.isUnusable) return;
+    // A machine that continued from the log may still need entries that the snapshot covers.
+    if (appliedIndex < header.lastIncluded.index) return;
     if (log.snapshots.compactableTo === header.lastIncluded.index) return;
     log.snapshots.dropOlder();
     const { compactableTo } = log.snapshots;
@@ -159,11 +175,13 @@ export class SnapshotCoordinator {
     const { clock, log, machine, hold, resume, push, emit, failed } = this.#ports;
     try {
       hold();
+      this.#isInstalling = true;
       this.#download.forget();
       await this.#builder.cancel();
       await log.install(header);
       await restoreMachine(machine, log.snapshots, header, clock);
       if (this.#isStopped) return;
+      this.#isInstalling = false;
       this.#builder.installed(header);
       resume(header);
       push({ kind: "snapshotInstalled", header });
@@ -186,11 +204,11 @@ const readBytes = 1_048_576;
 const chunkBytes = 65_536;
 
 /**
- * Restores the state machine from a local snapshot, yielding between chunks. If the snapshot is unreadable or
- * malformed, rejects and leaves the state unchanged.
+ * Restores the state machine from a local snapshot, yielding between chunks. Rejects if the snapshot is unreadable or
+ * malformed.
  */
 export async function restoreMachine(
-  machine: StateMachine<unknown>,
+  machine: MachinePort<unknown>,
   snapshots: SnapshotStore,
   header: SnapshotHeader,
   clock: Clock,
@@ -201,7 +219,7 @@ export async function restoreMachine(
       `cannot restore the snapshot of entry ${index}, because the state machine does not support snapshots`,
     );
   }
-  const restoration = machine.restore();
+  const restoration = machine.restore(header.lastIncluded);
   let next = readAhead(snapshots, header, 0);
   for (let offset = 0; offset < header.bytes; ) {
     const content = await next;
@@ -214,11 +232,11 @@ export async function restoreMachine(
     offset += content.length;
     next = readAhead(snapshots, header, offset);
     for (let at = 0; at < content.length; at += chunkBytes) {
-      restoration.add(content.subarray(at, at + chunkBytes));
+      await restoration.add(content.subarray(at, at + chunkBytes));
       await yieldTurn(clock);
     }
   }
-  restoration.finish();
+  await restoration.finish();
 }
 
 /**

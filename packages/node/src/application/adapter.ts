@@ -1,0 +1,237 @@
+/**
+ * Puts an application's state machine behind the node's port. The adapter makes one call at a time. The only exception
+ * is a snapshot that has called `resume`, which runs beside `apply`.
+ */
+import type { Readable } from "node:stream";
+import {
+  deferred,
+  invalidArgument,
+  invariant,
+  isThenable,
+  QuorateError,
+  showValue,
+  within,
+  withTimeout,
+  yieldTurn,
+} from "@quorate/base";
+import {
+  asIndex,
+  type Entry,
+  type Index,
+  type LastIncluded,
+  type LogStore,
+  type MachinePort,
+  type RestorationPort,
+  type ViewPort,
+} from "@quorate/raft";
+import { type Call, type CallPorts, callFailure, PendingCalls } from "./calls.ts";
+import { checkPosition, formatPosition, type Position, parsePosition } from "./position.ts";
+import type { StateMachine } from "./stateMachine.ts";
+import { chunksOf, restorationInto } from "./streams.ts";
+
+export type AdapterPorts = CallPorts;
+
+/** Promises that wait for no I/O never yield to the event loop, so the adapter yields this often. */
+const maxTurnMs = 5;
+
+const snapshotRemedy = "Check that its stream ends, and call resume() as soon as the state is copied.";
+
+export class MachineAdapter<Result> {
+  readonly #machine: StateMachine<Result>;
+  readonly #ports: AdapterPorts;
+  readonly #calls: PendingCalls;
+  readonly #stopping = new AbortController();
+  #opened: { readonly log: LogStore; readonly port: MachinePort<Result> } | undefined;
+  #lastApplied: Promise<Position | undefined> | undefined;
+  /** Set while commands must wait for a snapshot. */
+  #paused: Promise<void> | undefined;
+  #snapshotFailure: string | undefined;
+  #yieldedMs = 0;
+
+  /** Throws `INVALID_ARGUMENT` if `machine` does not have the shape of a state machine. */
+  constructor(machine: StateMachine<Result>, ports: AdapterPorts) {
+    checkShape(machine);
+    this.#machine = machine;
+    this.#ports = ports;
+    this.#calls = new PendingCalls(ports);
+  }
+
+  /** The state machine to start the node with. Available after `open`. */
+  get port(): MachinePort<Result> {
+    invariant(this.#opened !== undefined, "the adapter is open");
+    return this.#opened.port;
+  }
+
+  get #log(): LogStore {
+    invariant(this.#opened !== undefined, "the adapter is open");
+    return this.#opened.log;
+  }
+
+  get warnings(): readonly string[] {
+    const { warnings } = this.#calls;
+    return this.#snapshotFailure === undefined ? warnings : [this.#snapshotFailure, ...warnings];
+  }
+
+  get notReadyReason(): string | undefined {
+    return this.#calls.blockingWarning;
+  }
+
+  /** Returns the position at which the machine starts. The machine is asked only once. */
+  lastApplied(signal?: AbortSignal): Promise<Position | undefined> {
+    this.#lastApplied ??= this.#readPosition(signal);
+    return this.#lastApplied;
+  }
+
+  async #readPosition(signal: AbortSignal | undefined): Promise<Position | undefined> {
+    const read = async (): Promise<unknown> => this.#machine.lastApplied?.();
+    const value = await this.#run("lastApplied()", () => within(read(), signal));
+    if (signal?.aborted)
+      throw new QuorateError("ABORTED", "The start was aborted.", { cause: signal.reason });
+    return parsePosition(value);
+  }
+
+  /** Checks the machine against the log. Rejects with `WRONG_DIRECTORY` if they do not belong together. */
+  async open(log: LogStore, signal?: AbortSignal): Promise<void> {
+    const machine = this.#machine;
+    // After an interrupted restore, the machine may have stored its position but only a part of its state.
+    const isIncomplete = log.isRestoring && log.snapshots.kept.length > 0;
+    const position = isIncomplete ? undefined : await this.lastApplied(signal);
+    if (position !== undefined) checkPosition(position, log.lifecycle);
+    const port: MachinePort<Result> = {
+      storedIndex: machine.lastApplied === undefined ? undefined : (position?.index ?? asIndex(0)),
+      apply: (entry) => this.#apply(entry),
+      close: () => this.close(),
+      ...(machine.snapshot !== undefined && {
+        view: (index, signal) => this.#view(index, signal),
+        restore: (lastIncluded) => this.#restoration(lastIncluded),
+      }),
+    };
+    this.#opened = { log, port };
+  }
+
+  /** Waits at most `stallMs` for the pending calls, so that the application can close its store afterwards. */
+  async close(): Promise<void> {
+    const { clock, stallMs, warn } = this.#ports;
+    this.#stopping.abort();
+    const isIdle = this.#calls.idle().then(() => true);
+    if (await withTimeout(clock, stallMs, isIdle)) return;
+    this.#calls.abandon();
+    warn("The node has closed while a call of its state machine is still running.");
+  }
+
+  #positionOf(entry: LastIncluded): string {
+    const { lifecycle } = this.#log;
+    invariant(lifecycle.kind === "initialized", "a node that has entries is initialized");
+    return formatPosition(entry, lifecycle.bootstrap.clusterId);
+  }
+
+  async #run<T>(name: string, work: (call: Call) => T | PromiseLike<T>): Promise<T> {
+    const call = this.#calls.begin(name);
+    try {
+      return await work(call);
+    } catch (error) {
+      throw callFailure(name, error);
+    } finally {
+      call.end();
+    }
+  }
+
+  #apply(entry: Entry): Result | Promise<Result> {
+    const { index, term, kind, data } = entry;
+    // No caller waits for the result in these cases.
+    if (kind !== "command" || this.#stopping.signal.aborted) return undefined as Result;
+    if (this.#paused !== undefined) return this.#paused.then(() => this.#apply(entry));
+    const command = { index, term, kind, data: Buffer.from(data), position: this.#positionOf(entry) };
+    try {
+      const result = this.#machine.apply(command);
+      return isThenable(result) ? this.#awaitResult(index, result) : result;
+    } catch (error) {
+      throw callFailure(applyName(index), error);
+    }
+  }
+
+  #awaitResult(index: Index, pending: PromiseLike<Result>): Promise<Result> {
+    const { clock } = this.#ports;
+    return this.#run(applyName(index), async () => {
+      const result = await pending;
+      if (clock.nowMs() - this.#yieldedMs < maxTurnMs) return result;
+      await yieldTurn(clock);
+      this.#yieldedMs = clock.nowMs();
+      return result;
+    });
+  }
+
+  /** The machine is called only when the node starts to read, so an unread view holds nothing of the machine's. */
+  #view(index: Index, signal: AbortSignal): ViewPort {
+    const pause = deferred();
+    this.#paused = pause.promise;
+    const release = (): void => {
+      if (this.#paused === pause.promise) this.#paused = undefined;
+      pause.resolve();
+    };
+    return { chunks: () => this.#snapshot(index, signal, release), release };
+  }
+
+  async *#snapshot(index: Index, signal: AbortSignal, release: () => void): AsyncGenerator<Uint8Array> {
+    signal.throwIfAborted();
+    const name = `snapshot() at entry ${index}`;
+    const call = this.#calls.begin(name, snapshotRemedy);
+    const resume = (): void => {
+      call.unblock();
+      release();
+    };
+    try {
+      const source = await this.#machine.snapshot?.({ index, signal, resume });
+      // No command can change a string.
+      if (typeof source === "string") resume();
+      for await (const chunk of chunksOf(source, this.#ports.clock, signal)) {
+        if (this.#paused === undefined) call.progressed();
+        yield chunk;
+      }
+      this.#snapshotFailure = undefined;
+    } catch (error) {
+      if (signal.aborted) throw error;
+      const failure = callFailure(name, error);
+      this.#snapshotFailure = `${failure.message} The log is not compacted until a snapshot succeeds.`;
+      this.#ports.warn(this.#snapshotFailure);
+      throw failure;
+    } finally {
+      call.end();
+      release();
+    }
+  }
+
+  #restoration(lastIncluded: LastIncluded): RestorationPort {
+    return restorationInto((source) => this.#restore(source, lastIncluded), this.#stopping.signal);
+  }
+
+  async #restore(source: Readable, lastIncluded: LastIncluded): Promise<void> {
+    const { index } = lastIncluded;
+    const { signal } = this.#stopping;
+    const isOnDisk = this.port.storedIndex !== undefined;
+    await this.#calls.idle();
+    if (isOnDisk) await this.#log.setRestoring(true);
+    signal.throwIfAborted();
+    await this.#run(`restore() at entry ${index}`, async (call) => {
+      source.on("drain", call.progressed);
+      await this.#machine.restore?.(source, { index, position: this.#positionOf(lastIncluded), signal });
+      if (!source.readableEnded)
+        throw new Error("It finished before it had read the whole snapshot. Await the end of the stream");
+    });
+    if (isOnDisk) await this.#log.setRestoring(false);
+  }
+}
+
+function applyName(index: Index): string {
+  return `apply() of entry ${index}`;
+}
+
+function checkShape(machine: StateMachine<unknown>): void {
+  for (const name of ["apply", "snapshot", "restore", "lastApplied"] as const) {
+    const value: unknown = machine?.[name];
+    if (typeof value === "function" || (value === undefined && name !== "apply")) continue;
+    throw invalidArgument(`machine.${name} must be a function, but is ${showValue(value)}`);
+  }
+  if ((machine.snapshot === undefined) !== (machine.restore === undefined))
+    throw invalidArgument("A state machine must have both snapshot() and restore(), or neither");
+}

@@ -1,0 +1,9 @@
+/** @quorate/node/application: runs the state machine of `quorate/raft`. It loads no WebSocket or disk code. */
+export { type AdapterPorts, MachineAdapter } from "./adapter.ts";
+export type {
+  CommandEntry,
+  RestoreContext,
+  SnapshotContext,
+  SnapshotSource,
+  StateMachine,
+} from "./stateMachine.ts";

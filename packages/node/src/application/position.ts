@@ -1,0 +1,58 @@
+/**
+ * A position names a log entry for a state machine that keeps its state on disk. It has the lineage instead of the
+ * cluster's id, so that the machine's files stay valid when the cluster is rebuilt.
+ */
+import { invalidArgument, QuorateError, showValue } from "@quorate/base";
+import { lineageOf } from "@quorate/protocol";
+import { asIndex, asTerm, type LastIncluded, type Lifecycle, type RestoredState } from "@quorate/raft";
+
+export interface Position extends LastIncluded {
+  readonly lineage: string;
+}
+
+export function formatPosition({ index, term }: LastIncluded, clusterId: string): string {
+  return `${index}:${term}:${lineageOf(clusterId)}`;
+}
+
+/** Parses the result of `lastApplied`. Returns undefined for an empty machine. Throws `INVALID_ARGUMENT`. */
+export function parsePosition(value: unknown): Position | undefined {
+  if (value === undefined || value === null || value === "") return undefined;
+  const match = typeof value === "string" ? /^([1-9]\d*):(\d+):([0-9a-f]+)$/.exec(value) : null;
+  if (match === null) {
+    throw invalidArgument(
+      `machine.lastApplied() returned ${showValue(value)}. It must return the string that it received as ` +
+        "the position of an entry, or undefined if the state is empty",
+    );
+  }
+  return { index: asIndex(Number(match[1])), term: asTerm(Number(match[2])), lineage: match[3] as string };
+}
+
+/** Throws `WRONG_DIRECTORY` unless the machine's state can have come from this log. */
+export function checkPosition(position: Position, lifecycle: Lifecycle): void {
+  const problem = mismatch(position, lifecycle);
+  if (problem === undefined) return;
+  throw new QuorateError(
+    "WRONG_DIRECTORY",
+    `The state machine has applied entry ${position.index}, ${problem}. The machine was not changed. Start it with ` +
+      "the data directory that belongs to it. To discard its state instead, remove the machine's own files.",
+  );
+}
+
+function mismatch(position: Position, lifecycle: Lifecycle): string | undefined {
+  if (lifecycle.kind === "uninitialized") return "and is ahead of the log, which is empty";
+  const restored = lifecycle.kind === "initialized" ? lifecycle.restored : undefined;
+  const { clusterId } = lifecycle.kind === "initialized" ? lifecycle.bootstrap : lifecycle;
+  if (position.lineage !== lineageOf(clusterId)) return `but in another cluster than ${clusterId}`;
+  // A node that is recovering gets its lost entries back from the leader.
+  const { recoveryTarget } = lifecycle.kind === "initialized" ? lifecycle.restored : lifecycle;
+  const lastIndex = Math.max(restored?.lastIndex ?? 0, recoveryTarget?.lastIndex ?? 0);
+  if (position.index > lastIndex) return `and is ahead of the log, which ends at entry ${lastIndex}`;
+  const term = restored && termAt(restored, position.index);
+  if (term === undefined || term === position.term) return undefined;
+  return `but in another cluster, because that entry has term ${term} here instead of ${position.term}`;
+}
+
+function termAt({ lastIncluded, lastIndex, termRuns }: RestoredState, index: number): number | undefined {
+  if (index < lastIncluded.index || index > lastIndex) return undefined;
+  return termRuns.findLast((run) => run.firstIndex <= index)?.term ?? lastIncluded.term;
+}

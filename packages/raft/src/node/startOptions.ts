@@ -1,0 +1,85 @@
+/** What a node is started with: its peers and its ports. */
+import { type Clock, invalidArgument, type Logger, type Random } from "@quorate/base";
+import { isNodeId, maxVoters, type NodeId } from "../core/index.ts";
+import type { LogStore, MachinePort, PeerAddress, Transport } from "../ports/index.ts";
+import type { CoreObserver } from "./coreDriver.ts";
+import type { Features } from "./features.ts";
+import type { RaftOptions } from "./options.ts";
+
+export interface StartOptions<Result> {
+  readonly nodeId: string;
+  /**
+   * The address of every node, including this one. The list must be complete at the first start. At later starts, it
+   * may omit other nodes.
+   */
+  readonly peers: Readonly<Record<string, string>>;
+  /**
+   * Id of the existing cluster that this node was added to. If this option is set, the node does not bootstrap, but
+   * waits for a member to contact it. `peers` then lists only this node. The option is ignored if the node is already
+   * initialized.
+   */
+  readonly joins?: string | undefined;
+  /**
+   * Set this option if your code searches for an existing cluster and asks that cluster to add this node. Report the
+   * progress of the search through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps
+   * a new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. That delay starts when the
+   * coordinator is known to be reachable. If the delay is `Infinity`, the
+   * node never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
+   * maximum number of voters.
+   */
+  readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
+  /**
+   * If false, the node neither coordinates a bootstrap nor promises to take part in one. The setting is not stored, so
+   * the same directory can bootstrap after a restart without it. Default: true.
+   */
+  readonly bootstrap?: boolean | undefined;
+  /** True if this node listens at exactly `address`, so that no proxy or name can make it reachable late. */
+  readonly isBound?: boolean | undefined;
+  /** See `PeerHello.isVolatile`. */
+  readonly isVolatile?: boolean | undefined;
+  /** The address that this node advertises. */
+  readonly address: string;
+  /** An open log store for `nodeId`. The node closes the store when it shuts down. */
+  readonly log: LogStore;
+  /** The node starts and closes the transport. */
+  readonly transport: Transport;
+  readonly machine: MachinePort<Result>;
+  readonly features?: Features;
+  readonly clock: Clock;
+  /**
+   * The time limit for scheduled work in each event-loop turn, in milliseconds. At least one step of that work runs in
+   * each turn. Default: 5.
+   */
+  readonly turnBudgetMs?: number | undefined;
+  readonly random: Random;
+  readonly options?: RaftOptions;
+  readonly logger?: Logger;
+  readonly observer?: CoreObserver | undefined;
+}
+
+export function resolvePeers({
+  nodeId,
+  peers,
+  autoJoin,
+}: Pick<StartOptions<unknown>, "nodeId" | "peers" | "autoJoin">): readonly PeerAddress[] {
+  const names = Object.keys(peers).sort();
+  for (const name of [nodeId, ...names]) {
+    if (!isNodeId(name)) {
+      throw invalidArgument(
+        `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` +
+          "starting with a letter or digit.",
+      );
+    }
+  }
+  if (!names.includes(nodeId) && autoJoin?.bootstrapDelayMs !== Number.POSITIVE_INFINITY) {
+    throw invalidArgument(
+      `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
+    );
+  }
+  if (names.length > maxVoters && autoJoin === undefined) {
+    throw invalidArgument(
+      `The peers option lists ${names.length} nodes, but a cluster can have at most ${maxVoters} voters.`,
+    );
+  }
+  return names.map((name) => ({ nodeId: name as NodeId, address: peers[name] as string }));
+}
