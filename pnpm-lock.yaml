@@ -590,6 +590,9 @@ importers:
       fast-check:
         specifier: 'catalog:'
         version: 4.11.0
+      level:
+        specifier: 'catalog:'
+        version: 10.0.0
       msgpackr:
         specifier: 'catalog:'
         version: 2.1.4

@@ -29,6 +29,7 @@ const standalone = [
   "isolation",
   "leases",
   "limits",
+  "restart",
   "service",
   "sim",
   "snapshots",

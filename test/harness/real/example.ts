@@ -23,9 +23,14 @@ export class Example {
   readonly exited: Promise<number | null>;
   output = "";
 
-  constructor(path: string, variables: Variables, args: readonly string[] = []) {
+  constructor(
+    path: string,
+    variables: Variables,
+    args: readonly string[] = [],
+    node: string = process.execPath,
+  ) {
     const env = { ...process.env, ...variables };
-    this.child = spawn(process.execPath, [join(root, "examples", path), ...args], { env });
+    this.child = spawn(node, [join(root, "examples", path), ...args], { env });
     killWithParent(this.child);
     this.exited = new Promise((resolve) => this.child.once("close", resolve));
     for (const stream of [this.child.stdout, this.child.stderr]) {
