@@ -6,6 +6,7 @@ import {
   type Event,
   type Index,
   type LogStore,
+  type MachinePort,
   type MemberId,
   memberId,
   type NodeId,
@@ -24,13 +25,18 @@ const leader = memberId("b" as NodeId, "0".repeat(16));
 class Rig {
   readonly driver: CoreDriver<undefined>;
   readonly reads: [Index, Index][] = [];
+  readonly waiters = new Waiters<undefined>();
   readonly failures: unknown[] = [];
   /** Completes the write in flight. */
   finish: () => void = () => {};
   private nowMs = 0;
   private readonly deferred: (() => void)[] = [];
 
-  constructor(voters: readonly MemberId[], lastIndex: number) {
+  constructor(
+    voters: readonly MemberId[],
+    lastIndex: number,
+    machine: MachinePort<undefined> = { apply: () => undefined },
+  ) {
     const configuration = votersOnly(voters.map((id) => ({ id, address: "ws://localhost:1" })));
     const restored = emptyRestored(configuration, {
       term: asTerm(1),
@@ -57,11 +63,11 @@ class Rig {
     this.driver = new CoreDriver(coreOptions(resolveRaftOptions({}), self, 1), restored, {
       clock,
       log: log as LogStore,
-      machine: { apply: () => undefined },
+      machine,
       scheduler: new Scheduler(clock, (error) => {
         throw error;
       }),
-      waiters: new Waiters(),
+      waiters: this.waiters,
       memberships: new MembershipWaiters(),
       observer: {},
       options: resolveRaftOptions(),
@@ -89,6 +95,18 @@ function entry(index: number): Entry {
   return { index: asIndex(index), term: asTerm(1), kind: "command", data: new Uint8Array() };
 }
 
+/** The leader sends one entry, which is already committed. */
+function committed(index: number): Event {
+  const term = asTerm(1);
+  const previous = { prevIndex: asIndex(index - 1), prevTerm: term };
+  const content = { commitIndex: asIndex(index), entries: [entry(index)] };
+  return {
+    kind: "received",
+    from: leader,
+    message: { kind: "appendRequest", term, epoch: 1, ...previous, ...content },
+  };
+}
+
 describe("the driver", () => {
   it("reports a write to the core only after the log store completes it", async () => {
     const rig = new Rig([self], 0);
@@ -105,22 +123,40 @@ describe("the driver", () => {
 
   it("reads only durable entries from disk, even if more are committed", async () => {
     const rig = new Rig([self, leader], 2);
-    await rig.settle({
-      kind: "received",
-      from: leader,
-      message: {
-        kind: "appendRequest",
-        term: asTerm(1),
-        epoch: 1,
-        prevIndex: asIndex(2),
-        prevTerm: asTerm(1),
-        commitIndex: asIndex(3),
-        entries: [entry(3)],
-      },
-    });
+    await rig.settle(committed(3));
     expect(rig.driver.state.commitIndex).toBe(3);
     expect(rig.driver.state.disk.durableIndex).toBe(2);
     expect(rig.reads[0]).toEqual([1, 2]);
     expect(rig.driver.appliedIndex, "cached entries need no disk read").toBe(3);
+  });
+
+  it("gives a machine on disk only entries that are durable", async () => {
+    const rig = new Rig([self, leader], 2, { storedIndex: asIndex(1), apply: () => undefined });
+    await rig.settle(committed(3));
+    expect(rig.driver.appliedIndex).toBe(2);
+    rig.finish();
+    await rig.settle();
+    expect(rig.driver.appliedIndex).toBe(3);
+  });
+
+  it("does not repeat the entries that a machine has stored and its log has lost", async () => {
+    const applied: number[] = [];
+    const rig = new Rig([self, leader], 1, {
+      storedIndex: asIndex(3),
+      apply: ({ index }) => void applied.push(index),
+    });
+    for (const index of [2, 3, 4]) {
+      await rig.settle(committed(index));
+      rig.finish();
+      await rig.settle();
+    }
+    expect(applied).toEqual([4]);
+  });
+
+  it("counts the requests that wait for a hanging machine towards its limit", async () => {
+    const rig = new Rig([self, leader], 1, { apply: () => new Promise(() => {}) });
+    await rig.settle(committed(2));
+    void rig.waiters.proposal(undefined, () => {});
+    expect(rig.driver.backlog).toBe(1);
   });
 });

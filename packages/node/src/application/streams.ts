@@ -15,7 +15,9 @@ export async function* chunksOf(
 ): AsyncGenerator<Uint8Array> {
   const pieces = piecesOf(source);
   // Leaving the loop would not interrupt a read that is pending.
-  const removeListener = onAbort(signal, () => (pieces as Partial<Readable>).destroy?.());
+  const destroy = (): unknown => (pieces as Partial<Readable>).destroy?.();
+  const removeListener = onAbort(signal, destroy);
+  if (signal.aborted) destroy();
   // The bytes are copied, because the source may reuse its buffer.
   const buffer = new Uint8Array(chunkBytes);
   let length = 0;
