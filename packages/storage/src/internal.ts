@@ -4,7 +4,14 @@
  */
 
 export { writeDurably } from "./directory/files.ts";
-export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";
+export {
+  type DirectoryLog,
+  type LogContent,
+  logOfBackup,
+  withDirectoryLog,
+  writeLogBackup,
+} from "./directory/logContent.ts";
+export { archivePath, isApplicationDirectory, replaceDirectory } from "./directory/openDirectory.ts";
 export { slotBlocks, withSlot } from "./log/superblock.ts";
 export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, OrderedBytes } from "./memory.ts";
 export { openLog } from "./recovery/open.ts";

@@ -58,7 +58,12 @@ export interface Membership {
   readonly genesis: number;
 }
 
-export interface StateRecord {
+export interface Ownership {
+  /** Set if the data belongs to an application's own state machine (`quorate/raft`), and not to the store. */
+  readonly isApplication?: true | undefined;
+}
+
+export interface StateRecord extends Ownership {
   readonly member: MemberId;
   /** Increases by one with each batch. */
   readonly sequence: number;
@@ -140,6 +145,10 @@ function isRollbackReport(value: unknown): value is RollbackReport {
   );
 }
 
+export function ownershipOf({ isApplication }: { readonly isApplication?: unknown }): Ownership {
+  return isApplication === true ? { isApplication } : {};
+}
+
 export function isMembership(value: unknown): value is Membership {
   return isRecord(value) && typeof value.clusterId === "string" && isCount(value.genesis);
 }
@@ -158,6 +167,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (rollbackReport !== undefined && !isRollbackReport(rollbackReport)) return undefined;
   if (isRestoring !== undefined && isRestoring !== true) return undefined;
   return {
+    ...ownershipOf(value),
     member,
     sequence,
     generation,

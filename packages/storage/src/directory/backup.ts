@@ -8,31 +8,32 @@ import { invalidArgument, QuorateError } from "@quorate/base";
 import type { SnapshotHeader } from "@quorate/raft";
 import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "../snapshots/format.ts";
 import { PartialFile } from "../snapshots/partialFile.ts";
-import type { Membership } from "../stateRecord.ts";
 import { DiskSnapshotFiles } from "./files.ts";
 
 const readChunkBytes = 1_048_576;
 
 /** The snapshot metadata that is known before the content is written. */
-export type SnapshotMetadata = Omit<SnapshotHeader, "bytes" | "checksum"> & {
-  readonly membership: Membership;
-};
+export type SnapshotMetadata = Omit<SnapshotHeader, "bytes" | "checksum"> & Omit<DescribedSnapshot, "header">;
 
 /** Writes `content` to `path` atomically and durably. Rejects with `INVALID_ARGUMENT` if the file exists. */
 export async function writeSnapshotFile(
   path: string,
   metadata: SnapshotMetadata,
   content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  onProgress?: (bytes: number) => void,
 ): Promise<SnapshotHeader> {
   const name = basename(path);
   if (await exists(path)) throw invalidArgument(`${path} already exists. Choose another file name.`);
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
   const file = await PartialFile.begin(files, `${name}.${process.pid}.partial`);
   try {
-    for await (const chunk of content) await file.append(chunk);
-    const { membership, ...known } = metadata;
+    for await (const chunk of content) {
+      await file.append(chunk);
+      onProgress?.(file.bytes);
+    }
+    const { membership, base, ...known } = metadata;
     const header: SnapshotHeader = { ...known, bytes: file.bytes, checksum: file.checksum };
-    await file.commit({ header, membership }, name);
+    await file.commit({ header, membership, base }, name);
     return header;
   } catch (error) {
     await file.remove();

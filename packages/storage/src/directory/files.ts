@@ -17,6 +17,7 @@ import { promisify } from "node:util";
 import { errorCode, QuorateError, syncFile } from "@quorate/base";
 import type { Slot, SlotContents, SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
 import { offsetOfSlot, slotBlocks } from "../log/superblock.ts";
+import { isSnapshotName } from "../snapshots/format.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 /** Opens a file and retries after transient errors. A newly created file is accessible only to its owner. */
@@ -223,14 +224,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   async read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
     const handle = await openFile(this.path(name), "r");
     try {
-      const bytes = Buffer.allocUnsafeSlow(maxBytes);
-      let length = 0;
-      while (length < maxBytes) {
-        const { bytesRead } = await handle.read(bytes, length, maxBytes - length, offset + length);
-        if (bytesRead === 0) break;
-        length += bytesRead;
-      }
-      return bytes.subarray(0, length);
+      return await readAt(handle, offset, maxBytes);
     } finally {
       await handle.close();
     }
@@ -248,7 +242,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
     for (const name of [...this.handles.keys()]) await this.release(name);
   }
 
-  private path(name: string): string {
+  protected path(name: string): string {
     return join(this.folder, name);
   }
 
@@ -262,5 +256,39 @@ export class DiskSnapshotFiles implements SnapshotFiles {
     const handle = this.handles.get(name);
     this.handles.delete(name);
     await handle?.close();
+  }
+}
+
+async function readAt(handle: FileHandle, offset: number, maxBytes: number): Promise<Uint8Array> {
+  const bytes = Buffer.allocUnsafeSlow(maxBytes);
+  let length = 0;
+  while (length < maxBytes) {
+    const { bytesRead } = await handle.read(bytes, length, maxBytes - length, offset + length);
+    if (bytesRead === 0) break;
+    length += bytesRead;
+  }
+  return bytes.subarray(0, length);
+}
+
+/** The snapshots that existed when `retain` was called. They stay readable even if a running node deletes them. */
+export class RetainedSnapshotFiles extends DiskSnapshotFiles {
+  private readonly retained: Map<string, FileHandle> = new Map();
+  private files: readonly SnapshotFile[] = [];
+
+  async retain(): Promise<void> {
+    this.files = (await super.list()).filter(({ name }) => isSnapshotName(name));
+    for (const { name } of this.files) this.retained.set(name, await openFile(this.path(name), "r"));
+  }
+
+  override async list(): Promise<readonly SnapshotFile[]> {
+    return this.files;
+  }
+
+  override read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
+    return readAt(this.retained.get(name)!, offset, maxBytes);
+  }
+
+  override async close(): Promise<void> {
+    for (const handle of this.retained.values()) await handle.close();
   }
 }

@@ -12,6 +12,8 @@ import {
   type RecoveryTarget,
   type SnapshotFiles,
 } from "@quorate/raft";
+import { withAppend } from "../log/journal.ts";
+import type { Ranges } from "../log/read.ts";
 import {
   decideRecovery,
   type RecoveryDecision,
@@ -21,7 +23,7 @@ import {
 import { type Finding, outcomeMessage, planRecovery, type RecoveryPlan } from "../recovery/plan.ts";
 import { isIntact } from "../snapshots/format.ts";
 import type { StateRecord } from "../stateRecord.ts";
-import { DiskSlotFile, DiskSnapshotFiles, filesIn } from "./files.ts";
+import { DiskSlotFile, filesIn, RetainedSnapshotFiles, readIfPresent } from "./files.ts";
 import { assertCurrentLayout, type Layout, layoutOf, readIdentity } from "./layout.ts";
 import { corruptionMessage, isCorruption, openLevelBatchStore } from "./levelBatchStore.ts";
 import { holderOf } from "./lock.ts";
@@ -185,7 +187,7 @@ function formatFinding({ text }: Finding): string {
 }
 
 /** The maximum number of attempts to copy the database. A copy can fail if a running node changes the files. */
-const copyAttempts = 5;
+const copyAttempts = 10;
 
 /**
  * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
@@ -199,6 +201,26 @@ const copyAttempts = 5;
  * format is unsupported or a restore was interrupted. For `supportedVersion`, see `openDirectory`.
  */
 export async function inspectDirectory(directory: string, supportedVersion?: number): Promise<Report> {
+  return withCopy(directory, supportedVersion, async ({ report }) => report);
+}
+
+/** A directory as it was at one moment. */
+export interface DirectoryCopy {
+  readonly report: Report;
+  /** Undefined if the directory has no data, or if a node would refuse it. */
+  readonly data?: {
+    readonly plan: RecoveryPlan;
+    readonly batches: Ranges;
+    readonly snapshots: SnapshotFiles;
+  };
+}
+
+/** Inspects a directory as `inspectDirectory` does, and keeps the copy readable until `use` settles. */
+export async function withCopy<Result>(
+  directory: string,
+  supportedVersion: number | undefined,
+  use: (copy: DirectoryCopy) => Promise<Result>,
+): Promise<Result> {
   const layout = layoutOf(resolve(directory));
   const names = await filesIn(layout.directory);
   if (hasStagedData(names)) {
@@ -213,51 +235,67 @@ export async function inspectDirectory(directory: string, supportedVersion?: num
   const pid = await holderOf(layout);
   const identity = await readIdentity(layout.identity, supportedVersion);
   for (let attempt = 1; ; attempt += 1) {
+    // `pid` does not show a node in another container, so look for changes instead.
+    const before = await changeMarker(layout);
+    const mayRetry = async (): Promise<boolean> =>
+      attempt < copyAttempts && (await changeMarker(layout)) !== before;
+    const cleanUps: CleanUp[] = [];
     try {
-      return await inspectCopy(layout, pid, identity);
-    } catch (error) {
-      const moved = errorCode(error) === "ENOENT" || isCorruption(error);
-      if (moved && pid !== undefined && attempt < copyAttempts) continue;
-      if (!isCorruption(error)) throw error;
-      return refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error));
+      const copy = await openCopy(layout, pid, identity, cleanUps).catch(async (error: unknown) => {
+        if (errorCode(error) === "ENOENT" && (await mayRetry())) return undefined;
+        if (!isCorruption(error)) throw error;
+        return {
+          report: refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error)),
+        };
+      });
+      if (copy !== undefined && (isComplete(copy) || !(await mayRetry()))) return await use(copy);
+    } finally {
+      for (const cleanUp of cleanUps.reverse()) await cleanUp();
     }
   }
 }
 
-async function inspectCopy(
+type CleanUp = () => Promise<void>;
+
+/** Returns a value that changes with each write, compaction and snapshot. */
+async function changeMarker({ superblock, log, snapshots }: Layout): Promise<string> {
+  const slots = (await readIfPresent(superblock))?.toString("latin1");
+  return [slots, await filesIn(log), await filesIn(snapshots)].join();
+}
+
+function isComplete({ data }: DirectoryCopy): boolean {
+  return data?.plan.findings.every(({ kind }) => kind === "note") ?? false;
+}
+
+async function openCopy(
   layout: Layout,
   pid: number | undefined,
   identity: Identity | undefined,
-): Promise<Report> {
-  const temporary = await mkdtemp(join(tmpdir(), "quorate-doctor-"));
-  try {
-    const copy = layoutOf(temporary);
-    await copyInto(layout, copy);
-    const batches = await openLevelBatchStore(copy.log);
-    const snapshots = new DiskSnapshotFiles(layout.snapshots);
-    try {
-      const stored = await readStoredState(batches, new DiskSlotFile(copy.superblock));
-      const decision = decideRecovery(stored, nameOf(identity, stored), stored.slots === undefined);
-      const plan =
-        decision.kind === "open" ? await planRecovery({ batches, snapshots }, stored, decision) : undefined;
-      const reports = await snapshotReports(snapshots, plan);
-      const { directory } = layout;
-      return reportOf({ directory, pid, identity, stored, decision, plan, snapshots: reports });
-    } finally {
-      await batches.close();
-    }
-  } finally {
-    await rm(temporary, { recursive: true });
-  }
+  cleanUps: CleanUp[],
+): Promise<DirectoryCopy> {
+  const copy = layoutOf(await mkdtemp(join(tmpdir(), "quorate-doctor-")));
+  cleanUps.push(() => rm(copy.directory, { recursive: true }));
+  const snapshots = new RetainedSnapshotFiles(layout.snapshots);
+  cleanUps.push(() => snapshots.close());
+  await snapshots.retain();
+  await copyInto(layout, copy);
+  const batches = await openLevelBatchStore(copy.log);
+  cleanUps.push(() => batches.close());
+  const stored = await readStoredState(batches, new DiskSlotFile(copy.superblock));
+  const decision = decideRecovery(stored, nameOf(identity, stored), stored.slots === undefined);
+  const found = { directory: layout.directory, pid, identity, stored, decision };
+  if (decision.kind !== "open") return { report: reportOf({ ...found, plan: undefined, snapshots: [] }) };
+  const plan = await planRecovery({ batches, snapshots }, stored, decision);
+  return {
+    report: reportOf({ ...found, plan, snapshots: await snapshotReports(snapshots, plan) }),
+    data: { plan, snapshots, batches: decision.replay ? withAppend(batches, decision.replay) : batches },
+  };
 }
 
 /** Verifies the older snapshot too, because the node uses it if the newer snapshot is corrupt. */
-async function snapshotReports(
-  files: SnapshotFiles,
-  plan: RecoveryPlan | undefined,
-): Promise<readonly SnapshotReport[]> {
+async function snapshotReports(files: SnapshotFiles, plan: RecoveryPlan): Promise<readonly SnapshotReport[]> {
   const reports: SnapshotReport[] = [];
-  for (const snapshot of plan?.snapshots ?? []) {
+  for (const snapshot of plan.snapshots) {
     const { lastIncluded, bytes } = snapshot.header;
     reports.push({ ...lastIncluded, bytes, intact: await isIntact(files, snapshot) });
   }
@@ -268,7 +306,9 @@ async function copyInto(from: Layout, to: Layout): Promise<void> {
   await mkdir(to.log);
   const names = await filesIn(from.directory);
   if (names.includes("superblock")) await copyFile(from.superblock, to.superblock);
-  for (const name of await filesIn(from.log)) {
+  // Copy the manifest first, so that the tables in it are complete. The newest files follow, because LevelDB replaces
+  // them soonest.
+  for (const name of (await filesIn(from.log)).toSorted().reverse()) {
     if (name !== "LOCK") await copyFile(join(from.log, name), join(to.log, name));
   }
 }

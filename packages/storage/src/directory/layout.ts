@@ -34,6 +34,11 @@ export function layoutOf(directory: string): Layout {
   };
 }
 
+/** Returns true if `name` is part of the layout. An application may keep files with other names in the directory. */
+export function isNodeFile(name: string): boolean {
+  return Object.values(layoutOf("")).includes(name);
+}
+
 /**
  * Rejects if a pre-release build wrote the directory. Those builds named the superblock file `witness`, so without this
  * check their directories would appear to have no superblock and could be mistaken for new directories.

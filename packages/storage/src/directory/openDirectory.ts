@@ -22,6 +22,7 @@ import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
 import { decodeSlots } from "../log/superblock.ts";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory.ts";
 import { initialSlots, type LogOptions, openLog } from "../recovery/open.ts";
+import { type Ownership, ownershipOf } from "../stateRecord.ts";
 import {
   createDirectory,
   createDurably,
@@ -34,6 +35,7 @@ import {
 } from "./files.ts";
 import {
   assertCurrentLayout,
+  isNodeFile,
   type Layout,
   layoutOf,
   readIdentity,
@@ -64,13 +66,15 @@ export interface DirectoryOptions extends Pick<LogOptions, "storedIndex"> {
   readonly logger?: Logger;
   /** The newest version that the caller can read. See `LogStore.requireVersion`. Default: any. */
   readonly supportedVersion?: number;
+  /** True if the log is that of an application's own state machine, and not of the store. Default: false. */
+  readonly isApplication?: boolean;
 }
 
 /**
  * Opens the data directory of node `nodeId`, and creates it if necessary. Rejects with:
  *
  * - `IN_USE` if the directory is already open.
- * - `WRONG_DIRECTORY` if the directory belongs to another node or has an unsupported format.
+ * - `WRONG_DIRECTORY` if the directory belongs to another node or kind of node, or has an unsupported format.
  * - `UNSUPPORTED_VERSION` if the data needs a version above `supportedVersion`.
  * - `DATA_LOST` if the term or vote may have been lost.
  * - `STORAGE_FAILED` if the disk fails.
@@ -96,18 +100,20 @@ export function openStorage(directory: string | undefined, options: DirectoryOpt
  * Atomically replaces the data in `directory`. The directory can be a mount point, and does not have to exist yet.
  *
  * `build` writes a complete data directory at `staging`. If `archiveId` is set, the old data moves to the subdirectory
- * `before-<archiveId>` (see `archivePath`). If `archiveId` is not set, `directory` must be empty.
+ * `before-<archiveId>` (see `archivePath`). If `archiveId` is not set, `directory` must be empty,
+ * except that with `isApplication` it may contain the application's own files.
  *
  * Rejects with `INVALID_ARGUMENT` if data would be overwritten. Can also reject with `IN_USE` or
  * `STORAGE_FAILED`.
  */
 export async function replaceDirectory<Result>(
   directory: string,
-  { archiveId }: { readonly archiveId?: string },
+  { archiveId, isApplication }: { readonly archiveId?: string; readonly isApplication?: boolean },
   build: (staging: string) => Promise<Result>,
 ): Promise<Result> {
   return lockAndRun(directory, async (layout, unlock) => {
-    await assertEmpty(archiveId === undefined ? layout.directory : archivePath(layout.directory, archiveId));
+    if (archiveId !== undefined) await assertEmpty(archivePath(layout.directory, archiveId));
+    else await assertEmpty(layout.directory, isApplication ? isNodeFile : isData);
     const staging = join(layout.directory, stagingName);
     // Open the old database to hold LevelDB's lock until the new data is committed. The directory lock alone does not
     // stop processes in other network namespaces.
@@ -144,8 +150,8 @@ async function removeContents(directory: string): Promise<void> {
   for (const name of await filesIn(directory)) await rm(join(directory, name), { recursive: true });
 }
 
-async function assertEmpty(directory: string): Promise<void> {
-  const found = (await filesIn(directory)).find(isData);
+async function assertEmpty(directory: string, counts = isData): Promise<void> {
+  const found = (await filesIn(directory)).find(counts);
   if (found === undefined) return;
   throw invalidArgument(`${directory} is not empty (it contains ${found}). It must be empty or not exist.`);
 }
@@ -177,9 +183,10 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   await assertCurrentLayout(layout);
   const identity = await readIdentity(layout.identity, options.supportedVersion);
   if (identity !== undefined && identity.nodeId !== nodeId) throw wrongNodeError(layout, identity, nodeId);
+  await assertOwner(layout, identity, options);
   const exists = await isCreated(layout);
   await removeLeftovers(layout, guardLogger(logger));
-  if (!exists) await create(layout, { nodeId, incarnation: randomHex(random, 16) });
+  if (!exists) await create(layout, { nodeId, incarnation: randomHex(random, 16) }, ownershipOf(options));
   const monitor = new DirectoryMonitor(layout);
   const batches = locked(layout, await openDatabase(layout), monitor, unlock);
   await closeOnError(batches, writeLockFile(layout));
@@ -212,6 +219,41 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   });
 }
 
+/**
+ * Returns true for a directory of `quorate/raft`, and false for one of the store. Returns undefined if the superblock
+ * is missing or corrupt. Throws if its format is unsupported.
+ */
+export async function isApplicationDirectory(directory: string): Promise<boolean | undefined> {
+  const content = await readIfPresent(layoutOf(directory).superblock);
+  const record = content && decodeSlots(slotsOf(content))?.find((slot) => slot !== undefined);
+  return record && record.isApplication === true;
+}
+
+/**
+ * Rejects if the directory belongs to the other kind of node, or if a new node would take over a file of the
+ * application. Call this function before opening LevelDB, because opening modifies the database files.
+ */
+async function assertOwner(
+  { directory }: Layout,
+  identity: Identity | undefined,
+  { isApplication = false }: DirectoryOptions,
+): Promise<void> {
+  const refusal = (reason: string): QuorateError =>
+    new QuorateError("WRONG_DIRECTORY", `${directory} ${reason} Nothing was changed.`);
+  if ((await isApplicationDirectory(directory)) === !isApplication) {
+    const owner = isApplication
+      ? "the key-value store. Open it with join() or quorate node"
+      : "quorate/raft. Open it with startNode()";
+    throw refusal(`belongs to a node of ${owner}, or choose another data directory.`);
+  }
+  if (!isApplication || identity !== undefined) return;
+  const taken = (await filesIn(directory)).filter(isNodeFile);
+  if (taken.length === 0 || taken.includes("superblock")) return;
+  throw refusal(
+    `already contains "${taken[0]}", and a new node needs that name. Rename it, or choose another data directory.`,
+  );
+}
+
 async function closeOnError(store: BatchStore | LogStore, step: Promise<void>): Promise<void> {
   try {
     await step;
@@ -236,16 +278,9 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 /**
  * Returns true if the superblock exists. Returns false if neither the superblock nor the database exists. The directory
  * can then be treated as new, because a node acknowledges nothing until it has a superblock.
- *
- * Throws if the superblock's format is unsupported. Call this function before opening LevelDB, because opening modifies
- * the database files.
  */
 async function isCreated(layout: Layout): Promise<boolean> {
-  const superblock = await readIfPresent(layout.superblock);
-  if (superblock !== undefined) {
-    decodeSlots(slotsOf(superblock));
-    return true;
-  }
+  if ((await readIfPresent(layout.superblock)) !== undefined) return true;
   if ((await filesIn(layout.log)).length === 0) return false;
   throw new QuorateError(
     "DATA_LOST",
@@ -258,9 +293,9 @@ async function isCreated(layout: Layout): Promise<boolean> {
  * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
  * file. Overwriting that file is safe, because no peer saw the old incarnation.
  */
-async function create(layout: Layout, identity: Identity): Promise<void> {
+async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
   await writeIdentity(layout.identity, identity);
-  const [zero, one] = initialSlots(identity.nodeId, identity.incarnation);
+  const [zero, one] = initialSlots(identity.nodeId, identity.incarnation, ownership);
   await createDurably(layout.superblock, slotFileContent(zero, one));
 }
 

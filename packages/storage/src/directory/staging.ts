@@ -15,7 +15,7 @@ import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { QuorateError } from "@quorate/base";
 import { filesIn, ignoreMissing, syncDirectory } from "./files.ts";
-import type { Layout } from "./layout.ts";
+import { isNodeFile, type Layout } from "./layout.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 export const stagingName = ".staging";
@@ -66,7 +66,7 @@ export async function installStaged(layout: Layout): Promise<void> {
  */
 export async function assertNoPartialRestore({ directory }: Layout): Promise<void> {
   const names = await filesIn(directory);
-  if (!names.includes(stagingName) || names.some(isData)) return;
+  if (!names.includes(stagingName) || names.some(isNodeFile)) return;
   throw new QuorateError(
     "WRONG_DIRECTORY",
     `A restore into ${directory} did not finish. Run it again, ` +

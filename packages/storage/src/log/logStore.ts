@@ -29,7 +29,13 @@ import {
 import { equalBytes } from "../bytes.ts";
 import type { StoredSnapshot } from "../snapshots/format.ts";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
-import type { Membership, Position, StateRecord } from "../stateRecord.ts";
+import {
+  type Membership,
+  type Ownership,
+  ownershipOf,
+  type Position,
+  type StateRecord,
+} from "../stateRecord.ts";
 import { writeBatchAndJournal } from "./journal.ts";
 import { endRecordAt, positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
 import {
@@ -344,10 +350,10 @@ export class ChainedLog implements LogStore {
     return position.chain;
   }
 
-  private membership(): Membership {
+  private membership(): Membership & Ownership {
     const { membership } = this.record;
     invariant(membership !== undefined, "only a member has snapshots");
-    return membership;
+    return { ...membership, ...ownershipOf(this.record) };
   }
 
   private readNow(from: Index, to: Index, maxBytes: number): Promise<ReadResult> {

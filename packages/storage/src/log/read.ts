@@ -30,7 +30,7 @@ import {
 } from "./records.ts";
 import { Tail } from "./tail.ts";
 
-type Ranges = Pick<BatchStore, "range">;
+export type Ranges = Pick<BatchStore, "range">;
 
 /** The number of records per read starts small, and then adapts so that a read returns about `chunkBytes`. */
 const minChunkRecords = 4;
@@ -95,7 +95,7 @@ export type ReadResult =
 
 /** Reads entries `from`..`to` (inclusive), up to `maxBytes` of data. Always includes the first entry. */
 export async function readEntries(
-  batches: BatchStore,
+  batches: Ranges,
   tail: Tail,
   from: Index,
   to: Index,

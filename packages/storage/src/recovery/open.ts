@@ -37,7 +37,13 @@ import { ChainedLog } from "../log/logStore.ts";
 import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
 import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
-import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "../stateRecord.ts";
+import {
+  encodeStateRecord,
+  initialRecord,
+  type Ownership,
+  type Position,
+  type StateRecord,
+} from "../stateRecord.ts";
 import { decideRecovery, readStoredState, type StoredState } from "./decide.ts";
 import { outcomeMessage, planRecovery, type RecoveryPlan, type Sources } from "./plan.ts";
 
@@ -113,8 +119,13 @@ async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores
 }
 
 /** Returns the content of both slots in a new directory. */
-export function initialSlots(nodeId: NodeId, incarnation: string): readonly [Uint8Array, Uint8Array] {
-  const content = encodeSlot(encodeStateRecord(initialRecord(memberId(nodeId, incarnation))));
+export function initialSlots(
+  nodeId: NodeId,
+  incarnation: string,
+  ownership: Ownership = {},
+): readonly [Uint8Array, Uint8Array] {
+  const record = { ...ownership, ...initialRecord(memberId(nodeId, incarnation)) };
+  const content = encodeSlot(encodeStateRecord(record));
   return [content, content];
 }
 

@@ -22,7 +22,15 @@ import {
   type SnapshotHeader,
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked, equalBytes, getUint32, putUint32 } from "../bytes.ts";
-import { assertFormat, isCount, isMembership, type Membership, magic, parseJson } from "../stateRecord.ts";
+import {
+  assertFormat,
+  isCount,
+  isMembership,
+  type Membership,
+  magic,
+  type Ownership,
+  parseJson,
+} from "../stateRecord.ts";
 
 export const snapshotFormat = 10;
 
@@ -37,10 +45,15 @@ export const maxTrailerBytes = 1_048_576;
 export interface DescribedSnapshot {
   readonly header: SnapshotHeader;
   /** The cluster that the snapshot belongs to. A node ignores snapshots of other clusters. */
-  readonly membership: Membership;
+  readonly membership: Membership & Ownership;
+  /** Set in a backup of a log. The content is this snapshot, followed by the entries up to `header.lastIncluded`. */
+  readonly base?: SnapshotExtent | undefined;
 }
 
-export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8Array {
+/** All numbers are 0 for a log that has no snapshot. */
+export type SnapshotExtent = Pick<SnapshotHeader, "lastIncluded" | "bytes" | "checksum">;
+
+export function encodeTrailer({ header, membership, base }: DescribedSnapshot): Uint8Array {
   const { configuration, ...rest } = header;
   const members = Buffer.from(encodeConfiguration(configuration.configuration)).toString("base64");
   const json = JSON.stringify({
@@ -50,6 +63,7 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
     configurationIndex: configuration.index,
     configuration: members,
     membership,
+    base: extentOf(base),
   });
   const trailer = encodeChecked([Buffer.from(json, "utf8")]);
   const footer = new Uint8Array(footerBytes);
@@ -67,22 +81,22 @@ export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined 
   const value = parseJson(Buffer.from(body).toString("utf8"));
   if (!isRecord(value)) return undefined;
   assertFormat(value, snapshotFormat);
-  const { lastIncluded, chain, bytes: length, checksum, membership } = value;
+  const { chain, membership } = value;
+  const [extent, base] = [extentOf(value), extentOf(value.base)];
   const configuration = configurationOf(value.configurationIndex, value.configuration);
-  if (!isRecord(lastIncluded) || !isCount(lastIncluded.index) || !isCount(lastIncluded.term))
-    return undefined;
-  if (!isCount(chain) || !isCount(length) || !isCount(checksum)) return undefined;
+  if (extent === undefined || !isCount(chain)) return undefined;
   if (configuration === undefined || !isMembership(membership)) return undefined;
-  return {
-    header: {
-      lastIncluded: { index: asIndex(lastIncluded.index), term: asTerm(lastIncluded.term) },
-      chain,
-      configuration,
-      bytes: length,
-      checksum,
-    },
-    membership,
-  };
+  if (value.base !== undefined && (base === undefined || base.bytes > extent.bytes)) return undefined;
+  const { lastIncluded, ...content } = extent;
+  return { header: { lastIncluded, chain, configuration, ...content }, membership, ...(base && { base }) };
+}
+
+function extentOf(value: unknown): SnapshotExtent | undefined {
+  if (!isRecord(value) || !isRecord(value.lastIncluded)) return undefined;
+  const { bytes, checksum } = value;
+  const { index, term } = value.lastIncluded;
+  if (!isCount(index) || !isCount(term) || !isCount(bytes) || !isCount(checksum)) return undefined;
+  return { lastIncluded: { index: asIndex(index), term: asTerm(term) }, bytes, checksum };
 }
 
 function configurationOf(index: unknown, members: unknown): ConfigurationAt | undefined {
