@@ -356,7 +356,7 @@ export const commandTable: readonly CommandSpec[] = [
     subcommands: [
       {
         usage: "save <FILE>",
-        about: "Back up a running cluster or, with --data-dir, a stopped node",
+        about: "Back up a running cluster or, with --data-dir, a node's directory",
         options: ["data-dir", ...connection],
         example: "backup.snapshot",
       },

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
-import type { OnProgress, SnapshotSummary } from "@quorate/node/restore";
+import type { LogSummary, OnProgress, RebuildRecord, SnapshotSummary } from "@quorate/node/restore";
 import { machineVersion } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
@@ -22,6 +22,10 @@ const connectionOptionNames: readonly OptionName[] = [
   "tls-key",
 ];
 
+const addNodesAdvice =
+  "Start each other node with an empty directory, an empty state machine and the new cluster's id as joins. " +
+  "Then add it with changeMembers().";
+
 export async function runSnapshot(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [action = "", file = ""] = positionals;
   if (action === "save") return save(file, given);
@@ -30,11 +34,12 @@ export async function runSnapshot(positionals: readonly string[], given: ParsedO
 
 async function save(file: string, given: ParsedOptions): Promise<number> {
   const directory = textOption(given, "data-dir");
-  const { saveDirectory, saveStoreSnapshot } = await import("@quorate/node/restore");
+  const { saveDirectory, saveLog, saveStoreSnapshot } = await import("@quorate/node/restore");
   if (directory !== undefined) {
     refuseOptions(given, connectionOptionNames, "save --data-dir DIR");
     requireOneNode(directory);
-    printSummary(await saveDirectory(directory, file, progressOf(given)), given);
+    const saveFrom = (await isOfApplication(directory)) ? saveLog : saveDirectory;
+    printSummary(await saveFrom(directory, file, progressOf(given)), given);
     return exitCodes.done;
   }
   const summary = await withCluster(connectionOptions(given), async (cluster) =>
@@ -45,8 +50,13 @@ async function save(file: string, given: ParsedOptions): Promise<number> {
 }
 
 async function inspect(file: string, given: ParsedOptions): Promise<number> {
-  const { inspectSnapshot } = await import("@quorate/node/restore");
-  printSummary(await inspectSnapshot(file), given);
+  const { inspectLog, inspectSnapshot } = await import("@quorate/node/restore");
+  const { inspectSnapshotFile } = await import("@quorate/storage");
+  const found = await inspectSnapshotFile(file);
+  printSummary(
+    await (found.membership.isApplication ? inspectLog(file, found) : inspectSnapshot(file)),
+    given,
+  );
   return exitCodes.done;
 }
 
@@ -57,28 +67,52 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
   if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
   const skipGracePeriod = given["skip-grace-period"] === true;
-  const { formatNewCluster, restoreSnapshot } = await import("@quorate/node/restore");
+  const { formatNewCluster, restoreLog, restoreSnapshot } = await import("@quorate/node/restore");
+  const { inspectSnapshotFile } = await import("@quorate/storage");
+  const minRevision = minRevisionOption(given);
+  const onProgress = progressOf(given);
+  const found = await inspectSnapshotFile(file);
+  if (found.membership.isApplication) {
+    refuseStoreOptions(given, file);
+    const cluster = await restoreLog(file, found, { directory: dataDir, nodeId, address, onProgress });
+    return printResult(given, cluster, [
+      `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}, with entries up to ${cluster.lastIncluded.index}.`,
+      "If the state machine has files from the old cluster, move them away, because they may be newer than the backup.",
+      `Call startNode() with this dataDir, the id ${nodeId}, and ${address} as its address in peers.`,
+      addNodesAdvice,
+    ]);
+  }
   const cluster = await restoreSnapshot(file, {
     dataDir,
     nodeId,
     address,
     skipGracePeriod,
-    minRevision: minRevisionOption(given),
-    onProgress: progressOf(given),
+    minRevision,
+    onProgress,
   });
-  if (given.json) {
-    process.stdout.write(`${JSON.stringify(cluster)}\n`);
-    return exitCodes.done;
-  }
-  const lines = [
+  return printResult(given, cluster, [
     `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
     ...formatNewCluster(cluster),
     `Start the node:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
     "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
     `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --seeds ${address}.`,
-  ];
-  process.stdout.write(`${lines.join("\n")}\n`);
+  ]);
+}
+
+function printResult(given: ParsedOptions, json: object, lines: readonly string[]): number {
+  process.stdout.write(`${given.json ? JSON.stringify(json) : lines.join("\n")}\n`);
   return exitCodes.done;
+}
+
+async function isOfApplication(directory: string): Promise<boolean> {
+  const { isApplicationDirectory } = await import("@quorate/storage/internal");
+  return (await isApplicationDirectory(directory)) ?? false;
+}
+
+function refuseStoreOptions(given: ParsedOptions, path: string): void {
+  const wrong = (["skip-grace-period", "min-revision"] as const).find((name) => given[name] !== undefined);
+  if (wrong !== undefined)
+    throw new UsageError(`--${wrong} does not apply, because ${path} holds data of quorate/raft.`);
 }
 
 function progressOf(given: ParsedOptions): OnProgress | undefined {
@@ -90,19 +124,37 @@ function progressOf(given: ParsedOptions): OnProgress | undefined {
   };
 }
 
-function printSummary(summary: SnapshotSummary, given: ParsedOptions): void {
-  const lines = given.json ? [JSON.stringify(summary)] : summaryLines(summary);
-  process.stdout.write(`${lines.join("\n")}\n`);
+function printSummary(summary: SnapshotSummary | LogSummary, given: ParsedOptions): void {
+  const { path, bytes, checksum } = summary;
+  printResult(given, summary, [
+    `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
+    ...("commands" in summary ? logLines(summary) : storeLines(summary)),
+  ]);
 }
 
-function summaryLines(summary: SnapshotSummary): readonly string[] {
-  const { path, clusterId, index, term, revision, pairs, sessions, leases, bytes, checksum, members } =
-    summary;
+function storeLines(summary: SnapshotSummary): readonly string[] {
+  const { clusterId, index, term, revision, pairs, sessions, leases, members } = summary;
   return [
-    `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
     `  cluster ${clusterId}, members ${members.join(", ")}, version ${summary.version}`,
     `  up to entry ${index} of term ${term}, revision ${revision}, digest ${summary.digest}`,
     `  ${pairs} keys, ${sessions} sessions, ${leases} leases, ${summary.messages} messages`,
+  ];
+}
+
+function logLines({
+  clusterId,
+  members,
+  index,
+  term,
+  snapshotIndex,
+  commands,
+}: LogSummary): readonly string[] {
+  return [
+    `  cluster ${clusterId} of quorate/raft, members ${members.join(", ")}`,
+    `  up to entry ${index} of term ${term}`,
+    snapshotIndex === 0
+      ? `  no snapshot, ${commands} commands`
+      : `  a snapshot at entry ${snapshotIndex}, ${commands} later commands`,
   ];
 }
 
@@ -120,13 +172,17 @@ function refuseOptions(given: ParsedOptions, names: readonly OptionName[], actio
 export async function runRebuild(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [directory = ""] = positionals;
   requireOneNode(directory);
-  if (given["dismiss-rollback"]) return dismissRollback(directory, given);
+  const isApplication = await isOfApplication(directory);
+  if (isApplication) refuseStoreOptions(given, directory);
+  if (given["dismiss-rollback"]) return dismissRollback(directory, isApplication, given);
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
-  const { formatRebuildRisks, formatNewCluster, readDirectoryStore, rebuildDirectory } = await import(
-    "@quorate/node/restore"
-  );
-  const found = await readDirectoryStore(directory);
+  const { formatRebuildRisks, formatNewCluster, readDirectoryStore, rebuildDirectory, rebuildLog } =
+    await import("@quorate/node/restore");
+  const { withDirectoryLog } = await import("@quorate/storage/internal");
+  const found = await (isApplication
+    ? withDirectoryLog(directory, async (log) => log)
+    : readDirectoryStore(directory));
   const { nodeId } = found.identity;
   const confirmed = textOption(given, "confirm");
   if (confirmed !== nodeId) {
@@ -142,21 +198,28 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
   }
   const skipGracePeriod = given["skip-grace-period"] === true;
   const options = { now: new Date(), skipGracePeriod, minRevision: minRevisionOption(given), address };
-  const { record, cluster } = await rebuildDirectory(directory, options);
-  if (given.json) process.stdout.write(`${JSON.stringify(record)}\n`);
-  else {
-    const lines = [
-      `Node ${nodeId} is the only member of a new cluster, ${cluster.clusterId}, with entries up to ${record.from.index}.`,
-      ...formatNewCluster(cluster),
-      `The old directory is kept as ${record.from.directory}. See rebuilt.json for details.`,
-      "Start the node as before. Add the other nodes again with empty directories: quorate node --seeds …",
-    ];
-    process.stdout.write(`${lines.join("\n")}\n`);
-  }
-  return exitCodes.done;
+  const { record, cluster } = isApplication
+    ? { record: await rebuildLog(found, options), cluster: undefined }
+    : await rebuildDirectory(directory, options);
+  return printResult(given, record, [
+    `Node ${nodeId} is the only member of a new cluster, ${record.to.clusterId}, with entries up to ${record.from.index}.`,
+    ...(cluster === undefined ? [machineAdvice(record.from)] : formatNewCluster(cluster)),
+    `The old directory is kept as ${record.from.directory}. See rebuilt.json for details.`,
+    `Start the node as before. ${isApplication ? addNodesAdvice : "Add the other nodes again with empty directories: quorate node --seeds …"}`,
+  ]);
 }
 
-async function dismissRollback(directory: string, given: ParsedOptions): Promise<number> {
+function machineAdvice({ index, recoveryTargetIndex }: RebuildRecord["from"]): string {
+  const unchanged = "The state machine's own files were not changed.";
+  if ((recoveryTargetIndex ?? 0) <= index) return unchanged;
+  return `${unchanged} If they include entries that the log has lost, the node does not run until you move them away.`;
+}
+
+async function dismissRollback(
+  directory: string,
+  isApplication: boolean,
+  given: ParsedOptions,
+): Promise<number> {
   const { inspectDirectory, openDirectory } = await import("@quorate/storage");
   const { identity, startupOutcome, verdict } = await inspectDirectory(directory, machineVersion);
   if (identity === undefined || startupOutcome !== "suspended") {
@@ -170,7 +233,7 @@ async function dismissRollback(directory: string, given: ParsedOptions): Promise
         `If the directory was never restored or copied, add --confirm ${nodeId}.`,
     );
   }
-  const log = await openDirectory(directory, { nodeId, random: systemRandom() });
+  const log = await openDirectory(directory, { nodeId, random: systemRandom(), isApplication });
   await log.setRollbackReport(undefined).finally(() => log.close());
   process.stdout.write(
     `${given.json ? JSON.stringify({ nodeId }) : "Dismissed the report. Start the node as before."}\n`,

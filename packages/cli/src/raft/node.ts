@@ -46,6 +46,7 @@ import {
   isClusterId,
   linkSettingsFor,
   parseAddress,
+  peerRole,
   tlsOptions,
 } from "@quorate/transport/links";
 
@@ -77,6 +78,10 @@ export interface RaftNodeOptions<Result> extends CredentialOptions {
 export interface RaftNode<Result> extends RaftRequests<Result>, AsyncDisposable {
   status(): RaftStatus;
 }
+
+const onlyPeers =
+  "This is a node of quorate/raft, which serves only its peers. " +
+  "To back it up, run this on its host: quorate snapshot save FILE --data-dir DIR";
 
 const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
   id: required(
@@ -138,11 +143,19 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
   const allowedHosts = [parseAddress(address).host];
   const network = websocketNetwork({ nodeId, secret, secretFile, tls, insecure, allowedHosts, logger });
   const transport = createTransport({ network, clock, random, logger, linkSettings: linkSettingsFor(raft) });
-  const listener = await network.listen(listen, (hello) => transport.accept(hello));
+  const listener = await network.listen(listen, (hello) =>
+    hello.role === peerRole ? transport.accept(hello) : { kind: "refuse", code: "ROLE", reason: onlyPeers },
+  );
   let log: LogStore | undefined;
   try {
     const storedIndex = async () => (await adapter.lastApplied(parsed.signal))?.index;
-    log = await openStorage(dataDir, { nodeId: nodeId as NodeId, random, logger, storedIndex });
+    log = await openStorage(dataDir, {
+      nodeId: nodeId as NodeId,
+      random,
+      logger,
+      storedIndex,
+      isApplication: true,
+    });
     await adapter.open(log, parsed.signal);
     const ports = { log, transport, machine: adapter.port, clock, random, logger };
     node = startOnPorts({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });

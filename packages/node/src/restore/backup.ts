@@ -61,10 +61,8 @@ export async function saveDirectory(
   const { store, lastIncluded, clusterId, configuration } = await readDirectoryStore(directory);
   const at: ConfigurationAt = { index: asIndex(0), configuration };
   const metadata = { lastIncluded, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
-  await writeSnapshotFile(
-    path,
-    metadata,
-    counted(writeBackup(viewOf(store)), (bytes) => onProgress?.("Saving", bytes)),
+  await writeSnapshotFile(path, metadata, writeBackup(viewOf(store)), (bytes) =>
+    onProgress?.("Saving", bytes),
   );
   return inspectSnapshot(path, onProgress);
 }
@@ -82,11 +80,7 @@ export async function saveStoreSnapshot(
     configuration: { index: asIndex(0), configuration: configurationOf(members) },
     membership: { clusterId: members.clusterId, genesis: 0 },
   };
-  await writeSnapshotFile(
-    path,
-    metadata,
-    counted(snapshot.content(), (bytes) => onProgress?.("Saving", bytes)),
-  );
+  await writeSnapshotFile(path, metadata, snapshot.content(), (bytes) => onProgress?.("Saving", bytes));
   return inspectSnapshot(path, onProgress);
 }
 

@@ -37,7 +37,7 @@ export async function readDirectoryStore(directory: string): Promise<DirectorySt
   const report = await inspectDirectory(directory, machineVersion);
   const { identity, startupOutcome, verdict } = report;
   if (identity === undefined || !["voter", "recovering"].includes(startupOutcome)) {
-    throw new QuorateError("DATA_LOST", `Cannot read a store from ${directory}. ${verdict}`);
+    throw new QuorateError("DATA_LOST", `Cannot read the data in ${directory}. ${verdict}`);
   }
   const log = await openDirectory(directory, { nodeId: identity.nodeId, random: systemRandom() });
   try {

@@ -1,5 +1,6 @@
 /** Backups, restores and rebuilds, as used by `quorate snapshot` and `quorate rebuild`. */
 
+export { inspectLog, type LogSummary, restoreLog, saveLog } from "./applicationLog.ts";
 export {
   inspectSnapshot,
   restoreSnapshot,
@@ -20,5 +21,6 @@ export {
   type RebuildRecord,
   type Rebuilt,
   rebuildDirectory,
+  rebuildLog,
   rebuildRecordName,
 } from "./rebuildDirectory.ts";

@@ -44,7 +44,7 @@ export interface Predecessor extends StoreAt {
   readonly clusterId: string;
 }
 
-/** Reports how many bytes of a snapshot have been processed in `step`. `totalBytes` is undefined while saving. */
+/** Reports how many bytes of a snapshot have been processed in `step`. `totalBytes` may be unknown. */
 export type OnProgress = (
   step: "Saving" | "Verifying" | "Restoring",
   bytes: number,

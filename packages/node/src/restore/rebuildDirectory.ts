@@ -8,14 +8,18 @@ import { join, resolve } from "node:path";
 import { invalidArgument } from "@quorate/base";
 import { requiredGraceMs } from "@quorate/kv/machine";
 import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
-import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/internal";
+import { archivePath, replaceDirectory, withDirectoryLog, writeDurably } from "@quorate/storage/internal";
+import { makeLogCluster } from "./applicationLog.ts";
 import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
 /** The file in the data directory that records the rebuild. */
 export const rebuildRecordName = "rebuilt.json";
 
-export interface RebuildRecord {
+/** What a rebuild reads from either kind of directory. */
+type Survivor = Omit<DirectoryStore, "store">;
+
+interface LogRebuildRecord {
   /** The time of the rebuild, in ISO 8601 format. */
   readonly at: string;
   readonly nodeId: string;
@@ -34,6 +38,10 @@ export interface RebuildRecord {
     /** The path of the archived data. */
     readonly directory: string;
   };
+  readonly to: { readonly clusterId: string; readonly member: string };
+}
+
+export interface RebuildRecord extends LogRebuildRecord {
   readonly to: { readonly clusterId: string; readonly member: string; readonly revision: number };
   readonly sessionsEnded: number;
   readonly infiniteSessionsEnded: number;
@@ -73,16 +81,38 @@ export async function rebuildDirectory(
       minRevision,
     };
     const cluster = await makeNewCluster(old, first);
-    const record = recordOf(old, cluster, archive, now);
-    await writeDurably(
-      join(made, rebuildRecordName),
-      Buffer.from(`${JSON.stringify(record, undefined, 2)}\n`),
-    );
+    const { clusterId, member, revision, sessionsEnded, infiniteSessionsEnded, graceMs } = cluster;
+    const to = { clusterId, member, revision };
+    const record = { ...recordOf(old, archive, now), to, sessionsEnded, infiniteSessionsEnded, graceMs };
+    await writeRecord(made, record);
     return { record, cluster };
   });
 }
 
-function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now: Date): RebuildRecord {
+/** Does the same for a directory of `quorate/raft`, which has been inspected. Leaves the application's files alone. */
+export function rebuildLog(
+  { identity, report: { directory } }: Survivor,
+  { now, address }: Pick<RebuildOptions, "now" | "address">,
+): Promise<LogRebuildRecord> {
+  const archiveId = `rebuild-${identity.incarnation}`;
+  // Read the log again while the directory is locked, because the node may have run since the inspection.
+  return replaceDirectory(directory, { archiveId }, (made) =>
+    withDirectoryLog(directory, async (old) => {
+      const first = { directory: made, nodeId: identity.nodeId, address: address ?? addressOf(old), now };
+      const { clusterId, member } = await makeLogCluster(old, first);
+      const record = { ...recordOf(old, archivePath(directory, archiveId), now), to: { clusterId, member } };
+      await writeRecord(made, record);
+      return record;
+    }),
+  );
+}
+
+function writeRecord(directory: string, record: LogRebuildRecord): Promise<void> {
+  const text = `${JSON.stringify(record, undefined, 2)}\n`;
+  return writeDurably(join(directory, rebuildRecordName), Buffer.from(text));
+}
+
+function recordOf(old: Survivor, archive: string, now: Date): Omit<LogRebuildRecord, "to"> {
   const { clusterId, identity, configuration, lastIncluded, report } = old;
   return {
     at: now.toISOString(),
@@ -96,14 +126,10 @@ function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now
       recoveryTargetIndex: report.recoveryTarget?.lastIndex ?? null,
       directory: archive,
     },
-    to: { clusterId: cluster.clusterId, member: cluster.member, revision: cluster.revision },
-    sessionsEnded: cluster.sessionsEnded,
-    infiniteSessionsEnded: cluster.infiniteSessionsEnded,
-    graceMs: cluster.graceMs,
   };
 }
 
-function addressOf({ configuration, identity }: DirectoryStore): string {
+function addressOf({ configuration, identity }: Survivor): string {
   const own = membersOf(configuration).find(({ id }: Member) => nodeIdOf(id) === identity.nodeId);
   if (own !== undefined) return own.address;
   throw invalidArgument(
@@ -118,10 +144,7 @@ export function formatRebuildRisks({
   lastIncluded,
   clusterId,
   store,
-}: Pick<
-  DirectoryStore,
-  "report" | "configuration" | "lastIncluded" | "clusterId" | "store"
->): readonly string[] {
+}: Survivor & Partial<DirectoryStore>): readonly string[] {
   const members = membersOf(configuration).map(({ id }) => nodeIdOf(id));
   const { recoveryTarget } = report;
   return [
@@ -133,8 +156,12 @@ export function formatRebuildRisks({
           `Its log once reached entry ${recoveryTarget.lastIndex}, but the entries after ${lastIncluded.index} were lost.`,
         ]),
     "Its last entries are kept, even if they were never committed.",
-    `All sessions and leases end. No lease is granted until ${requiredGraceMs(store) / 1_000} s after the new ` +
-      "cluster elects a leader. If no old lease is still in use, you can skip this grace period.",
+    ...(store === undefined
+      ? []
+      : [
+          `All sessions and leases end. No lease is granted until ${requiredGraceMs(store) / 1_000} s after the new ` +
+            "cluster elects a leader. If no old lease is still in use, you can skip this grace period.",
+        ]),
     "The other members cannot rejoin with their old data directories. If a majority " +
       "of them is restarted, two separate clusters will accept writes.",
   ];

@@ -1,0 +1,202 @@
+/** Backups, restores and rebuilds of the directories of quorate/raft. */
+import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { text } from "node:stream/consumers";
+import { systemRandom } from "@quorate/base";
+import type { NodeId } from "@quorate/raft";
+import { openDirectory } from "@quorate/storage";
+import { withDirectoryLog } from "@quorate/storage/internal";
+import { join } from "quorate";
+import { freePortBlock } from "quorate/internal/freePorts";
+import { type StateMachine, startNode } from "quorate/raft";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { runRebuild, runSnapshot } from "../../packages/cli/src/commands/maintenance.ts";
+import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
+
+const patiently = { timeout: 30_000, interval: 10 };
+const storeWords = /session|\blease|revision|autopilot|--seeds|\bkeys/i;
+const freeAddress = async (): Promise<string> => `ws://127.0.0.1:${await freePortBlock(1)}`;
+const opening = { nodeId: "a" as NodeId, random: systemRandom() };
+
+/** Starts a node whose machine collects the first letter of each command, in a file inside the data directory. */
+async function start(id: string, dataDir: string, peers: Record<string, string>, joins?: string) {
+  const file = `${dataDir}/letters.json`;
+  const read = (): { letters: string; position?: string } => JSON.parse(readFileSync(file, "utf8"));
+  const write = (letters: string, position?: string) =>
+    writeFileSync(file, JSON.stringify({ letters, position }));
+  if (!existsSync(file)) write("");
+  const restored = vi.fn(write);
+  const machine: StateMachine<void> = {
+    apply: ({ data, position }) => write(read().letters + data.toString("utf8", 0, 1), position),
+    snapshot: () => read().letters.padEnd(1_500_000),
+    restore: async (source, { position }) => restored((await text(source)).trim(), position),
+    lastApplied: () => read().position,
+  };
+  const node = await startNode({ id, dataDir, peers, joins, machine });
+  onTestFinished(() => node.close());
+  const propose = async (letters: string): Promise<void> => {
+    await expect.poll(() => node.status().role, patiently).toBe("leader");
+    // The entries and the snapshot each need several reads.
+    for (const letter of letters) await node.propose(Buffer.alloc(400_000, letter));
+  };
+  return { node, dataDir, peers, restored, propose, letters: () => read().letters };
+}
+
+type Replica = Awaited<ReturnType<typeof start>>;
+
+async function startAlone(hasSnapshot: boolean): Promise<Replica> {
+  const a = await start("a", temporaryDirectory(), { a: await freeAddress() });
+  await a.propose("ab");
+  if (hasSnapshot) await a.node.snapshot();
+  await a.propose("cde");
+  return a;
+}
+
+async function addTo({ node }: Replica, address: string): Promise<Replica> {
+  const b = await start("b", temporaryDirectory(), { b: address }, node.status().clusterId);
+  await node.changeMembers([{ kind: "add", member: { id: b.node.member, address }, promotes: true }]);
+  await expect.poll(() => b.node.status().configuration?.voters, patiently).toHaveLength(2);
+  return b;
+}
+
+async function outputOf(command: () => Promise<number>): Promise<string> {
+  using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  using _progress = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  expect(await command()).toBe(0);
+  const output = write.mock.calls.map(([chunk]) => chunk).join("");
+  expect(output).not.toMatch(storeWords);
+  return output;
+}
+
+const rebuild = (dataDir: string, more = {}) =>
+  outputOf(() => runRebuild([dataDir], { confirm: "a", ...more }));
+const save = (file: string, dataDir: string) =>
+  outputOf(() => runSnapshot(["save", file], { "data-dir": dataDir }));
+const restore = (file: string, dataDir: string, { peers }: Replica, more = {}) =>
+  outputOf(() => runSnapshot(["restore", file], { "data-dir": dataDir, id: "a", listen: peers.a!, ...more }));
+
+it.each([true, false])("rebuilds a survivor, and keeps its machine (snapshot: %s)", async (hasSnapshot) => {
+  const old = await startAlone(hasSnapshot);
+  const b = await freeAddress();
+  await (await addTo(old, b)).node.close();
+  await expect(rebuild(old.dataDir)).rejects.toMatchObject({ code: "IN_USE" });
+  await old.node.close();
+  const before = fingerprint(old.dataDir);
+  const risks = await runRebuild([old.dataDir], {}).catch(String);
+  expect(risks).toContain("one of 2 members (a, b)");
+  expect(risks).not.toMatch(storeWords);
+  await expect(rebuild(old.dataDir, { "skip-grace-period": true })).rejects.toThrow("does not apply");
+  expect(fingerprint(old.dataDir) === before).toBe(true);
+
+  expect(await rebuild(old.dataDir)).toContain("changeMembers()");
+  const a = await start("a", old.dataDir, { ...old.peers, b });
+  expect(a.node.status().configuration?.voters).toHaveLength(1);
+  await a.propose("f");
+  expect([a.letters(), a.restored.mock.calls]).toEqual(["abcdef", []]);
+  await expect.poll((await addTo(a, b)).letters, patiently).toBe("abcdef");
+});
+
+it.each([true, false])("restores the backup of a running node (snapshot: %s)", async (hasSnapshot) => {
+  const old = await startAlone(hasSnapshot);
+  const dataDir = temporaryDirectory();
+  const file = `${dataDir}/backup`;
+  const saved = await save(file, old.dataDir);
+  expect(saved).toContain(
+    hasSnapshot ? "a snapshot at entry 3, 3 later commands" : "no snapshot, 5 commands",
+  );
+  expect(await outputOf(() => runSnapshot(["inspect", file], {}))).toBe(saved);
+  await expect(runSnapshot(["save", `${file}2`], { endpoints: old.peers.a! })).rejects.toThrow(
+    "--data-dir DIR",
+  );
+  await old.node.close();
+
+  await expect(restore(file, old.dataDir, old)).rejects.toThrow("is not empty");
+  await expect(restore(file, dataDir, old, { "min-revision": "1" })).rejects.toThrow("does not apply");
+  expect(await restore(file, dataDir, old)).toContain("startNode()");
+  const a = await start("a", dataDir, old.peers);
+  await a.propose("f");
+  await expect.poll((await addTo(a, await freeAddress())).letters, patiently).toBe("abcdef");
+});
+
+it("refuses a machine from another restore of the same backup", async () => {
+  const old = await startAlone(true);
+  await old.node.close();
+  const [file = ""] = filesEnding(`${old.dataDir}/snapshots`, ".snapshot");
+  const [one, other] = [temporaryDirectory(), temporaryDirectory()];
+  for (const [letter, dataDir] of Object.entries({ x: one, y: other })) {
+    await restore(file, dataDir, old);
+    const a = await start("a", dataDir, old.peers);
+    await a.propose(letter);
+    expect(a.letters()).toBe(`ab${letter}`);
+    await a.node.close();
+  }
+  writeFileSync(`${one}/letters.json`, readFileSync(`${other}/letters.json`));
+  await expect(start("a", one, old.peers)).rejects.toThrow("term");
+});
+
+it("repeats an interrupted restore of the machine after a rebuild", async () => {
+  const { node, dataDir, peers } = await startAlone(true);
+  await node.close();
+  const log = await openDirectory(dataDir, { ...opening, isApplication: true });
+  await log.setRestoring(true).finally(() => log.close());
+  await rebuild(dataDir);
+  const a = await start("a", dataDir, peers);
+  await a.propose("f");
+  expect([a.letters(), a.restored.mock.calls.length]).toEqual(["abcdef", 1]);
+});
+
+it("does without a corrupt snapshot if it can, and otherwise changes nothing", async () => {
+  const { node, dataDir } = await startAlone(true);
+  await node.snapshot();
+  await node.close();
+  const corruptNewest = () => flipByte(filesEnding(`${dataDir}/snapshots`, ".snapshot").at(-1)!, 100);
+  corruptNewest();
+  expect(await rebuild(dataDir)).toContain("entries up to 6");
+  corruptNewest();
+  const before = fingerprint(dataDir);
+  await expect(rebuild(dataDir)).rejects.toMatchObject({ code: "SNAPSHOT_CORRUPT" });
+  await expect(save(`${dataDir}/backup`, dataDir)).rejects.toMatchObject({ code: "SNAPSHOT_CORRUPT" });
+  expect(fingerprint(dataDir) === before).toBe(true);
+});
+
+it("reads a snapshot that is deleted during the backup", async () => {
+  const { node, dataDir } = await startAlone(true);
+  await node.close();
+  await withDirectoryLog(dataDir, async (log) => {
+    rmSync(`${dataDir}/snapshots`, { recursive: true });
+    expect((await text(log.snapshot())).trim()).toBe("ab");
+  });
+});
+
+it("refuses the directory of the other kind of node, and changes nothing", async () => {
+  const { node, dataDir, peers } = await startAlone(false);
+  await node.close();
+  const store = temporaryDirectory();
+  await (await openDirectory(store, opening)).close();
+  const before = fingerprint(dataDir) + fingerprint(store);
+  await expect(join({ id: "a", dataDir, peers })).rejects.toThrow("belongs to a node of quorate/raft");
+  await expect(startNode({ id: "a", dataDir: store, peers, machine: { apply() {} } })).rejects.toThrow(
+    "key-value store",
+  );
+  expect(fingerprint(dataDir) + fingerprint(store) === before).toBe(true);
+});
+
+it.each([
+  ["snapshots", "a new node needs that name"],
+  [".staging", "did not finish"],
+])("does not start for the first time beside a folder %s", async (name, message) => {
+  const dataDir = temporaryDirectory();
+  mkdirSync(`${dataDir}/${name}`);
+  await expect(start("a", dataDir, { a: await freeAddress() })).rejects.toThrow(message);
+});
+
+it("reports lost entries before a rebuild, and refuses to back them up", async () => {
+  const { node, dataDir, peers } = await startAlone(false);
+  await node.close();
+  truncateSync(filesEnding(`${dataDir}/log`, ".log").at(-1)!, 1_000_000);
+  await expect(save(`${dataDir}/backup`, dataDir)).rejects.toThrow("has lost the entries after 3");
+  await expect(runRebuild([dataDir], {})).rejects.toThrow("once reached entry 6");
+  expect(await rebuild(dataDir)).toContain("move them away");
+  await expect(start("a", dataDir, peers)).rejects.toThrow("entry 6");
+  rmSync(`${dataDir}/letters.json`);
+  await expect.poll((await start("a", dataDir, peers)).letters, patiently).toBe("ab");
+});
