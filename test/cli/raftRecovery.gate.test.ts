@@ -13,6 +13,7 @@ import { runRebuild, runSnapshot } from "../../packages/cli/src/commands/mainten
 import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 const patiently = { timeout: 30_000, interval: 10 };
+const full = { tags: ["full"] };
 const storeWords = /session|\blease|revision|autopilot|--seeds|\bkeys/i;
 const freeAddress = async (): Promise<string> => `ws://127.0.0.1:${await freePortBlock(1)}`;
 const opening = { nodeId: "a" as NodeId, random: systemRandom() };
@@ -117,7 +118,7 @@ it.each([true, false])("restores the backup of a running node (snapshot: %s)", a
   await expect.poll((await addTo(a, await freeAddress())).letters, patiently).toBe("abcdef");
 });
 
-it("refuses a machine from another restore of the same backup", async () => {
+it("refuses a machine from another restore of the same backup", full, async () => {
   const old = await startAlone(true);
   await old.node.close();
   const [file = ""] = filesEnding(`${old.dataDir}/snapshots`, ".snapshot");
@@ -133,7 +134,7 @@ it("refuses a machine from another restore of the same backup", async () => {
   await expect(start("a", one, old.peers)).rejects.toThrow("term");
 });
 
-it("repeats an interrupted restore of the machine after a rebuild", async () => {
+it("repeats an interrupted restore of the machine after a rebuild", full, async () => {
   const { node, dataDir, peers } = await startAlone(true);
   await node.close();
   const log = await openDirectory(dataDir, { ...opening, isApplication: true });
@@ -144,7 +145,7 @@ it("repeats an interrupted restore of the machine after a rebuild", async () => 
   expect([a.letters(), a.restored.mock.calls.length]).toEqual(["abcdef", 1]);
 });
 
-it("does without a corrupt snapshot if it can, and otherwise changes nothing", async () => {
+it("does without a corrupt snapshot if it can, and otherwise changes nothing", full, async () => {
   const { node, dataDir } = await startAlone(true);
   await node.snapshot();
   await node.close();
@@ -158,7 +159,7 @@ it("does without a corrupt snapshot if it can, and otherwise changes nothing", a
   expect(fingerprint(dataDir) === before).toBe(true);
 });
 
-it("reads a snapshot that is deleted during the backup", async () => {
+it("reads a snapshot that is deleted during the backup", full, async () => {
   const { node, dataDir } = await startAlone(true);
   await node.close();
   await withDirectoryLog(dataDir, async (log) => {
@@ -167,7 +168,7 @@ it("reads a snapshot that is deleted during the backup", async () => {
   });
 });
 
-it("refuses the directory of the other kind of node, and changes nothing", async () => {
+it("refuses the directory of the other kind of node, and changes nothing", full, async () => {
   const { node, dataDir, peers } = await startAlone(false);
   await node.close();
   const store = temporaryDirectory();
@@ -189,7 +190,7 @@ it.each([
   await expect(start("a", dataDir, { a: await freeAddress() })).rejects.toThrow(message);
 });
 
-it("reports lost entries before a rebuild, and refuses to back them up", async () => {
+it("reports lost entries before a rebuild, and refuses to back them up", full, async () => {
   const { node, dataDir, peers } = await startAlone(false);
   await node.close();
   truncateSync(filesEnding(`${dataDir}/log`, ".log").at(-1)!, 1_000_000);
