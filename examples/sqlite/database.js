@@ -1,5 +1,5 @@
 /** An inventory in SQLite, as a state machine for quorate/raft. Needs Node.js 22.16 or later. */
-import { createReadStream, createWriteStream, mkdirSync, renameSync } from "node:fs";
+import { createReadStream, createWriteStream, mkdirSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
@@ -22,10 +22,6 @@ export class Database {
   constructor(directory) {
     mkdirSync(directory, { recursive: true });
     this.#path = join(directory, "inventory.sqlite");
-    this.#open();
-  }
-
-  #open() {
     this.#db = new DatabaseSync(this.#path);
     this.#db.exec(schema);
   }
@@ -69,11 +65,11 @@ export class Database {
 
   async restore(source, { position }) {
     const copy = `${this.#path}.restore`;
-    await pipeline(source, createWriteStream(copy, { flush: true }));
-    // The rest is synchronous, so no request finds the database closed.
-    this.close();
-    renameSync(copy, this.#path);
-    this.#open();
+    await pipeline(source, createWriteStream(copy));
+    // This is one transaction. Renaming the file would combine it with the old write-ahead log.
+    const received = new DatabaseSync(copy);
+    await backup(received, this.#path).finally(() => received.close());
+    await rm(copy);
     this.#db.prepare("REPLACE INTO raft VALUES (1, ?)").run(position);
   }
 

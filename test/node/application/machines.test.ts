@@ -131,6 +131,9 @@ describe("an asynchronous machine", () => {
     await until("the other node serves", () => write(nodes.find((node) => node !== leader)!));
     expect(leader.status().warnings.join()).toMatch(/apply\(\) of entry \d+ has not finished/);
     expect(leader.status().notReadyReason).toBeDefined();
+    await expect(leader.readIndex()).rejects.toMatchObject({ code: "UNAVAILABLE", retryable: true });
+    const handingBack = nodes.find((node) => node !== leader)?.transferLeadership();
+    await expect(handingBack).rejects.toMatchObject({ code: "TRANSFER_FAILED" });
     await leader.close();
     expect(await pending).toMatchObject({ outcome: "unknown" });
   });
@@ -141,6 +144,19 @@ describe("an asynchronous machine", () => {
     [{ lastApplied: () => 3 }, "machine.lastApplied() returned 3"],
   ])("is refused with the members %o", async (members, message) => {
     await expect(start({ apply() {}, ...members } as never)).rejects.toThrow(message);
+  });
+
+  it("cannot be started again while a call of its previous node runs", async () => {
+    const finish = deferred();
+    const machine = { apply: () => finish.promise };
+    const node = await ready(machine, { raft: { diskStallMs: 20 } });
+    const pending = write(node).catch((error) => error);
+    await until("apply has stalled", () => node.status().warnings.join().includes("apply()"));
+    await Promise.all([node.close(), pending]);
+    await expect(start(machine)).rejects.toMatchObject({ code: "IN_USE" });
+    finish.resolve();
+    await turn();
+    await start(machine);
   });
 
   it("does not hold up a start that is aborted", async () => {
@@ -182,6 +198,11 @@ describe("a snapshot", () => {
     expect(
       (await restored.promise).equals(Buffer.concat(sizes.map((size, at) => Buffer.alloc(size, at)))),
     ).toBe(true);
+  });
+
+  it("keeps a character that is split between two strings", async () => {
+    const node = await ready(withSnapshot(() => "😀".split("")));
+    expect((await node.snapshot()).bytes).toBe(4);
   });
 
   it("lets commands continue after resume(), and is released if it is cancelled", async () => {
@@ -256,6 +277,17 @@ describe("a machine on disk", () => {
     machine.restore = Counter.prototype.restore;
     for (let n = 0; n < 2; n += 1) await (await ready(machine, { dataDir })).close();
     expect(machine).toMatchObject({ count: 15, restoredAt: [11, 11] });
+  });
+
+  it("causes a warning if it has no position although the log has commands", async () => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (_: unknown, message: string) => void warnings.push(message) };
+    const options = { dataDir: temporaryDirectory(), logger };
+    for (const commands of [0, 1, 0]) {
+      await using node = await ready({ apply() {}, lastApplied: () => undefined }, options);
+      await write(node, commands);
+    }
+    expect(warnings.filter((message) => message.includes("reports no position"))).toHaveLength(1);
   });
 
   it("is refused and left unchanged if it is ahead of the log or from another cluster", async () => {

@@ -5,6 +5,7 @@
 import type { Readable } from "node:stream";
 import {
   deferred,
+  errorText,
   invalidArgument,
   invariant,
   isThenable,
@@ -36,6 +37,13 @@ const maxTurnMs = 5;
 
 const snapshotRemedy = "Check that its stream ends, and call resume() as soon as the state is copied.";
 
+const replayWarning =
+  "The state machine reports no position, so the node applies all commands of its log. If the state was not empty, " +
+  "they now take effect twice. Check that apply() stores the position that lastApplied() returns.";
+
+/** The machines whose node has closed during a call. Another node would repeat that call. */
+const stillRunning = new WeakSet<object>();
+
 export class MachineAdapter<Result> {
   readonly #machine: StateMachine<Result>;
   readonly #ports: AdapterPorts;
@@ -48,9 +56,14 @@ export class MachineAdapter<Result> {
   #snapshotFailure: string | undefined;
   #yieldedMs = 0;
 
-  /** Throws `INVALID_ARGUMENT` if `machine` does not have the shape of a state machine. */
+  /** Throws `INVALID_ARGUMENT` if `machine` does not have the shape of a state machine, or `IN_USE`. */
   constructor(machine: StateMachine<Result>, ports: AdapterPorts) {
     checkShape(machine);
+    if (stillRunning.has(machine)) {
+      const message =
+        "The state machine is still running a call of a closed node. Wait until it has finished.";
+      throw new QuorateError("IN_USE", message, { retryable: true });
+    }
     this.#machine = machine;
     this.#ports = ports;
     this.#calls = new PendingCalls(ports);
@@ -93,12 +106,18 @@ export class MachineAdapter<Result> {
   /** Checks the machine against the log. Rejects with `WRONG_DIRECTORY` if they do not belong together. */
   async open(log: LogStore, signal?: AbortSignal): Promise<void> {
     const machine = this.#machine;
-    // After an interrupted restore, the machine may have stored its position but only a part of its state.
+    // After an interrupted restore, the machine may have its position but only a part of its state, or be unreadable.
     const isIncomplete = log.isRestoring && log.snapshots.kept.length > 0;
-    const position = isIncomplete ? undefined : await this.lastApplied(signal);
+    const position = await this.lastApplied(signal).catch((error: unknown) => {
+      if (!isIncomplete || signal?.aborted) throw error;
+      this.#ports.warn(`${errorText(error)} The node repeats the restore that was interrupted.`);
+    });
     if (position !== undefined) checkPosition(position, log.lifecycle);
+    else if (machine.lastApplied !== undefined && replaysCommands(log)) this.#ports.warn(replayWarning);
+    const storedIndex = isIncomplete || position === undefined ? asIndex(0) : position.index;
     const port: MachinePort<Result> = {
-      storedIndex: machine.lastApplied === undefined ? undefined : (position?.index ?? asIndex(0)),
+      storedIndex: machine.lastApplied === undefined ? undefined : storedIndex,
+      stallReason: () => this.notReadyReason,
       apply: (entry) => this.#apply(entry),
       close: () => this.close(),
       ...(machine.snapshot !== undefined && {
@@ -115,7 +134,9 @@ export class MachineAdapter<Result> {
     this.#stopping.abort();
     const isIdle = this.#calls.idle().then(() => true);
     if (await withTimeout(clock, stallMs, isIdle)) return;
-    this.#calls.abandon();
+    this.#calls.stopWatching();
+    stillRunning.add(this.#machine);
+    void isIdle.then(() => stillRunning.delete(this.#machine));
     warn("The node has closed while a call of its state machine is still running.");
   }
 
@@ -220,6 +241,13 @@ export class MachineAdapter<Result> {
     });
     if (isOnDisk) await this.#log.setRestoring(false);
   }
+}
+
+/** Returns true if the log has no snapshot, and more entries than its terms and configurations account for. */
+function replaysCommands({ lifecycle }: LogStore): boolean {
+  if (lifecycle.kind !== "initialized") return false;
+  const { snapshot, lastIndex, termRuns, configurations } = lifecycle.restored;
+  return snapshot === undefined && lastIndex > termRuns.length + configurations.length - 1;
 }
 
 function applyName(index: Index): string {

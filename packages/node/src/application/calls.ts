@@ -31,6 +31,7 @@ export class PendingCalls {
   readonly #ports: CallPorts;
   readonly #calls = new Set<CallState>();
   readonly #ended = new Wakeup();
+  #isWatching = true;
 
   constructor(ports: CallPorts) {
     this.#ports = ports;
@@ -59,7 +60,8 @@ export class PendingCalls {
     const progressed = (): void => {
       state.cancelTimer?.();
       state.warning = undefined;
-      if (this.#calls.has(state)) state.cancelTimer = clock.after(stallMs, () => stalled(1));
+      if (this.#isWatching && this.#calls.has(state))
+        state.cancelTimer = clock.after(stallMs, () => stalled(1));
     };
     this.#calls.add(state);
     progressed();
@@ -81,11 +83,10 @@ export class PendingCalls {
     while (this.#calls.size > 0) await this.#ended.wait();
   }
 
-  /** Forgets the pending calls, so that their timers do not keep the process alive. */
-  abandon(): void {
+  /** Stops the timers, so that they do not keep the process alive. */
+  stopWatching(): void {
     for (const { cancelTimer } of this.#calls) cancelTimer?.();
-    this.#calls.clear();
-    this.#ended.wake();
+    this.#isWatching = false;
   }
 }
 

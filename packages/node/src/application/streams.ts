@@ -1,5 +1,5 @@
 /** Converts between the streams of an application and the chunks of the snapshot store. */
-import { PassThrough, type Readable } from "node:stream";
+import { PassThrough, Readable } from "node:stream";
 import { type Clock, isBytes, onAbort, showValue, Wakeup } from "@quorate/base";
 import type { RestorationPort } from "@quorate/raft";
 
@@ -7,7 +7,7 @@ const chunkBytes = 65_536;
 /** A source that waits for no I/O would otherwise keep the event loop until it has filled a chunk. */
 const maxCollectMs = 2;
 
-/** Yields a `SnapshotSource` in chunks of at most 64 KiB. Ends the source early if `signal` aborts. */
+/** Yields a `SnapshotSource` in chunks of about 64 KiB. Ends the source early if `signal` aborts. */
 export async function* chunksOf(
   source: unknown,
   clock: Clock,
@@ -20,12 +20,13 @@ export async function* chunksOf(
   if (signal.aborted) destroy();
   // The bytes are copied, because the source may reuse its buffer.
   const buffer = new Uint8Array(chunkBytes);
+  const encoder = new PieceEncoder();
   let length = 0;
   let sinceMs = clock.nowMs();
   try {
     for await (const piece of pieces) {
       signal.throwIfAborted();
-      let rest = bytesOf(piece);
+      let rest = encoder.encode(piece);
       do {
         const part = rest.subarray(0, chunkBytes - length);
         buffer.set(part, length);
@@ -38,7 +39,8 @@ export async function* chunksOf(
       } while (rest.length > 0);
     }
     signal.throwIfAborted();
-    if (length > 0) yield buffer.subarray(0, length);
+    const last = Buffer.concat([buffer.subarray(0, length), encoder.flush()]);
+    if (last.length > 0) yield last;
   } finally {
     removeListener();
   }
@@ -47,14 +49,30 @@ export async function* chunksOf(
 function piecesOf(source: unknown): Iterable<unknown> | AsyncIterable<unknown> {
   if (typeof source === "string" || isBytes(source)) return [source];
   const object = Object(source);
+  if (typeof object.getReader === "function") return Readable.fromWeb(object, { objectMode: true });
   if (Symbol.asyncIterator in object || Symbol.iterator in object) return object;
   throw new TypeError(`It returned ${showValue(source)} instead of a stream, an iterable, a string or bytes`);
 }
 
-function bytesOf(piece: unknown): Uint8Array {
-  if (typeof piece === "string") return Buffer.from(piece);
-  if (isBytes(piece)) return piece;
-  throw new TypeError(`A chunk is ${showValue(piece)} instead of a string or bytes`);
+/** Encodes strings as UTF-8, even if a surrogate pair is split between two of them. */
+class PieceEncoder {
+  #highSurrogate = "";
+
+  encode(piece: unknown): Uint8Array {
+    if (isBytes(piece)) return this.#highSurrogate === "" ? piece : Buffer.concat([this.flush(), piece]);
+    if (typeof piece !== "string")
+      throw new TypeError(`A chunk is ${showValue(piece)} instead of a string or bytes`);
+    const text = this.#highSurrogate + piece;
+    const end = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;
+    this.#highSurrogate = text.slice(end);
+    return Buffer.from(text.slice(0, end));
+  }
+
+  flush(): Uint8Array {
+    const bytes = Buffer.from(this.#highSurrogate);
+    this.#highSurrogate = "";
+    return bytes;
+  }
 }
 
 /** Passes the chunks of a snapshot to `consume` as a stream, no faster than they are read. */

@@ -37,7 +37,7 @@ import type { DiskMonitor } from "./diskSpace.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint, SnapshotEvent, SnapshotStatus } from "./raftNode.ts";
 import type { Scheduler } from "./scheduler.ts";
-import { SnapshotCoordinator } from "./snapshot/coordinator.ts";
+import { cannotRestore, SnapshotCoordinator } from "./snapshot/coordinator.ts";
 import type { MembershipWaiters, Waiters } from "./waiters.ts";
 
 /** Observes each step, for simulators and traces. The observer's methods must not modify their arguments. */
@@ -249,7 +249,10 @@ export class CoreDriver<Result> {
     }
     for (const load of effects.loads) this.#load(load);
     this.#snapshots?.perform(effects);
-    if (effects.chunks.length > 0) waiters.rejectConfirmedReads();
+    if (effects.chunks.length > 0) {
+      if (this.#snapshots === undefined) throw cannotRestore();
+      waiters.rejectConfirmedReads();
+    }
     const isOnDisk = this.#ports.machine.storedIndex !== undefined;
     this.#applier.advance(isOnDisk ? this.#lastOnDisk(effects.commitIndex) : effects.commitIndex);
     for (const outcome of effects.reads) waiters.onReadOutcome(outcome, this.#applier.appliedIndex);

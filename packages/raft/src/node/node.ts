@@ -256,7 +256,11 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   readIndex({ signal }: WaitOptions = {}): Promise<ReadPoint> {
     const driver = this.#readyDriver();
-    return driver instanceof QuorateError ? Promise.reject(driver) : driver.readIndex(signal);
+    if (driver instanceof QuorateError) return Promise.reject(driver);
+    const reason = this.#options.machine.stallReason?.();
+    if (reason !== undefined)
+      return Promise.reject(new QuorateError("UNAVAILABLE", reason, { retryable: true }));
+    return driver.readIndex(signal);
   }
 
   changeMembers(
@@ -468,6 +472,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#rollback.received(from, runId, sequence);
     this.#greeter.heardFrom(from);
     for (const message of messages) {
+      if (message.kind === "timeoutNow" && this.#options.machine.stallReason?.() !== undefined) continue;
       if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
       else if (message.kind === "diskReport") this.#disk.received(from, message);
       else if (this.#driver !== undefined) {

@@ -110,6 +110,8 @@ export interface MachinePort<Result>
   readonly storedIndex?: Index | undefined;
   /** If this returns a promise, the next entry waits for it. */
   apply(entry: Entry): Result | Promise<Result>;
+  /** Returns a reason while a call hangs. The node then refuses reads, and a transfer of the leadership to it. */
+  stallReason?(): string | undefined;
   /** Called when the node stops, before the log is closed. Must not reject. */
   close?(): Promise<void>;
 }

@@ -198,6 +198,13 @@ export class SnapshotCoordinator {
   }
 }
 
+export function cannotRestore(): QuorateError {
+  return new QuorateError(
+    "STATE_MACHINE_FAILED",
+    "This node needs a snapshot, but its state machine does not support snapshots. Add snapshot() and restore().",
+  );
+}
+
 /** Bytes per read. The value is large, because each read opens the file. */
 const readBytes = 1_048_576;
 /** Bytes passed to the state machine per turn. */
@@ -213,12 +220,7 @@ export async function restoreMachine(
   header: SnapshotHeader,
   clock: Clock,
 ): Promise<void> {
-  if (!isSnapshotting(machine)) {
-    const { index } = header.lastIncluded;
-    throw new Error(
-      `cannot restore the snapshot of entry ${index}, because the state machine does not support snapshots`,
-    );
-  }
+  if (!isSnapshotting(machine)) throw cannotRestore();
   const restoration = machine.restore(header.lastIncluded);
   let next = readAhead(snapshots, header, 0);
   for (let offset = 0; offset < header.bytes; ) {
