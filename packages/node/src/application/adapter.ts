@@ -171,15 +171,13 @@ export class MachineAdapter<Result> {
     }
   }
 
-  #awaitResult(index: Index, pending: PromiseLike<Result>): Promise<Result> {
+  async #awaitResult(index: Index, pending: PromiseLike<Result>): Promise<Result> {
     const { clock } = this.#ports;
-    return this.#run(applyName(index), async () => {
-      const result = await pending;
-      if (clock.nowMs() - this.#yieldedMs < maxTurnMs) return result;
-      await yieldTurn(clock);
-      this.#yieldedMs = clock.nowMs();
-      return result;
-    });
+    const result = await this.#run(applyName(index), () => pending);
+    if (clock.nowMs() - this.#yieldedMs < maxTurnMs) return result;
+    await yieldTurn(clock);
+    this.#yieldedMs = clock.nowMs();
+    return result;
   }
 
   /** The machine is called only when the node starts to read, so an unread view holds nothing of the machine's. */
