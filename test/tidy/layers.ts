@@ -79,8 +79,8 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
   "sim/src":
-    "checker viewer world disk network invariants machine cluster workload faults " +
-    "recording schedule liveness replacement minimize runtime virtual property",
+    "checker viewer world disk network invariants runtime machine cluster workload faults " +
+    "recording schedule liveness replacement minimize virtual property",
   "sim/src/workload": "raft lease features kv",
   "storage/src": "snapshots log recovery directory",
   "transport/src": "codec links network websocket",

@@ -16,6 +16,7 @@ import { checkLoss } from "./liveness/loss.ts";
 import type { ReplayOptions, SimulationOptions } from "./options.ts";
 import { requireSimulationOptions } from "./options.ts";
 import { checkReplacements } from "./replacement/replacement.ts";
+import { virtualizeGlobals } from "./runtime/globals.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
 import { openSimulation, runFor, type Simulation } from "./simulation.ts";
 import type { ScheduledOperation } from "./workload/operation.ts";
@@ -48,6 +49,26 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const given = "schedule" in options ? options.schedule : undefined;
   const settings = settingsOf(options);
   const simulation = openSimulation(settings);
+  const { cluster, replicas, world } = simulation;
+  if (replicas === undefined) return runPhases(simulation, settings, given);
+  const restoreGlobals = virtualizeGlobals(false);
+  try {
+    return await runPhases(simulation, settings, given);
+  } finally {
+    for (const dispose of replicas.disposals) world.hold(dispose);
+    for (const host of cluster.hosts) world.hold(() => host.machineStorage.wipe());
+    await world.released().finally(() => {
+      replicas.run.isOver = true;
+      restoreGlobals();
+    });
+  }
+}
+
+async function runPhases(
+  simulation: Simulation,
+  settings: SimulationOptions,
+  given: Schedule | undefined,
+): Promise<SimulationResult> {
   const { cluster, history, profile, world } = simulation;
   cluster.startAll();
   if (!profile.faultsDuringBootstrap && given === undefined) {

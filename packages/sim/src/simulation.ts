@@ -13,6 +13,8 @@ import type { Workload } from "./workload/workload.ts";
 /** A stage with the simulator's own clients. */
 export interface Simulation extends Stage {
   readonly workload: Workload;
+  /** Set if the nodes run a custom state machine. */
+  readonly replicas?: Replicas;
 }
 
 /** Creates a simulation without starting its nodes. */
@@ -31,8 +33,8 @@ export function openSimulation(options: WorldOptions): Simulation {
       profile,
       machineNodeFactory(profile.options, () => replicas),
     );
-    const replicas: Replicas = new Replicas(machine, stage.history);
-    return { ...stage, workload: new CommandWorkload(stage.cluster, machine, replicas) };
+    const replicas: Replicas = new Replicas(machine, stage.world, stage.history);
+    return { ...stage, replicas, workload: new CommandWorkload(stage.cluster, machine, replicas) };
   }
   if (layer === "raft") {
     const stage = openStage(options, profile, raftNodeFactory(profile.options));

@@ -37,6 +37,8 @@ export class World {
   isIdle = true;
   /** Runs an event of the process `owner`, or of the simulator itself. */
   execute: (event: () => void, owner: object | undefined) => void = (event) => event();
+  /** The real work for which virtual time is waiting. Stays set if the work fails. */
+  private held: Promise<void> | undefined;
   private readonly origins: DeterministicRandom;
 
   constructor(
@@ -68,12 +70,28 @@ export class World {
     return created;
   }
 
+  /** Runs `work` after all earlier such work, and runs no event meanwhile. If `work` rejects, so does `run`. */
+  hold(work: () => Promise<void> | void): void {
+    // Later work still runs after a failure, because it may release resources.
+    const held = (this.held ?? Promise.resolve()).finally(work);
+    this.held = held;
+    const release = (): void => {
+      if (this.held === held) this.held = undefined;
+    };
+    held.then(release, () => {});
+  }
+
+  /** Resolves when no work of `hold` is left. */
+  async released(): Promise<void> {
+    while (this.held !== undefined) await this.held;
+  }
+
   /** Runs events until `untilMs`, or until `isDone` returns true. */
   run(untilMs: number, isDone: () => boolean = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
       let hasEnded = false;
       const next = (): void => {
-        if (hasEnded) return;
+        if (hasEnded || this.held !== undefined) return;
         this.isIdle = false;
         try {
           const event = isDone() ? undefined : this.scheduler.next(untilMs);
@@ -92,7 +110,9 @@ export class World {
         for (let count = 0; count < eventsPerTurn; count += 1) timers.setImmediate(next);
         timers.setImmediate(() => {
           this.isIdle = true;
-          if (!hasEnded) turn();
+          if (hasEnded) return;
+          if (this.held === undefined) turn();
+          else this.released().then(turn, reject);
         });
       };
       requireRealTimers();

@@ -1,27 +1,18 @@
 import { defineMachine } from "@quorate/client";
 import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
-import { CounterexampleError, checkSafety, type SafetyOptions } from "@quorate/sim/property";
+import { checkSafety, type SafetyOptions } from "@quorate/sim/property";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
 import {
   Counter,
   counterModel,
+  failureOf,
   increments,
   RestoredCounter,
   requests,
-  SavingCounter,
   SessionCounter,
 } from "./machines.ts";
-
-async function failureOf(search: Promise<unknown>): Promise<CounterexampleError> {
-  const error = await search.then(
-    (report) => new Error(`nothing was found: ${JSON.stringify(report)}`),
-    (thrown: unknown) => thrown,
-  );
-  if (!(error instanceof CounterexampleError)) throw error;
-  return error;
-}
 
 const restored = {
   machine: ({ disk }: { readonly disk: Map<string, unknown> }) => new RestoredCounter(disk),
@@ -65,36 +56,6 @@ describe("checkSafety", () => {
     expect(violations[0]).toEqual(error.violation);
   });
 
-  it("accepts a machine that restores saved state and reports its applied index", async () => {
-    const saving = {
-      machine: ({ disk }: { readonly disk: Map<string, unknown> }) => new SavingCounter(disk),
-      state: ({ value }: SavingCounter) => value,
-      appliedIndex: (counter: SavingCounter) => counter.appliedIndex,
-      commands: increments,
-      faults: ["crash", "crashAll"] as const,
-      runs: 15,
-    };
-    expect((await checkSafety(saving)).acknowledged).toBeGreaterThan(30);
-    // One machine reapplies saved entries, and another reports too low an index.
-    const again = { ...saving, maxAttempts: 0, runs: 100 };
-    const twice = await failureOf(
-      checkSafety({ ...again, machine: ({ disk }) => new SavingCounter(disk, false) }),
-    );
-    expect(twice.violation.message).toMatch(
-      /^entry \d+ \(.*\) changes the state to \d+ on n\d, which started with/,
-    );
-    const more = await failureOf(
-      checkSafety({ ...again, appliedIndex: (counter) => Math.max(0, counter.appliedIndex - 1) }),
-    );
-    expect(more.violation.message).toMatch(
-      /^n\d starts with the state \d+, saved up to entry \d+, but the state at that entry/,
-    );
-    const future = await failureOf(checkSafety({ ...again, appliedIndex: () => 7 }));
-    expect(future.violation.message).toMatch(
-      /starts with appliedIndex 7, but only 0 entries have been applied/,
-    );
-  });
-
   it("finds the same counterexample for the same seed", async () => {
     const search = { ...restored, seed: 1, maxAttempts: 10 };
     const [one, again] = [await failureOf(checkSafety(search)), await failureOf(checkSafety(search))];
@@ -135,7 +96,7 @@ describe("checkSafety", () => {
       commands: requests(),
       model: counterModel,
       retries: 3,
-      seed: 5,
+      seed: 2,
       maxAttempts: 80,
     };
     const error = await failureOf(checkSafety(forgetful));
@@ -191,7 +152,7 @@ describe("checkSafety", () => {
     const error = await failureOf(checkSafety({ ...broken, maxAttempts: 60 }));
     expect(error.violation.invariant).toBe("no unexpected stop");
     expect(error.violation.message).toMatch(
-      /^n\d stops: apply throws at entry \d+ \(command \{ by: 5 \}\): no fives$/,
+      /^on n\d, apply\(\) of entry \d+ \(\{ by: 5 \}\) throws: no fives$/,
     );
     expect(error.cause).toBe(error.violation.cause);
     expect((error.cause as Error).stack).toContain(import.meta.filename);
@@ -278,7 +239,8 @@ describe("a machine definition", () => {
       (state) => state.includes(shared) || state.push(shared),
       /replica equality/,
     ],
-    ["an exception", () => JSON.parse("{"), /apply throws/],
+    ["an exception", () => JSON.parse("{"), /apply\(\) of .* throws/],
+    ["an asynchronous apply", (state) => Promise.resolve(state.push(1)), /synchronous|promise/i],
     ["a broken invariant", (state) => state.push("bad"), /machine invariant/],
   ])("fails the check because of %s", async (_what, apply, message) => {
     const machine = defineMachine({ name: "m", initial: (): unknown[] => [], apply });

@@ -1,7 +1,18 @@
 /** State machines with typical bugs, and correct ones for comparison. */
-import type { Entry, StateMachine } from "@quorate/raft";
+
 import { type Model, noResponse } from "@quorate/sim";
+import { CounterexampleError } from "@quorate/sim/property";
 import fc, { type Arbitrary } from "fast-check";
+import type { CommandEntry, StateMachine } from "quorate/raft";
+
+export async function failureOf(search: Promise<unknown>): Promise<CounterexampleError> {
+  const error = await search.then(
+    (report) => new Error(`nothing was found: ${JSON.stringify(report)}`),
+    (thrown: unknown) => thrown,
+  );
+  if (!(error instanceof CounterexampleError)) throw error;
+  return error;
+}
 
 export interface Increment {
   readonly by: number;
@@ -9,8 +20,8 @@ export interface Increment {
 
 export const increments: Arbitrary<Increment> = fc.record({ by: fc.integer({ min: 1, max: 9 }) });
 
-export function decoded<Command>({ data, kind }: Entry): Command | undefined {
-  return kind === "command" ? (JSON.parse(new TextDecoder().decode(data)) as Command) : undefined;
+export function decoded<Command>({ data }: CommandEntry): Command {
+  return JSON.parse(data.toString()) as Command;
 }
 
 /** Correct if `amount` is deterministic. */
@@ -22,8 +33,8 @@ export class Counter implements StateMachine<number> {
     this.amount = amount;
   }
 
-  apply(entry: Entry): number {
-    this.value += this.amount(decoded<Increment>(entry)?.by ?? 0);
+  apply(entry: CommandEntry): number {
+    this.value += this.amount(decoded<Increment>(entry).by);
     return this.value;
   }
 }
@@ -38,31 +49,9 @@ export class RestoredCounter implements StateMachine<number> {
     this.value = (disk.get("value") as number | undefined) ?? 0;
   }
 
-  apply(entry: Entry): number {
-    this.value += decoded<Increment>(entry)?.by ?? 0;
+  apply(entry: CommandEntry): number {
+    this.value += decoded<Increment>(entry).by;
     this.disk.set("value", this.value);
-    return this.value;
-  }
-}
-
-/** Saves its value with the applied index, and skips saved entries during replay. */
-export class SavingCounter implements StateMachine<number> {
-  value: number;
-  appliedIndex: number;
-  private readonly disk: Map<string, unknown>;
-  private readonly skips: boolean;
-
-  constructor(disk: Map<string, unknown>, skips: boolean = true) {
-    this.disk = disk;
-    this.skips = skips;
-    [this.value, this.appliedIndex] = (disk.get("saved") as [number, number] | undefined) ?? [0, 0];
-  }
-
-  apply(entry: Entry): number {
-    if (this.skips && entry.index <= this.appliedIndex) return this.value;
-    this.value += decoded<Increment>(entry)?.by ?? 0;
-    this.appliedIndex = entry.index;
-    this.disk.set("saved", [this.value, this.appliedIndex]);
     return this.value;
   }
 }
@@ -86,9 +75,8 @@ export class SessionCounter implements StateMachine<number> {
     this.remembered = remembered;
   }
 
-  apply(entry: Entry): number {
+  apply(entry: CommandEntry): number {
     const request = decoded<Request>(entry);
-    if (request === undefined) return this.value;
     const cached = this.results.get(request.id);
     if (cached !== undefined) return cached;
     this.value += request.by;

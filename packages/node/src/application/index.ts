@@ -7,3 +7,4 @@ export type {
   SnapshotSource,
   StateMachine,
 } from "./stateMachine.ts";
+export { chunksOf } from "./streams.ts";

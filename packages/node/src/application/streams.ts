@@ -10,7 +10,7 @@ const maxCollectMs = 2;
 /** Yields a `SnapshotSource` in chunks of about 64 KiB. Ends the source early if `signal` aborts. */
 export async function* chunksOf(
   source: unknown,
-  clock: Clock,
+  clock: Pick<Clock, "nowMs">,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const pieces = piecesOf(source);

@@ -55,7 +55,11 @@ export class ExitChecker {
       case "UNSUPPORTED_VERSION":
         return host.machineVersion !== undefined;
       case "WRONG_DIRECTORY":
-        return host.isForeign;
+        // A rollback does not include the files of a custom state machine.
+        return (
+          host.isForeign ||
+          (host.damage === "rolledBack" && reason.startsWith("WRONG_DIRECTORY: The state machine"))
+        );
       case "STORAGE_FAILED":
         return host.diskProfile.hasFailed || (host.diskProfile.hasSnapshotFailed && host.log === undefined);
       case "DATA_LOST":

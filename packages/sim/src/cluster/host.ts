@@ -5,7 +5,8 @@ import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandle
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { type DiskPorts, type DiskProfile, healthyDisk } from "../disk/stores.ts";
 import type { Damage, MemberHistory } from "../invariants/history.ts";
-import type { Replica } from "../machine/replicas.ts";
+import type { Replica } from "../machine/replica.ts";
+import { MachineStorage } from "../machine/storage.ts";
 import { addressOf } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
@@ -47,6 +48,7 @@ export class SimulatedHost {
   readonly address: string;
   /** The directory in use. It is the host's own directory, except during a `foreignDisk` fault. */
   directory: SimulatedDirectory;
+  readonly machineStorage: MachineStorage = new MachineStorage();
   readonly diskProfile: DiskProfile = healthyDisk(0.5);
   /** The clock rate of the host's processes, relative to true time. */
   clockRate = 1;

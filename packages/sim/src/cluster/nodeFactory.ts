@@ -6,10 +6,12 @@
 
 import { type Logger, type Network, QuorateError, type Random, sleep, withTimeout } from "@quorate/base";
 import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/machine";
+import { MachineAdapter } from "@quorate/node/application";
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
   admission,
   type LogStore,
+  type MachinePort,
   type Member,
   type MemberChange,
   memberId,
@@ -17,7 +19,6 @@ import {
   nodeIdOf,
   type RaftNode,
   type RaftOptions,
-  type StateMachine,
   startNode,
 } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
@@ -26,6 +27,7 @@ import { createTransport } from "@quorate/transport/links";
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { openDirectory } from "../disk/stores.ts";
 import type { History, MemberHistory } from "../invariants/history.ts";
+import { Replica } from "../machine/replica.ts";
 import type { Replicas } from "../machine/replicas.ts";
 import { addressOf, anyHost } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -130,10 +132,11 @@ async function startBare<Result>(
   host: SimulatedHost,
   process: SimulatedProcess,
   options: RaftOptions,
-  wrapped: (member: MemberHistory) => StateMachine<Result>,
+  wrapped: (ports: Ports) => MachinePort<Result> | Promise<MachinePort<Result>>,
 ): Promise<{ raft: RaftNode<Result>; closed: Promise<void>; close: () => Promise<void> }> {
   const ports = await openPorts(cluster, host, process);
   const { log, member, network, random, logger } = ports;
+  const machine = await wrapped(ports);
   const joins = await joinOf(cluster, host, process, ports);
   const { clock } = process;
   const transport = createTransport({ network, clock, random, logger });
@@ -149,7 +152,7 @@ async function startBare<Result>(
       member.member,
       cluster.checks.transport(transport, member),
     ),
-    machine: wrapped(member),
+    machine,
     clock,
     random,
     options: { ...options, ...host.timeouts },
@@ -175,7 +178,7 @@ export function raftNodeFactory(options: RaftOptions): NodeFactory {
   return {
     async start(cluster, host, process) {
       const machine = listMachine();
-      const bare = await startBare(cluster, host, process, options, (member) =>
+      const bare = await startBare(cluster, host, process, options, ({ member }) =>
         cluster.checks.machine(machine, member, machine.digest),
       );
       return { ...bare, list: { raft: bare.raft, machine }, digest: machine.digest };
@@ -186,17 +189,16 @@ export function raftNodeFactory(options: RaftOptions): NodeFactory {
 export function machineNodeFactory(options: RaftOptions, replicas: () => Replicas): NodeFactory {
   return {
     async start(cluster, host, process) {
-      const replica = replicas().start(host.name, host.starts, host.directory.isEmpty);
-      const bare = await startBare(cluster, host, process, options, (member) => {
-        const checked = cluster.checks.machine(replica, member, () => replica.digest());
-        return {
-          apply(entry): unknown {
-            checked.apply(entry);
-            return replica.result;
-          },
-        };
+      if (host.directory.isEmpty) host.machineStorage.wipe();
+      const replica = new Replica(replicas(), process, host.machineStorage);
+      const bare = await startBare(cluster, host, process, options, async ({ log, logger, member }) => {
+        const warn = (message: string): void => logger.warn({}, message);
+        const machine = await replica.open(host.starts);
+        const adapter = new MachineAdapter(machine, { clock: process.clock, stallMs: 1_000, warn });
+        await adapter.open(log);
+        return cluster.checks.adapter(adapter.port, member, replica);
       });
-      return { ...bare, replica, digest: () => replica.digest() };
+      return { ...bare, replica, digest: () => replica.state };
     },
   };
 }

@@ -78,6 +78,11 @@ export type ProcessFault =
       readonly node: string;
       readonly silent?: boolean;
       readonly whenWriting?: boolean;
+      /**
+       * Crashes after a write that this method of a custom state machine makes to its `disk`. For `restore`, the node
+       * also crashes at once, so that it falls behind and needs a snapshot.
+       */
+      readonly inMachine?: "apply" | "restore";
       readonly forMs: number;
     }
   /** Crashes all nodes at the same instant. */
@@ -376,7 +381,7 @@ function summarize(fault: Fault): string {
     case "clientCut":
       return `${fault.node} and its clients lose ${fault.lost === "both" ? "requests and replies" : fault.lost}`;
     case "crash":
-      return `${fault.node} ${crashVerb(fault.silent)}${fault.whenWriting ? " during a write" : ""} and stays down`;
+      return `${fault.node} ${crashVerb(fault.silent)}${crashMoment(fault)} and stays down`;
     case "crashAll":
       return `all nodes ${fault.silent ? "lose power" : "are killed"} and stay down`;
     case "pause":
@@ -451,6 +456,12 @@ function describeStep(step: MemberStep): string {
 function describeReplacement({ silent, unreachableMs, isolatedMs }: HostReplacement): string {
   const delays = `address works after ${unreachableMs} ms, cut off for ${isolatedMs} ms`;
   return `${silent ? "silently " : ""}replaced (empty disk, ${delays}), down`;
+}
+
+function crashMoment({ inMachine, whenWriting }: FaultOf<"crash">): string {
+  if (inMachine === "apply") return " after a write of a later apply()";
+  if (inMachine === "restore") return " now and after a write of a later restore(),";
+  return whenWriting ? " during a write" : "";
 }
 
 function crashVerb(isSilent: boolean = false): string {

@@ -33,6 +33,8 @@ export function generateFault(
   if (kind === undefined) return undefined;
   const node = chooseNode(cluster, random);
   const durationMs = Math.ceil(random.exponential(400));
+  const aimed = kind === "crash" && generateMachineCrash(cluster.host(node), random, durationMs);
+  if (aimed) return aimed;
   switch (kind) {
     case "clockRate":
       return { kind, node, rate: random.pick([0.5, 0.95, 1.05, 1.5]), forMs: 5 * durationMs };
@@ -83,6 +85,22 @@ export function generateFault(
     default:
       return generateNetworkFault(kind, cluster, node, random);
   }
+}
+
+/** Aims most crashes at the writes of a custom state machine, or keeps its node down until it needs a snapshot. */
+function generateMachineCrash(
+  { name: node, machineStorage: { hasSnapshots, usesDisk } }: SimulatedHost,
+  random: DeterministicRandom,
+  forMs: number,
+): Fault | undefined {
+  if (usesDisk && random.happens(0.35)) return { kind: "crash", node, inMachine: "apply", forMs };
+  if (!hasSnapshots || random.happens(0.25)) return undefined;
+  return {
+    kind: "crash",
+    node,
+    ...(usesDisk && { inMachine: "restore" }),
+    forMs: random.between(500, 1_200),
+  };
 }
 
 /**

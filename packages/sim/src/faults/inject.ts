@@ -132,6 +132,8 @@ function mark({ cluster }: FaultContext, kind: IntervalKind, node: string, begin
 export const processInjectors: Injectors<ProcessFault["kind"]> = {
   crash(context, fault) {
     const host = context.cluster.host(fault.node);
+    if (fault.inMachine) host.machineStorage.crashes.set(fault.inMachine, () => crash(context, host, fault));
+    if (fault.inMachine === "apply") return;
     if (fault.whenWriting && host.isUp) crashWhenWriting(context, host, fault);
     else crash(context, host, fault);
   },

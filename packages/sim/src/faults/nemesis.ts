@@ -141,6 +141,7 @@ export class Nemesis {
     cluster.grow();
     cluster.world.paths.healAmong(new Set([...healthy, ...cluster.world.clientHosts.keys()]));
     for (const host of cluster.hosts) {
+      host.machineStorage.crashes.clear();
       host.directory.onWrite = undefined;
       host.diskProfile.failsNext = false;
       host.process?.cancelCrash();

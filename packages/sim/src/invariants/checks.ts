@@ -12,6 +12,7 @@ import {
   isSnapshotting,
   type Lifecycle,
   type LogStore,
+  type MachinePort,
   type MemberId,
   newestConfiguration,
   type PeerMessage,
@@ -19,6 +20,7 @@ import {
   type Transport,
 } from "@quorate/raft";
 import type { CoreObserver } from "@quorate/raft/internal";
+import { isThenable } from "../conditions.ts";
 import { Application, checkCommit } from "./commits.ts";
 import {
   initialized,
@@ -86,6 +88,8 @@ export class Checks {
       started: (state) => {
         if (history.isInLaterCluster(member)) return;
         member.state = state;
+        // A machine on disk tells its node which entries were committed before the restart.
+        member.seenCommit = Math.max(member.seenCommit, Math.min(state.commitIndex, member.storedIndex ?? 0));
         recordInitialConfiguration(history, member, state);
         history.trace.observer?.stepped(name, state);
       },
@@ -182,6 +186,47 @@ export class Checks {
   private sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
     if (!this.history.isInLaterCluster(member)) checkSending(this.history, member, to, message);
     this.history.trace.observer?.sent(member.member, to, message);
+  }
+
+  /** Wraps the port of a custom state machine, and updates `replica.appliedIndex`. `Replicas` compares results. */
+  adapter(
+    inner: MachinePort<unknown>,
+    member: MemberHistory,
+    replica: { appliedIndex: number; readonly state: string },
+  ): MachinePort<unknown> {
+    member.storedIndex = inner.storedIndex;
+    replica.appliedIndex = inner.storedIndex ?? 0;
+    const apply = (entry: Entry): unknown => {
+      const applied = (result: unknown): unknown => {
+        member.appliedIndex = replica.appliedIndex;
+        if (!this.history.isInLaterCluster(member)) this.application.applies(member, entry, undefined);
+        replica.appliedIndex = entry.index;
+        return result;
+      };
+      const result = inner.apply(entry);
+      return isThenable(result) ? result.then(applied) : applied(result);
+    };
+    if (!isSnapshotting(inner)) return { ...inner, apply };
+    return {
+      ...inner,
+      apply,
+      view: (index, signal) => {
+        member.appliedIndex = replica.appliedIndex;
+        this.snapshots.viewed(member, replica.state);
+        return inner.view(index, signal);
+      },
+      restore: (lastIncluded) => {
+        const { add, finish } = inner.restore(lastIncluded);
+        return {
+          add,
+          finish: async () => {
+            await finish();
+            replica.appliedIndex = lastIncluded.index;
+            this.snapshots.restored(member, replica.state);
+          },
+        };
+      },
+    };
   }
 
   /** Wraps a state machine with checks. `state` is passed to `onFirst` listeners. */

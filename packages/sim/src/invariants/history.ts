@@ -125,6 +125,8 @@ export interface MemberHistory {
   installing: SnapshotHeader | undefined;
   /** The snapshot from which the state machine will be restored next. */
   restoring: SnapshotHeader | undefined;
+  /** See `MachinePort.storedIndex`. */
+  storedIndex?: number | undefined;
   /** The index of the member's newest snapshot. */
   newestSnapshot: number;
   /** True if the current process took the newest snapshot while an older one existed. */

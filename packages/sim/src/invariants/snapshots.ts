@@ -69,9 +69,7 @@ export class SnapshotChecks {
           add,
           finish: () => {
             finish();
-            const { restoring } = member;
-            member.restoring = undefined;
-            if (restoring !== undefined) this.restored(member, restoring, digest());
+            this.restored(member, digest());
           },
         };
       },
@@ -83,7 +81,7 @@ export class SnapshotChecks {
    * late, because the process can crash just after the snapshot becomes durable. The node would then restore a snapshot
    * that has no recorded digest.
    */
-  private viewed(member: MemberHistory, digest: string): void {
+  viewed(member: MemberHistory, digest: string): void {
     if (this.history.isInLaterCluster(member)) return;
     const index = member.appliedIndex;
     const known = this.states.get(index);
@@ -113,9 +111,11 @@ export class SnapshotChecks {
   }
 
   /** Called when a state machine has been restored, at startup or after an install. */
-  private restored(member: MemberHistory, header: SnapshotHeader, digest: string): void {
+  restored(member: MemberHistory, digest: string): void {
     const { history } = this;
-    if (history.isInLaterCluster(member)) return;
+    const header = member.restoring;
+    member.restoring = undefined;
+    if (header === undefined || history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;
     history.probe("machine restored from a snapshot");
     this.checkHeader(member, header);

@@ -6,6 +6,7 @@ import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal
 import { MachineRunner } from "@quorate/node/internal";
 import type { Entry } from "@quorate/raft";
 import type { Model } from "../checker/model.ts";
+import { requireSynchronous } from "../conditions.ts";
 import type { AnyMachineUnderTest, AppliedCommand } from "./machineUnderTest.ts";
 
 export interface DefinitionUnderTest<State, Command, Result> {
@@ -34,7 +35,8 @@ export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest)
     machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), node === "n1"),
     state: ({ runner }: DefinedMachine) => runner.state,
     encode: (command) => encodeMachineValue(command, "command"),
-    invariant: ({ runner }: DefinedMachine, applied) => subject.invariant?.(runner.state, applied),
+    invariant: ({ runner }: DefinedMachine, applied) =>
+      requireSynchronous(subject.invariant?.(runner.state, applied), "The invariant"),
   };
 }
 
@@ -62,8 +64,7 @@ class DefinedMachine {
     this.#reloads = reloads;
   }
 
-  apply({ kind, data, index }: Entry): unknown {
-    if (kind !== "command") return undefined;
+  apply({ data, index }: Entry): unknown {
     const { definition } = this.runner;
     const result = this.runner.apply(data, { index, version: definition.version }, definition.maxResultBytes);
     if (this.#reloads) this.runner = new MachineRunner(definition, [this.runner.save()]);

@@ -2,20 +2,26 @@
  * Describes a custom state machine to the simulator. The simulator runs the machine on the production Raft node, log
  * and transport.
  */
-import type { StateMachine } from "@quorate/raft";
+import type { StateMachine } from "@quorate/node/application";
 import type { Model } from "../checker/model.ts";
 
 /** The context in which a state machine starts. */
 export interface MachineStart {
-  /** The node's name: a, b, c, … */
+  /** The node's name: n1, n2, … */
   readonly node: string;
   /** The number of times the node has started, beginning at 1. */
   readonly start: number;
   /**
    * Persistent storage for the state machine. It survives restarts, is lost if the node's directory is wiped,
-   * and is empty at the start of each run.
+   * and is empty at the start of each run. Each write is atomic and stores a copy of its value. The node can crash
+   * between any two writes.
    */
   readonly disk: Map<string, unknown>;
+  /**
+   * A temporary directory for real files, which is created on first use. It survives restarts, and is removed if the
+   * node's directory is wiped and after the run.
+   */
+  readonly directory: string;
 }
 
 type Machine = StateMachine<unknown>;
@@ -25,7 +31,10 @@ type Machine = StateMachine<unknown>;
 export type AnyMachineUnderTest = MachineUnderTest<any, any>;
 
 /** The return type of a state machine's `apply`. */
-type ResultOf<M extends Machine> = ReturnType<M["apply"]>;
+type ResultOf<M extends Machine> = Awaited<ReturnType<M["apply"]>>;
+
+// biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
+type Holds = boolean | void;
 
 /** A command that a node has just applied. */
 export interface AppliedCommand<Command, Result> {
@@ -33,35 +42,25 @@ export interface AppliedCommand<Command, Result> {
   readonly result: Result;
   readonly index: number;
   readonly node: string;
-  /**
-   * All commands passed to this instance of the state machine, ending with `command`. Includes replayed commands whose
-   * effects were already in the saved state.
-   */
+  /** All commands that the cluster has applied up to this entry, ending with `command`. */
   readonly commands: readonly Command[];
 }
 
 export interface MachineUnderTest<Command = unknown, M extends Machine = Machine> {
-  /** Creates the state machine each time a node starts. The node then replays the log from the first entry. */
-  machine(start: MachineStart): M;
+  /**
+   * Creates the state machine each time a node starts. When the node's process ends, the simulator calls the first of
+   * `Symbol.asyncDispose`, `Symbol.dispose` and `close` that the machine has.
+   */
+  machine(start: MachineStart): M | PromiseLike<M>;
   /**
    * Returns the state on which replicas must agree. States are compared with `util.inspect`, which covers
-   * plain data, maps and sets, but not private fields.
+   * plain data, maps and sets, but not private fields. May be asynchronous.
    */
   state(machine: M): unknown;
-  /**
-   * Returns the index of the last entry in the state that the machine loaded from `disk`. Called once per start. The
-   * loaded state must equal the state immediately after that entry was applied. Replaying entries up to that index must
-   * change nothing. Default: 0.
-   */
-  appliedIndex?(machine: M): number;
   /** Encodes a command. Commands with equal bytes are considered equal. Default: UTF-8 JSON. */
   encode?(command: Command): Uint8Array;
-  /**
-   * Called after each command, except replayed commands whose effects are already in the saved state. Return false or
-   * throw to report a violation. Must not modify the machine.
-   */
-  // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
-  invariant?(machine: M, applied: AppliedCommand<Command, ResultOf<M>>): boolean | void;
+  /** Called after each command. Return false or throw to report a violation. Must not modify the machine. */
+  invariant?(machine: M, applied: AppliedCommand<Command, ResultOf<M>>): Holds | PromiseLike<Holds>;
   /** If set, the client history is checked for linearizability against this model at the end of each run. */
   // biome-ignore lint/suspicious/noExplicitAny: the model's state type is opaque here.
   readonly model?: Model<any, Command, ResultOf<M>>;

@@ -164,15 +164,27 @@ export function schedules(constraints: ScheduleConstraints = {}): Arbitrary<Sche
       ...head,
       ...cluster,
       ...rest,
-      ...(operations && { operations }),
+      ...(operations && {
+        operations,
+        profile: { ...cluster.profile, options: frequentSnapshots(rest.seed) },
+      }),
     }));
 }
 
+/** A run has few commands. With these options, a node that misses some of them needs a snapshot. */
+function frequentSnapshots(seed: number): Profile["options"] {
+  return {
+    snapshotEntries: seed % 4 === 0 ? 3 : 1,
+    snapshotGrowthPercent: 0,
+    compactionTailEntries: 0,
+    snapshotChunkBytes: 262_144,
+    maxSnapshotBytesPerSecond: 67_108_864,
+  };
+}
+
 const storeFaultKinds = Object.keys(withoutKinds(faultWeights, deploymentKinds)) as FaultKind[];
-/** A custom state machine takes no snapshots, and its clients use no connections. */
-export const machineFaultKinds: readonly FaultKind[] = storeFaultKinds.filter(
-  (kind) => !["clientCut", "crashAtSnapshot", "rotSnapshot"].includes(kind),
-);
+/** The clients of a custom state machine use no connections. */
+export const machineFaultKinds: readonly FaultKind[] = storeFaultKinds.filter((kind) => kind !== "clientCut");
 
 export const arbitrary: Schema<Arbitrary<unknown>> = satisfying(
   "a fast-check arbitrary",

@@ -22,7 +22,7 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
-import type { StateMachine } from "@quorate/raft";
+import type { StateMachine } from "@quorate/node/application";
 import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import type { FaultKind } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
@@ -54,12 +54,13 @@ export interface SafetyReport {
  * Runs a state machine under random faults and commands, and checks all invariants after each event.
  *
  * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_ARGUMENT` if an option is
- * invalid or no command ever succeeded. Errors from `encode` and `model` are rethrown.
+ * invalid or no command ever succeeded. Errors from `encode` and `model` are rethrown. Throws `TIMED_OUT` if a call of
+ * the machine takes more than 10 seconds.
  */
 export function checkSafety<State, Command, Result>(
   options: DefinitionUnderTest<State, Command, Result> & SearchOptions<NoInfer<Command>>,
 ): Promise<SafetyReport>;
-/** Checks an implementation of the `StateMachine` port of `@quorate/raft`. */
+/** Checks a `StateMachine` for `quorate/raft`. */
 export function checkSafety<Command, M extends StateMachine<unknown>>(
   options: SafetyOptions<Command, M>,
 ): Promise<SafetyReport>;
@@ -250,7 +251,7 @@ export interface SearchOptions<Command> {
   readonly maxCommands?: number;
   /** The maximum number of faults per run. Default: 6. */
   readonly maxFaults?: number;
-  /** The fault kinds to inject. Default: all that need no autopilot, snapshots or client connections. */
+  /** The fault kinds to inject. Default: all that need no autopilot or client connections. */
   readonly faults?: readonly FaultKind[];
   /** The maximum number of runs spent shrinking. Default: 500. */
   readonly maxAttempts?: number;
@@ -272,7 +273,6 @@ type Defaulted = "nodes" | "runs" | "seed" | "durationMs" | "maxCommands" | "max
 const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, Defaulted> = optionSet({
   machine: required(callback),
   state: required(callback),
-  appliedIndex: unchecked,
   commands: required(arbitrary),
   encode: unchecked,
   invariant: unchecked,
@@ -288,7 +288,8 @@ const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, De
   durationMs: withDefault(integer(10, 600_000), 2_000),
   maxCommands: withDefault(integer(0, 10_000), 20),
   maxFaults: withDefault(integer(0, 1_000), 6),
-  faults: withDefault(listOf(oneOf(machineFaultKinds)), machineFaultKinds),
+  // A repeated kind is chosen more often. Most bugs of a state machine need a crash.
+  faults: withDefault(listOf(oneOf(machineFaultKinds)), [...machineFaultKinds, "crash", "crash", "crash"]),
   maxAttempts: integer(0, 1_000_000),
   signal: abortSignal,
 });

@@ -83,8 +83,8 @@ function originOf({ attempts, isReplay, isSmallest, runs }: Counterexample): str
 }
 
 const unrepeatable =
-  "The same case passed when it was run again: the machine shares state between runs, or uses real time or " +
-  "randomness. Keep persistent state in `disk`, which is reset for each run.";
+  "The same case passed when it was run again: the machine shares state between runs, or does not await its I/O. " +
+  "Keep persistent state in `disk` or `directory`, which are reset for each run.";
 
 /** Lists faults, commands and retries in time order. */
 function eventLines({ retries, schedule, violation }: Counterexample): readonly string[] {

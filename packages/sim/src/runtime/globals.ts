@@ -29,6 +29,7 @@ const wrapped = Symbol.for("quorate.sim.wrapped");
 const ownWrappers = new WeakSet<BuiltIn>();
 const undo: Cancel[] = [];
 let runs = 0;
+let arePromisesWrapped = false;
 
 function redefine(owner: object, key: string, descriptor: PropertyDescriptor): void {
   const before = Object.getOwnPropertyDescriptor(owner, key);
@@ -138,8 +139,11 @@ const resourceHook = createHook({
   },
 });
 
-/** Makes all built-in functions follow the current context, until the returned function is called. */
-export function virtualizeGlobals(): Cancel {
+/**
+ * Makes all built-in functions follow the current context, until the returned function is called. Promises are wrapped
+ * only if `hasProcesses` is true, because only a `Runtime` needs that.
+ */
+export function virtualizeGlobals(hasProcesses: boolean = true): Cancel {
   if (++runs === 1) {
     // A test framework may have replaced some functions since this module was loaded.
     wrapTimeAndChance();
@@ -148,13 +152,17 @@ export function virtualizeGlobals(): Cancel {
     const { nextTick } = process;
     redefine(process, "nextTick", { get: () => nextTick, set() {} });
     wrapDate();
-    // In Jest, built-in modules return the promises of another realm.
-    for (const builtIn of new Set([Promise, realPromise])) wrapPromises(builtIn);
     syncBuiltinESMExports();
     resourceHook.enable();
   }
+  if (hasProcesses && !arePromisesWrapped) {
+    arePromisesWrapped = true;
+    // In Jest, built-in modules return the promises of another realm.
+    for (const builtIn of new Set([Promise, realPromise])) wrapPromises(builtIn);
+  }
   return () => {
     if (--runs > 0) return;
+    arePromisesWrapped = false;
     for (const restore of undo.splice(0).reverse()) restore();
     syncBuiltinESMExports();
     resourceHook.disable();

@@ -126,10 +126,14 @@ function fields(needed: Fields, optional: Fields = {}): OptionSet<never> {
 }
 
 /** An object whose other fields depend on the value of its field `tag`. */
-function tagged(tag: string, kinds: Readonly<Record<string, Fields>>): Schema<unknown> {
+function tagged(
+  tag: string,
+  kinds: Readonly<Record<string, Fields>>,
+  optional: typeof kinds = {},
+): Schema<unknown> {
   const kind = oneOf(Object.keys(kinds));
   const schemas = new Map<unknown, AnySchema>(
-    Object.entries(kinds).map(([name, rest]) => [name, fields({ [tag]: kind, ...rest })]),
+    Object.entries(kinds).map(([name, rest]) => [name, fields({ [tag]: kind, ...rest }, optional[name])]),
   );
   // If the tag is unknown, accept the other fields, so that the error is about the tag.
   const anyFields = (value: object) =>
@@ -156,7 +160,11 @@ export function faultSchema(nodes: readonly string[], clients: readonly string[]
   });
   const kinds = faultFields(nodes, host);
   const withCuts = tagged("kind", kinds);
-  const withGroups = tagged("kind", { ...kinds, partition: { groups, forMs: lengthMs } });
+  const withGroups = tagged(
+    "kind",
+    { ...kinds, partition: { groups, forMs: lengthMs } },
+    { crash: { inMachine: oneOf(["apply", "restore"]) } },
+  );
   return dependingOn((value) => ("cuts" in Object(value) ? withCuts : withGroups));
 }
 
@@ -169,7 +177,13 @@ function faultFields(nodes: readonly string[], host: Schema<string>): Readonly<R
   const forMs = lengthMs;
   const replacement = { silent: flag, unreachableMs: lengthMs, isolatedMs: lengthMs, forMs };
   return {
-    crash: { node, silent: flag, whenWriting: flag, forMs },
+    crash: {
+      node,
+      silent: flag,
+      whenWriting: flag,
+
+      forMs,
+    },
     crashAll: { silent: flag, forMs },
     pause: { node, timersFirst: flag, forMs },
     partition: { shape: withDefault(oneOf(partitionShapes), "halves"), cuts: paths, forMs },

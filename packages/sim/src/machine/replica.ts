@@ -1,0 +1,322 @@
+/**
+ * The instance of a custom state machine in one process.
+ *
+ *   node ──▶ production adapter ──▶ Replica ──▶ the application's machine
+ *
+ * Each call is a step: virtual time stands still while the machine works and is checked, and the node gets the result
+ * after a seeded delay. The speed of real I/O therefore cannot change the run.
+ */
+import { Readable } from "node:stream";
+import { sleep } from "@quorate/base";
+import {
+  type CommandEntry,
+  chunksOf,
+  type RestoreContext,
+  type SnapshotContext,
+  type StateMachine,
+} from "@quorate/node/application";
+import { isThenable } from "../conditions.ts";
+import type { InvariantName } from "../invariants/history.ts";
+import { inRealTime } from "../runtime/context.ts";
+import type { SimulatedProcess } from "../world/process.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import { errorMessage } from "../world/trace.ts";
+import { type Call, MachineCalls } from "./calls.ts";
+import { detectNondeterminism } from "./determinism.ts";
+import { formatValue, type Replicas } from "./replicas.ts";
+import type { MachineStorage, WritingMethod } from "./storage.ts";
+
+const meanCallMs = 1;
+/** A resumed snapshot is suspended this often, and for long enough that commands arrive meanwhile. */
+const suspensions = 3;
+const meanSuspensionMs = 80;
+/** The probability that a waiting crash happens after a given write. */
+const crashShare = 0.4;
+
+/** Ends a step whose violation has been reported. */
+const reported = Symbol("reported");
+
+export class Replica {
+  appliedIndex = 0;
+  /** The state after the last step, formatted for comparison. */
+  state = "";
+  readonly #replicas: Replicas;
+  readonly #process: SimulatedProcess;
+  readonly #storage: MachineStorage;
+  readonly #random: DeterministicRandom;
+  readonly #calls: MachineCalls;
+  readonly #ending = new AbortController();
+  #machine: StateMachine<unknown> | undefined;
+  /** The last call of `apply` or `restore`. */
+  #writing: { readonly method: WritingMethod; readonly call: Call } | undefined;
+  #snapshotting: { readonly call: Call; readonly controller: AbortController } | undefined;
+
+  constructor(replicas: Replicas, process: SimulatedProcess, storage: MachineStorage) {
+    this.#replicas = replicas;
+    this.#process = process;
+    this.#storage = storage;
+    this.#random = replicas.run.random(`calls of ${process.name}`);
+    this.#calls = new MachineCalls(replicas.run, process);
+    // A faulty machine may also fail to close, which must not hide the violation.
+    const dispose = (): Promise<void> =>
+      this.#dispose().catch((error: unknown) => {
+        if (replicas.history.violations.length === 0) throw error;
+      });
+    replicas.disposals.add(dispose);
+    process.onExit(() => replicas.disposals.delete(dispose) && replicas.run.world.hold(dispose));
+  }
+
+  /** Creates the machine, and returns its stand-in for the adapter. */
+  open(start: number): Promise<StateMachine<unknown>> {
+    return this.#step(async () => {
+      const storage = this.#storage;
+      const disk = storage.openDisk(this.#process, (write) => this.#wrote(write));
+      const machine: StateMachine<unknown> = await this.#call("machine()", () =>
+        this.#replicas.subject.machine({
+          node: this.#process.name,
+          start,
+          get disk() {
+            storage.usesDisk = true;
+            return disk;
+          },
+          get directory() {
+            return storage.directory;
+          },
+        }),
+      );
+      this.#machine = machine;
+      storage.hasSnapshots = machine?.snapshot !== undefined;
+      if (machine?.lastApplied === undefined) await this.#lastApplied();
+      const methods: Required<StateMachine<unknown>> = {
+        apply: (entry) => this.#step(() => this.#apply(entry)),
+        snapshot: (context) => this.#snapshot(context),
+        restore: async (source, context) => {
+          const content = Buffer.concat(await source.toArray());
+          await this.#step(() => this.#restore(content, context));
+        },
+        lastApplied: () => this.#step(() => this.#lastApplied()),
+      };
+      // The adapter validates the machine's shape.
+      for (const name of Object.keys(methods)) {
+        const given: unknown = Object(machine)[name];
+        if (typeof given !== "function") Reflect.set(methods, name, given);
+      }
+      return methods;
+    });
+  }
+
+  /** Never settles if the process dies or the step finds a violation. */
+  #step<T>(work: () => Promise<T>): Promise<T> {
+    const { world } = this.#replicas.run;
+    const process = this.#process;
+    return new Promise((resolve) => {
+      const deliver = (value: T): void =>
+        void world.scheduler.schedule(this.#random.exponential(meanCallMs), process, () => resolve(value));
+      world.scheduler.schedule(0, process, () => world.hold(() => work().then(deliver, ignoreReported)));
+    });
+  }
+
+  #call<T>(name: string, work: () => T | PromiseLike<T>, invariant?: InvariantName): Promise<T> {
+    return this.#finish(this.#calls.begin(name, work), invariant);
+  }
+
+  async #finish<T>(call: Call<T>, invariant: InvariantName = "no unexpected stop"): Promise<T> {
+    await this.#calls.advance(call);
+    return call.result.catch((error: unknown) => {
+      this.#fail(invariant, `${call.name} throws: ${errorMessage(error)}`, error);
+      throw reported;
+    });
+  }
+
+  #fail(invariant: InvariantName, message: string, cause?: unknown): void {
+    this.#replicas.history.fail(invariant, `on ${this.#process.name}, ${message}`, cause);
+  }
+
+  #readState(): Call<string> {
+    return this.#calls.begin("state()", () => {
+      const state = this.#replicas.subject.state(this.#machine);
+      return isThenable(state) ? state.then(formatValue) : formatValue(state);
+    });
+  }
+
+  async #lastApplied(): Promise<string | null | undefined> {
+    const position = await this.#call("lastApplied()", () => this.#machine?.lastApplied?.());
+    this.state = await this.#finish(this.#readState());
+    this.#replicas.started(
+      this.#process.name,
+      this.state,
+      position,
+      this.#machine?.lastApplied !== undefined,
+    );
+    return position;
+  }
+
+  /** Makes a call that changes the state, and checks that the state stays as it was when the call ended. */
+  async #change(method: WritingMethod, name: string, work: () => unknown): Promise<unknown> {
+    let atEnd: Call<string> | undefined;
+    const call = this.#calls.begin(
+      name,
+      (begun) => {
+        this.#writing = { method, call: begun };
+        return work();
+      },
+      () => {
+        atEnd = this.#readState();
+      },
+    );
+    const result = await this.#finish(call);
+    call.isSuspended = true;
+    const early = atEnd && (await this.#finish(atEnd));
+    await this.#calls.drain(call);
+    this.state = await this.#finish(this.#readState());
+    if (this.state !== early) this.#endedEarly(call, `the state changes from ${early} to ${this.state}`);
+    return result;
+  }
+
+  #endedEarly({ name }: Call, event: string): void {
+    this.#fail("determinism", `${event} after ${name} has finished. Await every write`);
+  }
+
+  #wrote(write: string): void {
+    if (this.#writing === undefined) return;
+    const { call, method } = this.#writing;
+    const { current } = this.#calls;
+    const crash = this.#storage.crashes.get(method);
+    inRealTime(() => {
+      if (call.hasEnded && current === call) this.#endedEarly(call, `${write} happens`);
+      if (call.hasEnded || crash === undefined || !this.#random.happens(crashShare)) return;
+      this.#storage.crashes.delete(method);
+      this.#replicas.history.probe(`killed in a machine's ${method}`);
+      this.#replicas.interruptions.set(this.#process.name, `after ${write} in ${call.name}`);
+      crash();
+    });
+  }
+
+  async #apply(entry: CommandEntry): Promise<unknown> {
+    const { history, subject } = this.#replicas;
+    const { name: node } = this.#process;
+    const where = this.#replicas.describe(entry);
+    const used: string[] = [];
+    const result = await this.#change("apply", `apply() of ${where}`, () => {
+      const apply = (): unknown => this.#machine?.apply({ ...entry, data: Buffer.from(entry.data) });
+      const returned = detectNondeterminism(apply, (name) => used.push(name));
+      // An asynchronous store may use timers and clocks, so only its results are compared.
+      if (isThenable(returned)) used.length = 0;
+      return returned;
+    });
+    if (used.length > 0)
+      history.fail("determinism", `${node} calls ${used[0]} while it applies entry ${entry.index}`);
+    this.#replicas.applied(node, entry, formatValue(result), this.state);
+    if (subject.invariant === undefined) return result;
+    const commands = this.#replicas.commandsUpTo(entry.index);
+    const applied = { command: commands.at(-1), result, index: entry.index, node, commands };
+    const check = (): unknown => subject.invariant?.(this.#machine, applied);
+    if ((await this.#call(`invariant() after ${where}`, check, "machine invariant")) === false)
+      history.fail("machine invariant", `${node}, after ${where}, in the state ${this.state}`);
+    return result;
+  }
+
+  async #snapshot({ index, signal, resume }: SnapshotContext): Promise<Uint8Array> {
+    const controller = new AbortController();
+    const { state } = this;
+    let isResumed = false;
+    const context = {
+      index,
+      signal: controller.signal,
+      resume() {
+        isResumed = true;
+      },
+    };
+    let call: Call<Buffer> | undefined;
+    for (let left = suspensions; ; left -= 1) {
+      const content = await this.#step(async () => {
+        // A suspended call must get past the timer at which it stopped.
+        let timers = call === undefined ? 1 : 0;
+        call ??= this.#calls.begin(`snapshot() at entry ${index}`, (begun) => this.#read(begun, context));
+        this.#snapshotting = { call, controller };
+        if (signal.aborted) return this.#cancelSnapshot();
+        await this.#calls.advance(call, () => isResumed && left > 0 && timers++ > 0);
+        if (!call.hasEnded) return undefined;
+        this.#snapshotting = undefined;
+        return this.#finish(call, "snapshot equivalence");
+      });
+      if (this.#snapshotting === undefined) signal.throwIfAborted();
+      if (content !== undefined) {
+        if (this.state !== state) this.#replicas.overlapped(index, content);
+        return content;
+      }
+      resume();
+      await sleep(this.#process.clock, this.#random.exponential(meanSuspensionMs));
+    }
+  }
+
+  async #read(call: Call, context: SnapshotContext): Promise<Buffer> {
+    const source = await this.#machine?.snapshot?.(context);
+    // If a stream fails before it is read, the loop below reports the error.
+    (source as Partial<Readable> | undefined)?.on?.("error", () => {});
+    await this.#calls.checkpoint(call);
+    // With a clock this fast, the pieces of the source are not merged.
+    let readings = 0;
+    const clock = { nowMs: () => 1_000 * readings++ };
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of chunksOf(source, clock, context.signal)) {
+      if (chunks.push(chunk) < suspensions) await this.#calls.checkpoint(call);
+    }
+    return Buffer.concat(chunks);
+  }
+
+  /** A cancelled snapshot may end with any error. */
+  async #cancelSnapshot(): Promise<undefined> {
+    if (this.#snapshotting === undefined) return;
+    const { call, controller } = this.#snapshotting;
+    this.#snapshotting = undefined;
+    await this.#call(call.name, () => controller.abort());
+    await this.#calls.advance(call);
+  }
+
+  async #restore(content: Buffer, { index, position }: RestoreContext): Promise<void> {
+    const before = this.state;
+    const name = `restore() at entry ${index}`;
+    const source = Readable.from(slowly(cut(content, this.#random)), { objectMode: false, highWaterMark: 1 });
+    this.#replicas.positions.set(position, index);
+    const context = { index, position, signal: this.#ending.signal };
+    await this.#change("restore", name, () => {
+      const check = (): void => {
+        if (!source.readableEnded)
+          this.#fail(
+            "no unexpected stop",
+            `${name} finishes before it has read the whole snapshot. Await the end of the stream`,
+          );
+      };
+      return Promise.resolve(this.#machine?.restore?.(source, context)).then(check);
+    });
+    this.#replicas.restored(this.#process.name, { index, content }, before, this.state);
+  }
+
+  async #dispose(): Promise<void> {
+    await this.#cancelSnapshot();
+    const machine = Object(this.#machine);
+    await this.#call("close()", () => {
+      this.#ending.abort();
+      const dispose: unknown = machine[Symbol.asyncDispose] ?? machine[Symbol.dispose] ?? machine.close;
+      return typeof dispose === "function" ? dispose.call(machine) : undefined;
+    });
+  }
+}
+
+function ignoreReported(error: unknown): void {
+  if (error !== reported) throw error;
+}
+
+/** Copies the content into a few chunks that end at random bytes. */
+function cut(content: Buffer, random: DeterministicRandom): readonly Buffer[] {
+  const ends = Array.from({ length: random.between(1, 6) }, () => random.below(content.length));
+  return [...ends.sort((one, other) => one - other), content.length]
+    .map((end, at) => Buffer.from(content.subarray(ends[at - 1] ?? 0, end)))
+    .filter(({ length }) => length > 0);
+}
+
+/** Yields asynchronously, because a stream merges the chunks that are available at once. */
+async function* slowly(chunks: readonly Buffer[]): AsyncGenerator<Buffer> {
+  yield* chunks;
+}

@@ -1,0 +1,150 @@
+import { createReadStream, createWriteStream, existsSync } from "node:fs";
+import { readFile, rename, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import { setTimeout } from "node:timers/promises";
+import { healthyProfile, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
+import { checkSafety, type MachineStart, type SafetyOptions } from "@quorate/sim/property";
+import type { CommandEntry, RestoreContext } from "quorate/raft";
+import { describe, expect, it } from "vitest";
+import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
+import { type Bug, type Latency, Ledger, latencies } from "./ledger.ts";
+import { counterModel, decoded, failureOf, type Increment, increments } from "./machines.ts";
+
+function ledger(bug?: Bug, latency: Latency = latencies.setTimeout): SafetyOptions<Increment, Ledger> {
+  return {
+    machine: async ({ disk }) => new Ledger(disk, latency, bug),
+    state: (machine) => machine.totals(),
+    commands: increments,
+    model: counterModel,
+  };
+}
+
+/** Every node applies some commands. Then n3 misses others, and needs a snapshot. */
+function lagging(crash: { readonly inMachine?: "apply" | "restore" } = {}): Schedule {
+  const operation = { kind: "command", client: 0, command: { by: 1 }, timeoutMs: 1_000 } as const;
+  const options = { snapshotEntries: 1, snapshotGrowthPercent: 0, compactionTailEntries: 0 };
+  return {
+    version: 1,
+    seed: 1,
+    nodes: 3,
+    layer: "raft",
+    profile: { ...healthyProfile, options },
+    durationMs: 2_500,
+    faults: [{ atMs: 800, fault: { kind: "crash", node: "n3", forMs: 1_200, ...crash } }],
+    operations: Array.from({ length: 30 }, (_, at) => ({ atMs: 500 + 60 * at, operation })),
+  };
+}
+
+const bugs: readonly (readonly [Bug, RegExp])[] = [
+  ["forgets", /gets \{ sum: \d+ \}, but the state at that entry was \{ sum: \d+, count: \d+ \}/],
+  ["liveView", /copies the state before it calls resume\(\)/],
+  ["lateCopy", /copies the state before it calls resume\(\)/],
+  ["merges", /restores the snapshot of entry \d+ over /],
+  ["positionApart", /was killed after disk\.set\("saved"\) in apply\(\) of entry .* one atomic write/],
+  ["notAwaited", /disk\.set\("saved"\) happens after apply\(\) of entry .* has finished/],
+];
+
+describe("checkSafety with default options", { tags: ["full"], timeout: 300_000 }, () => {
+  it.each(bugs)("finds and replays the bug %s", async (bug, message) => {
+    const error = await failureOf(checkSafety({ ...ledger(bug), maxAttempts: 10 }));
+    expect(error.violation.message).toMatch(message);
+    const schedule = readSchedule(writeSchedule(error.schedule));
+    expect((await simulate({ schedule, machine: ledger(bug) })).violations[0]).toEqual(error.violation);
+  });
+
+  it("shrinks a crash between two writes to one command and one fault", async () => {
+    expect(sizeOf((await failureOf(checkSafety(ledger("positionApart")))).schedule)).toBe(2);
+  });
+
+  it.each(Object.entries(latencies))("passes the correct twin on %s", async (_name, latency) => {
+    expect(await checkSafety(ledger(undefined, latency))).toMatchObject({ runs: 100 });
+  });
+
+  it("names a call that hangs", async () => {
+    const machine = () => ({ apply: () => new Promise(() => {}) });
+    await expect(checkSafety({ machine, state: () => 0, commands: increments })).rejects.toMatchObject({
+      code: "TIMED_OUT",
+      message: expect.stringMatching(/^On n\d, apply\(\) of entry \d+ .* has not finished after/),
+    });
+  });
+});
+
+describe("an asynchronous machine", () => {
+  it.each(bugs)("fails with the bug %s", async (bug, message) => {
+    const schedule = lagging(bug === "positionApart" ? { inMachine: "apply" } : {});
+    const { violations } = await simulate({ schedule, machine: ledger(bug) });
+    expect(violations[0]?.message).toMatch(message);
+  });
+
+  it.each(["apply", "restore"] as const)("survives a crash within %s", async (inMachine) => {
+    const { probes, violations } = await simulate({ schedule: lagging({ inMachine }), machine: ledger() });
+    expect(violations).toEqual([]);
+    expect(probes.get(`killed in a machine's ${inMachine}`)).toBe(1);
+    expect(probes.get("command applied during a machine's snapshot")).toBeGreaterThan(0);
+  });
+
+  it.each(Object.entries(latencies))("must await a write to a map after %s", async (name, latency) => {
+    const machine = {
+      machine: () => new Ledger(new Map(), latency, "notAwaited"),
+      state: (each: Ledger) => (name === "microtask" ? each.saved.totals : each.totals()),
+    };
+    const { violations } = await simulate({ schedule: lagging(), machine });
+    expect(violations[0]?.message).toMatch(/the state changes from \{\} to .* Await every write$/);
+  });
+
+  it("gets its snapshot in chunks that end at any byte", async () => {
+    const machine = () => ({
+      apply() {},
+      snapshot: () => JSON.stringify("one chunk"),
+      async restore(source: Readable) {
+        for await (const chunk of source) JSON.parse(chunk);
+      },
+    });
+    const { violations } = await simulate({ schedule: lagging(), machine: { machine, state: () => 0 } });
+    expect(violations[0]?.message).toMatch(/restore\(\) at entry \d+ throws: .*JSON/);
+  });
+
+  it("runs reproducibly on real files, which are closed and removed", async () => {
+    const open = new Set<string>();
+    const files = new Set<string>();
+    async function counter({ directory }: MachineStart) {
+      const file = join(directory, "counter");
+      const load = async (): Promise<[number, string?]> => JSON.parse(await readFile(file, "utf8"));
+      expect(open).not.toContain(file);
+      expect(existsSync(file)).toBe(files.has(file));
+      open.add(file);
+      files.add(file);
+      if (!existsSync(file)) await writeFile(file, "[0]");
+      return {
+        load,
+        lastApplied: async () => (await load())[1],
+        async apply(entry: CommandEntry) {
+          const [sum] = await Promise.race([
+            setTimeout(60_000, [Number.NaN] as const, { ref: false }),
+            load(),
+          ]);
+          await writeFile(file, JSON.stringify([sum + decoded<Increment>(entry).by, entry.position]));
+        },
+        snapshot: () => createReadStream(file),
+        async restore(source: Readable, { position }: RestoreContext) {
+          await pipeline(source, createWriteStream(`${file}.new`));
+          const [sum] = JSON.parse(await text(createReadStream(`${file}.new`)));
+          await writeFile(`${file}.new`, JSON.stringify([sum, position]));
+          await rename(`${file}.new`, file);
+        },
+        close: () => load().then(() => open.delete(file)),
+      };
+    }
+    const state = async ({ load }: Awaited<ReturnType<typeof counter>>) => (await load())[0];
+    const invariant = async (each: Parameters<typeof state>[0]) => (await state(each)) > 0;
+    const run = () => simulate({ schedule: lagging(), machine: { machine: counter, state, invariant } });
+    const [one, again] = [await run(), await run()];
+    expect(one.violations).toEqual([]);
+    expect(one.probes.get("snapshot installed")).toBeGreaterThan(0);
+    expect(again.traceHash).toBe(one.traceHash);
+    expect([open.size, files.size, [...files].filter(existsSync)]).toEqual([0, 6, []]);
+  });
+});
