@@ -139,6 +139,7 @@ describe("the basic commands", () => {
         warnings: [],
         release: expect.stringMatching(/^\d+\.\d+\.\d+/),
         supportedVersion: expect.any(Number),
+        machines: [],
       },
     ]);
   });

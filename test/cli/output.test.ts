@@ -98,6 +98,7 @@ const status: ClusterStatus = {
       supportedVersion: 2,
       endpoint: "ws://127.0.0.1:7101",
       notReadyReason: null,
+      machines: [],
       warnings: [],
     },
     {
@@ -112,6 +113,7 @@ const status: ClusterStatus = {
       supportedVersion: null,
       endpoint: "ws://127.0.0.1:7102",
       notReadyReason: "This node does not respond.",
+      machines: [],
       warnings: ["It does not answer."],
     },
   ],
@@ -144,6 +146,7 @@ describe("status", () => {
       "warnings",
       "release",
       "supportedVersion",
+      "machines",
     ];
     expect(Object.keys((statusAsJson(status) as ClusterStatus).nodes[0] ?? {})).toEqual(keys);
   });

@@ -2,11 +2,11 @@
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { type AppliedEntry, applyEntry, createStore } from "@quorate/kv/machine";
+import { type AppliedEntry, applyEntry, createStore, finish } from "@quorate/kv/machine";
 import { encodeBatch, encodeProposal, machineVersion, peekCommandKind } from "@quorate/protocol";
 import { simulate } from "@quorate/sim";
 import fc from "fast-check";
-import { hashMachineState, saveState } from "../../packages/node/src/hosting/plainState.ts";
+import { hashMachineState, saveState } from "../../packages/node/src/hosting/savedState.ts";
 import { saveStoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { ReferenceStore } from "../../packages/sim/src/workload/referenceStore.ts";
 import { longHistories } from "../kv/machine/harness/histories.ts";
@@ -37,7 +37,10 @@ export async function freezeVersion(): Promise<void> {
   for (const file of recordFiles) cpSync(join(frozenFolder, "../testdata", file), join(folder, file));
   const expected = {
     ...(await freezeApplication(folder)),
-    machine: { saved: hexOf([saveState(everyKind())]), hash: hashMachineState(everyKind()).hash },
+    machine: {
+      saved: hexOf(finish(saveState(everyKind()))),
+      hash: finish(hashMachineState(everyKind())).hash,
+    },
     limits: replicatedLimits(),
     grammar: linesOf(folder, "commands.txt").map((line) => grammarOf(bytesOf(line), machineVersion)),
   };

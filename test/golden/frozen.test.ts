@@ -3,13 +3,12 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { createStore, hashState, restoreContent } from "@quorate/kv/machine";
+import { createStore, finish, hashState, restoreContent } from "@quorate/kv/machine";
 import { commandSpecs, machineVersion, peekCommandKind } from "@quorate/protocol";
 import type { NodeId } from "@quorate/raft";
 import { readRequests, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
-import { hashMachineState, saveState } from "../../packages/node/src/hosting/plainState.ts";
-import { loadState } from "../../packages/node/src/hosting/savedState.ts";
+import { hashMachineState, loadState, saveState } from "../../packages/node/src/hosting/savedState.ts";
 import { restoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/frame.ts";
 import { within } from "../harness/real/waiting.ts";
@@ -109,9 +108,9 @@ describe.each(versions)("cluster version %i", (version) => {
   });
 
   frozen("loads, saves and hashes the state of a machine in the same way", () => {
-    const loaded = loadState([bytesOf(expected.machine.saved)]);
+    const loaded = finish(loadState([bytesOf(expected.machine.saved)]));
     expect(textOf(loaded)).toBe(textOf(everyKind()));
-    expect({ saved: hexOf([saveState(loaded)]), hash: hashMachineState(loaded).hash }).toEqual(
+    expect({ saved: hexOf(finish(saveState(loaded))), hash: finish(hashMachineState(loaded)).hash }).toEqual(
       expected.machine,
     );
   });

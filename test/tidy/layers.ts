@@ -73,7 +73,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "etcd/src": "wire services server",
   "kv/src": "machine server",
   "kv/src/machine": "mvcc access queue snapshot",
-  "kv/src/server": "access costs tasks watches handlers connections",
+  "kv/src/server": "access hosting costs tasks watches handlers connections",
   "node/src": "application autopilot hosting jobs restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",
   "raft/src": "core ports node",

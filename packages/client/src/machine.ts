@@ -122,7 +122,8 @@ export function machineClient<State, Command, Result, Queries>(
   ports: MachinePorts,
   definition: MachineDefinition<State, Command, Result, Queries>,
 ): ReplicatedMachine<Command, Result, Queries> {
-  const { name, version, maxResultBytes, queries } = resolveMachine(definition);
+  const { name, version, minVersion = version, maxResultBytes, queries } = resolveMachine(definition);
+  const versions = minVersion < version ? { version, minVersion } : { version };
   type Client = ReplicatedMachine<Command, Result, Queries>;
 
   function queryOf(query: string, argument: unknown): Query {
@@ -136,7 +137,7 @@ export function machineClient<State, Command, Result, Queries>(
       const options = checkOptions("machine.propose", given);
       const data = encodeMachineValue(command, "command");
       const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
-        ports.writer.execute({ kind: "machineCommand", name, version, maxResultBytes, data }, context),
+        ports.writer.execute({ kind: "machineCommand", name, ...versions, maxResultBytes, data }, context),
       );
       return decodeMachineValue(dataOf(name, result, "unknown", earlierUnanswered)) as Result;
     },

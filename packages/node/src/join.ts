@@ -117,7 +117,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
     denied: (caller, reason) => routes.audit?.refused(caller, reason),
     routes: (request) => routes.handle(request),
   });
-  const machines = await loadMachines(options.machines ?? [], logger, clock);
+  const machines = await loadMachines(options.machines ?? [], logger, clock, longPauseMs(node));
   const log = await retryAtStartup(
     { clock, logger, hold: holdProcess },
     {
@@ -211,6 +211,11 @@ function networkOf(
   return { ...sockets, ...processSupervision()?.wrap(sockets, nodeId, options.peers ?? {}) };
 }
 
+/** Returns the length of a pause that can cause an election. */
+function longPauseMs({ raft }: ResolvedJoin["node"]): number {
+  return Math.max(100, raft.electionTimeoutMinMs - raft.heartbeatMs);
+}
+
 function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logger: Logger): DelayMonitor {
   const isShared = !isDedicatedProcess();
   return new DelayMonitor(systemClock(), logger, {
@@ -218,7 +223,7 @@ function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logg
       eventLoop: isShared && isolation === "inline" && hasPeers,
       threadPool: isShared && dataDir !== undefined,
     },
-    thresholdMs: Math.max(100, node.raft.electionTimeoutMinMs - node.raft.heartbeatMs),
+    thresholdMs: longPauseMs(node),
   });
 }
 

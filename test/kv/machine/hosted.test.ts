@@ -9,6 +9,7 @@ import { MachineRunner } from "@quorate/node/internal";
 import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
+import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 
 const list = defineMachine({
@@ -255,6 +256,10 @@ describe("a saved state", () => {
     ["Uint8Array with properties", Object.assign(Uint8Array.of(1), { x: 1 })],
     ["instance of Map", new { Map: class extends Map {} }.Map()],
     ["instance of Set", Object.create(Set.prototype)],
+    ["hidden", Object.defineProperty(Array(300).fill(1), "x", { value: 1 })],
+    ["accessor", Object.defineProperty(Array(300).fill(1), 7, { get: () => 1 })],
+    ["Symbol(y)", Object.assign(Array(300).fill(1), { [Symbol("y")]: 1 })],
+    ["instance of ArrayBuffer", ((bytes) => [bytes, bytes.buffer])(Uint8Array.of(1))],
     ["Proxy", new Proxy({}, {})],
     ["function", () => {}],
   ])("is refused if it contains something that would change (%s)", (message, value) => {
@@ -291,8 +296,7 @@ describe("a query", () => {
   });
   type Query = (state: ReturnType<typeof initial>) => unknown;
   const ask = (query: Query): unknown => {
-    const runner = new MachineRunner({ name: "m", initial, apply: () => {}, queries: { query } });
-    return JSON.parse(Buffer.from(runner.query("query", new Uint8Array())).toString());
+    return new QueryGuard(initial()).run((state) => JSON.parse(JSON.stringify(query(state as never))), true);
   };
 
   it("reads collections", () => {

@@ -35,7 +35,7 @@ function replica(
     },
   } as unknown as Proposing;
   const checker = new CorruptionChecker({ node, logger: silentLogger, defer: (fn) => fn() });
-  host.onApplied = (entry) => checker.applied(entry, host.store);
+  host.onApplied = (entry) => checker.applied(entry, host);
   return { host, checker, proposed };
 }
 

@@ -152,6 +152,74 @@ describe("a machine that only some nodes have", () => {
     }));
 });
 
+describe("a machine that all nodes run", () => {
+  it("writes no image to the log until a member lacks the code", () =>
+    deployed([[v1], [v1], [v1]], [9], async (fleet) => {
+      const logged = () => fleet.node("n1").host.store.machines.get("counter")?.logged.position;
+      for (let count = 0; count < 14; count += 1) await fleet.propose(v1, large);
+      await fleet.settled();
+      expect(logged()).toBe(0);
+      for (const name of fleet.world.nodes) expect(fleet.storedCommands(name)).toBeLessThanOrEqual(5);
+      await fleet.deploy("n3");
+      await fleet.propose(v1);
+      await fleet.world.sleep(1_000);
+      expect(logged()).toBeGreaterThan(14 * large.length);
+    }));
+});
+
+describe("a rolling deployment", () => {
+  const release = (version: number, lowest: { minVersion?: number } = {}) =>
+    defineMachine({
+      name: "versions",
+      version,
+      ...lowest,
+      initial: (): number[] => [],
+      apply: (all, _: string, command) => all.push(command.version),
+      queries: { all: (all) => all },
+    });
+
+  it.each(["n1", "n2", "n3"])("with minVersion fails no request of any replica if %s leads", (leader) => {
+    const [old, next] = [release(1), release(2, { minVersion: 1 })];
+    return deployed([[old], [old], [old]], [], async (fleet) => {
+      await fleet.lead(leader);
+      const replicas = [old, old, old];
+      const counts: unknown[] = [];
+      let isOver = false;
+      const loads = replicas.map(async (_, at) => {
+        for (; !isOver; await fleet.world.sleep(120)) {
+          const count = counts.push(await fleet.propose(replicas[at]!));
+          expect((await fleet.client.machine(replicas[at]!).query("all")).length).toBeGreaterThanOrEqual(
+            count,
+          );
+        }
+      });
+      const used: (number | undefined)[] = [];
+      for (const [at, name] of fleet.world.nodes.entries()) {
+        await fleet.deploy(name, next);
+        replicas[at] = next;
+        const count = await fleet.client.machine(next).propose("");
+        counts.push(count);
+        used.push((await fleet.client.machine(next).query("all"))[count - 1]);
+      }
+      isOver = true;
+      await Promise.all(loads);
+      expect(used).toEqual([1, 2, 2]);
+      expect(await fleet.client.machine(next).query("all")).toHaveLength(new Set(counts).size);
+      expect(await fleet.warnings()).toEqual([]);
+    });
+  });
+
+  it.each([{}, { minVersion: 2 }])("with %j runs no command under version 1, and warns", (lowest) => {
+    const [old, next] = [release(1, { minVersion: 1 }), release(3, lowest)];
+    return deployed([[old], [old], [next]], [], async (fleet) => {
+      await expect(fleet.propose(next)).rejects.toMatchObject({ code: "UPGRADE_PENDING", outcome: "none" });
+      expect(await fleet.warnings()).toEqual([
+        expect.stringMatching(/^n3: .*"versions" fail until a majority/),
+      ]);
+    });
+  });
+});
+
 describe("a command of an older version", () => {
   const outdated = { code: "UNSUPPORTED_VERSION", outcome: "none", retryable: false };
 

@@ -83,6 +83,7 @@ export function statusAsJson(status: ClusterStatus): object {
       clusterId,
       warnings,
       ...versions,
+      machines: node.machines,
     };
   });
   return { clusterId, leader, term, revision, version, nodes };
@@ -101,6 +102,12 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     String(node.supportedVersion ?? "-"),
     node.endpoint,
   ]);
+  const machines = status.nodes.flatMap(({ id, machines }) =>
+    machines.map(({ name, version, imageBytes, commandBytes }) =>
+      [escapeControls(name), id, version, imageBytes, commandBytes].map(String),
+    ),
+  );
+  const machineHeadings = ["MACHINE", "NODE", "VERSION", "IMAGE BYTES", "COMMAND BYTES"];
   const warnings = status.nodes.flatMap(({ id, role, warnings, notReadyReason }) => {
     const reasons = notReadyReason === null || role === "unreachable" ? [] : [notReadyReason];
     return [...new Set([...reasons, ...warnings])].map((text) => `${id}: ${escapeControls(text)}`);
@@ -113,6 +120,7 @@ export function statusLines(status: ClusterStatus): readonly string[] {
       ["NODE", "ROLE", "READY", "TERM", "COMMIT", "APPLIED", "PID", "RELEASE", "SUPPORTS", "ENDPOINT"],
       rows,
     ),
+    ...(machines.length === 0 ? [] : ["", ...textTable(machineHeadings, machines)]),
     ...(warnings.length === 0 ? [] : ["", ...warnings]),
   ];
 }

@@ -51,6 +51,16 @@ export interface NodeReport {
   readonly notReadyReason: string | null;
   /** Problems that prevent the node from working normally. */
   readonly warnings: readonly string[];
+  /** The application-defined machines that the node stores. Empty if the caller lacks `monitor` access. */
+  readonly machines: readonly {
+    readonly name: string;
+    /** The highest version of any command. */
+    readonly version: number;
+    /** The size of the state when it was last saved. */
+    readonly imageBytes: number;
+    /** The size of the commands since then, including 256 bytes for each. */
+    readonly commandBytes: number;
+  }[];
 }
 
 export interface ClusterStatus {

@@ -7,7 +7,7 @@ export type MachineQueries<State> = Readonly<Record<string, (state: State, argum
 export interface CommandContext {
   /** The command's log index. Each command has a higher index than the previous one, but indexes may be skipped. */
   readonly index: number;
-  /** The `version` of the definition that proposed the command. */
+  /** The `version` of the definition that proposed the command, or a lower one that its `minVersion` allows. */
   readonly version: number;
 }
 
@@ -27,8 +27,10 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   readonly version?: number;
   /**
    * The lowest version of new commands that the nodes accept. It takes effect when a majority of the voters has that
-   * version. By default, a command is rejected once a command of a higher version has been accepted. Set a lower value
-   * to keep serving older clients during a deployment.
+   * version. By default, a command is rejected once a command of a higher version has been accepted.
+   *
+   * Set it to the previous version to deploy without failed writes. Older clients are then still served. Until a
+   * majority has `version`, this definition's commands run under the older version, whose `apply` must handle them.
    */
   readonly minVersion?: number;
   /**
@@ -46,7 +48,7 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
    * are not rolled back.
    */
   apply(state: State, command: Command, context: CommandContext): Result;
-  /** Queries run on one node and get a read-only view of the state. */
+  /** Queries run on one node and must not change the state. A query may be called twice for one request. */
   readonly queries?: Queries & MachineQueries<State>;
 }
 
@@ -70,7 +72,7 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    * Applies a command of at most 1.5 MiB and returns its result. The command is never applied twice, even if the client
    * retries.
    *
-   * Rejects with `UPGRADE_PENDING` unless a majority of the voters has this version of the machine, with
+   * Rejects with `UPGRADE_PENDING` unless a majority of the voters has this `version` or its `minVersion`, with
    * `UNSUPPORTED_VERSION` if this version is outdated (see `minVersion`), and with `STATE_MACHINE_FAILED` if `apply`
    * throws or returns an invalid result.
    */

@@ -167,6 +167,7 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     endpoint,
     notReadyReason: status.notReadyReason === "" ? null : status.notReadyReason,
     warnings: status.warnings,
+    machines: status.machines ?? [],
   };
 }
 
@@ -191,5 +192,6 @@ function unreachableReport(id: string, endpoint: string, problem: string): NodeR
     endpoint,
     notReadyReason: "This node does not respond.",
     warnings: [problem],
+    machines: [],
   };
 }

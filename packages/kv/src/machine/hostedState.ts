@@ -10,6 +10,18 @@ export interface LoggedCommand
   readonly sequence: number;
 }
 
+export interface StoredCommand extends LoggedCommand {
+  /** The machine's position after this command. */
+  readonly position: number;
+  /**
+   * The object that the session stores and the proposer receives. It is filled in and dropped when the command has run.
+   * Views and drafts of the store may share it, because its counted size is fixed and a command has only one result.
+   */
+  result: MachineResult | undefined;
+}
+
+type Steps<Result> = Generator<void, Result, void>;
+
 /** The application's code for one machine. */
 export interface MachineCode {
   readonly version: number;
@@ -18,7 +30,9 @@ export interface MachineCode {
    * Starts the machine from its saved state, which is the concatenation of the pieces in `saved`. If `saved` is empty,
    * starts from the initial state. Throws if the saved state is unreadable.
    */
-  start(saved: readonly Uint8Array[]): MachineInstance;
+  start(saved: readonly Uint8Array[]): Steps<MachineInstance>;
+  /** Reports that a running state differed from what its commands produce. */
+  reportChange(): void;
   /** Describes the trouble that the code has caused on this node. */
   warnings(): readonly string[];
 }
@@ -29,18 +43,30 @@ export interface QueryRefusal {
   readonly message: string;
 }
 
+export interface MachineDigest {
+  readonly results: number;
+  /** 0 if it was not computed. */
+  readonly state: number;
+}
+
+/** No command may be applied between the steps of `save` or `digest`. */
 export interface MachineInstance {
   /**
-   * Returns one result per command. If a command fails, its result describes the failure. Throws if a command ran out
-   * of stack, memory or time, because another node may complete that command. The instance is then unusable.
+   * Applies as many commands as fit in one step, at least one, and adds their results to the empty list `results`. If a
+   * command fails, its result describes the failure. Throws if a command ran out of stack, memory or time, because
+   * another node may complete that command. The instance is then unusable.
    */
-  apply(commands: readonly LoggedCommand[]): readonly MachineResult[];
+  apply(commands: readonly LoggedCommand[], results: MachineResult[]): void;
   /** Never throws. If the query fails, the result describes the failure. */
   query(name: string, argument: Uint8Array): MachineResult | QueryRefusal;
   /** Returns undefined and sets `saveFailure` if the state would not survive a snapshot unchanged. */
-  save(): Uint8Array | undefined;
-  /** Returns the digests for the corruption check with the given number. `state` is 0 if it was not computed. */
-  digest(check: number): { readonly results: number; readonly state: number };
+  save(): Steps<Uint8Array[] | undefined>;
+  /** Returns the digests for the corruption check with the given number. Check 0 always hashes the state. */
+  digest(check: number): Steps<MachineDigest>;
+  /** The number of queries that could have changed the state unnoticed. */
+  readonly unguardedQueries: number;
+  /** True if a query is known to have changed the state. The instance is then unusable. */
+  readonly isChanged: boolean;
   /** Why the state could not be saved when it was last examined. */
   readonly saveFailure: string | undefined;
 }
@@ -62,9 +88,7 @@ export interface HostedMachine {
   /** The position and size of the last image in the log. */
   logged: { readonly position: number; readonly bytes: number };
   base: Image;
-  commands: LoggedCommand[];
-  /** The running machine, which has applied all commands. Not replicated. */
-  instance?: MachineInstance | undefined;
+  commands: StoredCommand[];
   /** Why this node halted the machine although it has the code. Not replicated. */
   failure?: string | undefined;
   /** The image whose pieces are arriving through the log. Not replicated. */
@@ -74,21 +98,60 @@ export interface HostedMachine {
 /** The memory that a command needs in addition to its data. */
 const commandOverheadBytes = 256;
 
-export function weightOf({ data }: LoggedCommand): number {
+function weightOf({ data }: LoggedCommand): number {
   return commandOverheadBytes + data.length;
 }
 
-/**
- * Replaces the commands of a running machine with its saved state. Returns true if `base` is now up to date. If the
- * state cannot be saved, the commands stay, and reproduce the state exactly.
- */
-export function takeImage(machine: HostedMachine): boolean {
-  const saved = machine.commands.length > 0 ? machine.instance?.save() : undefined;
-  if (saved !== undefined) {
-    machine.base = { position: machine.position, pieces: [saved] };
-    machine.commands = [];
+export function emptyMachine(): HostedMachine {
+  return {
+    version: 1,
+    position: 0,
+    logged: { position: 0, bytes: 0 },
+    base: { position: 0, pieces: [] },
+    commands: [],
+  };
+}
+
+export function storeCommand(
+  machine: HostedMachine,
+  command: LoggedCommand,
+  result: MachineResult | undefined,
+): void {
+  const { version, maxResultBytes, data, index, session, sequence } = command;
+  const position = machine.position + weightOf(command);
+  machine.commands.push({ version, maxResultBytes, data, index, session, sequence, position, result });
+  machine.position = position;
+}
+
+/** Returns the number of stored commands that a state at `position` includes. */
+export function commandsUpTo({ commands }: HostedMachine, position: number): number {
+  let [low, high] = [0, commands.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((commands[middle] as StoredCommand).position <= position) low = middle + 1;
+    else high = middle;
   }
-  return machine.commands.length === 0;
+  return low;
+}
+
+/** Replaces the commands that the image includes. Returns false if the machine has an image that is as recent. */
+export function replaceBase(machine: HostedMachine, image: Image): boolean {
+  if (image.position <= machine.base.position) return false;
+  machine.commands = machine.commands.slice(commandsUpTo(machine, image.position));
+  machine.base = image;
+  return true;
+}
+
+/** Returns the size of each machine's image, and the weight of the commands after it. */
+export function machineSizes(
+  machines: ReadonlyMap<string, HostedMachine>,
+): { name: string; version: number; imageBytes: number; commandBytes: number }[] {
+  return [...machines].map(([name, { version, base, position }]) => ({
+    name,
+    version,
+    imageBytes: bytesIn(base),
+    commandBytes: position - base.position,
+  }));
 }
 
 /** Splits an image into pieces of at most `maxBytes`. */
@@ -101,14 +164,10 @@ export function bytesIn({ pieces }: Image): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 
-/**
- * Returns a point-in-time view of the machines. Running machines are serialized immediately, because application state
- * is not copy-on-write.
- */
+/** Returns a point-in-time view of the machines. It does not depend on how far their code has run. */
 export function machinesView(machines: ReadonlyMap<string, HostedMachine>): Map<string, HostedMachine> {
   const view = new Map<string, HostedMachine>();
   for (const [name, machine] of machines) {
-    takeImage(machine);
     const { version, position, logged, base, commands } = machine;
     view.set(name, { version, position, logged, base, commands: [...commands] });
   }

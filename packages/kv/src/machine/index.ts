@@ -14,17 +14,22 @@ export {
 export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";
 export { type Applied, applyEach, applyEntry, applyInSteps, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
-export { attachMachines, currentInstance, machineProblem } from "./hostedCommands.ts";
+export { isPendingResult, machineProblem, unknownResult } from "./hostedCommands.ts";
 export {
   bytesIn,
+  commandsUpTo,
+  emptyMachine,
   type HostedMachine,
   type Image,
   type LoggedCommand,
   type MachineCode,
+  type MachineDigest,
   type MachineInstance,
+  machineSizes,
   piecesOf,
   type QueryRefusal,
-  takeImage,
+  replaceBase,
+  type StoredCommand,
 } from "./hostedState.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
@@ -71,6 +76,7 @@ export {
   createStore,
   draftOf,
   type EndedGrant,
+  finish,
   grantOf,
   type LeaseState,
   type SessionState,

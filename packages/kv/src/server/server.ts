@@ -211,7 +211,8 @@ class Server implements ClientServer {
   }
 
   #followMachine(checker: CorruptionChecker): void {
-    const { host } = this.#ports;
+    const { host, node } = this.#ports;
+    host.runs.start(() => node.scheduler.queue("node"));
     const groups: SessionGroups[] = [this.#disconnections, this.witness].flatMap(
       (each) => each?.sessions ?? [],
     );
@@ -229,7 +230,7 @@ class Server implements ClientServer {
       this.#leaseTimers.applied();
       this.#keyExpirer.schedule();
       this.#sessionReleaser.applied();
-      checker.applied(entry, host.store);
+      checker.applied(entry, host);
     };
     host.onQueuesChanged = (applied) => this.#lines.applied(applied);
     host.onMachineChanged = (name) => this.#waits.machineChanged(name);
@@ -389,6 +390,7 @@ class Server implements ClientServer {
     this.#lines.leadershipLost();
     this.#watches.stop();
     this.#handler.stop();
+    this.#ports.host.runs.stop();
   }
 
   get #hasRequests(): boolean {

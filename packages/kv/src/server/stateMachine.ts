@@ -26,7 +26,6 @@ import {
   applyEach,
   applyInSteps,
   applyWithEffects,
-  attachMachines,
   bytesIn,
   createStore,
   draftOf,
@@ -34,17 +33,18 @@ import {
   restoreContent,
   type StoreState,
   type StoreThresholds,
-  takeImage,
   UnsupportedVersionError,
   viewOf,
   writeContent,
 } from "../machine/index.ts";
 import { isSlow } from "./costs/table.ts";
+import { MachineRuns } from "./hosting/machineRuns.ts";
 import { QueueMonitor } from "./queueMonitor.ts";
 
 export interface MachineHost {
   readonly store: StoreState;
   readonly queues: QueueMonitor;
+  readonly runs: MachineRuns;
   readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
   readonly features: Features;
   /**
@@ -75,8 +75,9 @@ export function createMachineHost(
   machines: ReadonlyMap<string, MachineCode> = new Map(),
   thresholds?: StoreThresholds,
 ): MachineHost {
-  const store = attachMachines(createStore(known, thresholds), machines);
+  const store = Object.assign(createStore(known, thresholds), { machineCode: machines });
   const features = machineFeatures(store);
+  const runs = new MachineRuns(store, features.check);
   let requiredVersion = 1;
   const drafts = new Drafts(store);
   const apply = (entry: Entry): CommandResult => {
@@ -90,6 +91,7 @@ export function createMachineHost(
   const host: MachineHost = {
     store,
     queues: new QueueMonitor(store),
+    runs,
     features,
     machine: {
       versions: {
@@ -100,16 +102,15 @@ export function createMachineHost(
       },
       validate: (data) => validateEntry(store, data),
       apply: (entry) => applyEach(entry, apply),
-      prepare: (entry) => (isSlow(store, entry) ? drafts.prepare(entry) : undefined),
+      prepare: (entry) => (isSlow(store, entry) ? drafts.prepare(entry) : runs.prepare(entry)),
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
       sizeBytes: () =>
         store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes + machineBytes(store),
       // The leader writes the machines' images to the log.
       burstBytes: () => machineBytes(store),
-      measure() {
-        for (const machine of store.machines.values()) takeImage(machine);
-      },
+      measure: () => runs.takeImages(),
       view() {
+        runs.takeImages();
         const view = viewOf(store);
         return { chunks: () => writeContent(view) };
       },
@@ -118,7 +119,8 @@ export function createMachineHost(
         return {
           add: (chunk) => withVersionCheck(() => add(chunk)),
           finish() {
-            Object.assign(store, attachMachines(finish(), machines));
+            Object.assign(store, finish(), { machineCode: machines });
+            runs.restored();
             features.check();
             if (store.version > 1) host.onVersionRaised();
             host.onRestored();
@@ -146,8 +148,11 @@ function announce(host: MachineHost, applied: Applied, entry: Entry): void {
   if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
   host.queues.applied(applied);
   if (applied.queues !== undefined) host.onQueuesChanged(applied);
+  const command = proposal?.command;
+  if (command?.kind === "machineCommand" || command?.kind === "machineImage")
+    host.runs.get(command.name)?.wake();
   if (applied.machine !== undefined) host.onMachineChanged(applied.machine);
-  if (proposal?.command.kind === "raiseVersion" && host.store.version > 1) host.onVersionRaised();
+  if (command?.kind === "raiseVersion" && host.store.version > 1) host.onVersionRaised();
   host.onApplied(entry);
 }
 

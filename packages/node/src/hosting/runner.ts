@@ -10,13 +10,20 @@ import {
   type ResolvedMachine,
   resolveMachine,
 } from "@quorate/client/internal";
-import type { LoggedCommand, MachineCode, MachineInstance, QueryRefusal } from "@quorate/kv/machine";
+import {
+  finish,
+  type LoggedCommand,
+  type MachineCode,
+  type MachineDigest,
+  type MachineInstance,
+  type QueryRefusal,
+} from "@quorate/kv/machine";
 import { type MachineResult, maxValueBytes } from "@quorate/protocol";
-import { maxFeatures } from "@quorate/raft";
-import { isExhaustion, messageOf, runWithin } from "./limitedRun.ts";
+import { maxFeatures, type Steps } from "@quorate/raft";
+import { isExhaustion, messageOf } from "./limitedRun.ts";
 import { importDefault } from "./machineModule.ts";
-import { hashMachineState, readOnly, saveState } from "./plainState.ts";
-import { loadState } from "./savedState.ts";
+import { changeRefusal, QueryGuard } from "./queryGuard.ts";
+import { hashMachineState, loadState, saveState } from "./savedState.ts";
 import { MachineSupervisor } from "./supervisor.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
@@ -29,28 +36,36 @@ export class MachineRunner {
   constructor(definition: AnyMachineDefinition, saved: readonly Uint8Array[] = []) {
     this.definition = resolveMachine(definition);
     // The initial state is copied, because `initial` may return the same object to several nodes.
-    this.state = loadState(saved.length > 0 ? saved : [saveState(this.definition.initial())]);
+    this.state = finish(loadState(saved.length > 0 ? saved : finish(saveState(this.definition.initial()))));
   }
 
   apply(command: Uint8Array, context: CommandContext, maxResultBytes: number): Uint8Array {
-    return encodeResult(
-      this.definition.apply(this.state, decodeMachineValue(command), context),
-      maxResultBytes,
-    );
-  }
-
-  query(name: string, argument: Uint8Array): Uint8Array {
-    const { queries } = this.definition;
-    if (!Object.hasOwn(queries, name)) throw new TypeError(`There is no query ${JSON.stringify(name)}.`);
-    return encodeResult(
-      queries[name]?.(readOnly(this.state), decodeMachineValue(argument) as never),
-      maxValueBytes,
-    );
+    return applyCommand(this, command, context, maxResultBytes);
   }
 
   save(): Uint8Array {
-    return saveState(this.state);
+    return Buffer.concat(finish(saveState(this.state)));
   }
+}
+
+type Loaded = Pick<MachineRunner, "definition" | "state">;
+
+function applyCommand(
+  { definition, state }: Loaded,
+  command: Uint8Array,
+  context: CommandContext,
+  maxResultBytes: number,
+): Uint8Array {
+  return encodeResult(definition.apply(state, decodeMachineValue(command), context), maxResultBytes);
+}
+
+function runQuery(
+  { definition: { queries }, state }: Loaded,
+  name: string,
+  argument: Uint8Array,
+): Uint8Array {
+  if (!Object.hasOwn(queries, name)) throw new TypeError(`There is no query ${JSON.stringify(name)}.`);
+  return encodeResult(queries[name]?.(state, decodeMachineValue(argument) as never), maxValueBytes);
 }
 
 function encodeResult(result: unknown, maxBytes: number): Uint8Array {
@@ -60,11 +75,15 @@ function encodeResult(result: unknown, maxBytes: number): Uint8Array {
   return encodeMachineValue(result, "result", maxBytes);
 }
 
-/** Imports and validates the `machines` option. Rejects with `INVALID_ARGUMENT`. */
+/**
+ * Imports and validates the `machines` option. Rejects with `INVALID_ARGUMENT`. A machine that blocks the node for
+ * `longPauseMs` causes a warning.
+ */
 export async function loadMachines(
   sources: readonly MachineSource[],
   logger: Logger,
   clock: Pick<Clock, "nowMs">,
+  longPauseMs: number = Number.POSITIVE_INFINITY,
 ): Promise<ReadonlyMap<string, MachineCode>> {
   if (!Array.isArray(sources)) throw invalidArgument("machines must be an array.");
   if (sources.length > maxFeatures)
@@ -76,15 +95,17 @@ export async function loadMachines(
       if (typeof source === "string" && !URL.canParse(source))
         throw new Error(`"${source}" is not a URL. Convert a path with pathToFileURL() from node:url.`);
       const definition = resolveMachine(isModule ? await importDefault(new URL(String(source))) : source);
-      const supervisor = new MachineSupervisor(definition, logger, clock);
-      const runner = supervisor.run(() => new MachineRunner(definition));
+      const supervisor = new MachineSupervisor(definition, logger, clock, longPauseMs);
+      const state = supervisor.run(() => definition.initial());
       const { name, version, minVersion } = definition;
-      const initial = [withResults(0, runner.save())];
+      const initial = withResults(0, finish(saveState(state)));
       if (machines.has(name)) throw new Error(`The name "${name}" is used twice.`);
       machines.set(name, {
         version,
         minVersion,
-        start: (saved) => new GuardedMachine(supervisor, saved.length > 0 ? saved : initial),
+        start: (saved) =>
+          supervisor.timeSteps("loading its state", start(supervisor, saved.length > 0 ? saved : initial)),
+        reportChange: () => supervisor.reportChange(),
         warnings: () => supervisor.warnings(),
       });
     } catch (cause) {
@@ -99,16 +120,23 @@ export async function loadMachines(
 /** An image starts with the digest of all results so far. */
 const resultsBytes = 4;
 
-function withResults(results: number, state: Uint8Array): Uint8Array {
-  const saved = Buffer.concat([Buffer.alloc(resultsBytes), state]);
-  saved.writeUInt32BE(results);
-  return saved;
+function withResults(results: number, state: readonly Uint8Array[]): Uint8Array[] {
+  const first = Buffer.concat([Buffer.alloc(resultsBytes), ...state.slice(0, 1)]);
+  first.writeUInt32BE(results);
+  return [first, ...state.slice(1)];
+}
+
+function* start(supervisor: MachineSupervisor, saved: readonly Uint8Array[]): Steps<MachineInstance> {
+  // No piece is empty, so these pieces contain the digest.
+  const first = Buffer.concat(saved.slice(0, resultsBytes));
+  const state = yield* loadState([first.subarray(resultsBytes), ...saved.slice(resultsBytes)]);
+  return new GuardedMachine(supervisor, state, first.readUInt32BE());
 }
 
 /** Starting a time limit is expensive, so commands that start within this time share one. */
 const sharedLimitMs = 5;
-/** The average number of values that one corruption check may hash. A larger state is hashed less often. */
-const valuesPerCheck = 200_000;
+/** The average number of lines that one corruption check may hash. A larger state is hashed less often. */
+const linesPerCheck = 50;
 
 /**
  * Turns exceptions into results. Otherwise one failing command would stop every node. Each node would also stop again
@@ -116,51 +144,49 @@ const valuesPerCheck = 200_000;
  */
 class GuardedMachine implements MachineInstance {
   saveFailure: string | undefined;
-  readonly #runner: MachineRunner;
+  unguardedQueries = 0;
+  isChanged = false;
+  readonly #loaded: Loaded;
   readonly #supervisor: MachineSupervisor;
   #results: number;
-  /** Undefined if a command has been applied since the state was hashed. */
+  /** Undefined if the state may have changed since it was hashed. */
   #hash: number | undefined;
   /** A power of two, so that nodes with different intervals still have checks in common. */
   #checksPerHash = 1;
 
-  constructor(supervisor: MachineSupervisor, saved: readonly Uint8Array[]) {
-    const bytes = Buffer.concat(saved);
-    this.#results = bytes.readUInt32BE();
-    this.#runner = new MachineRunner(supervisor.definition, [bytes.subarray(resultsBytes)]);
+  constructor(supervisor: MachineSupervisor, state: unknown, results: number) {
+    this.#results = results;
+    this.#loaded = { definition: supervisor.definition, state };
     this.#supervisor = supervisor;
   }
 
-  apply(commands: readonly LoggedCommand[]): readonly MachineResult[] {
-    const { name: machine, timeoutMs } = this.#runner.definition;
-    const results: MachineResult[] = [];
+  apply(commands: readonly LoggedCommand[], results: MachineResult[]): void {
+    const supervisor = this.#supervisor;
+    const { name: machine, timeoutMs } = supervisor.definition;
     const errors: { err: unknown; index: number }[] = [];
+    // The step is measured on the node's clock, so that a simulation does not depend on real time.
+    const stepEndMs = supervisor.clock.nowMs() + sharedLimitMs;
     const applySome = (): void => {
       const endMs = performance.now() + sharedLimitMs;
       do results.push(this.#applyOne(commands[results.length] as LoggedCommand, errors));
       while (results.length < commands.length && performance.now() < endMs);
     };
     try {
-      while (results.length < commands.length)
-        this.#supervisor.run(() => runWithin(timeoutMs + sharedLimitMs, applySome));
+      do supervisor.runLimited("applying a command", timeoutMs + sharedLimitMs, applySome);
+      while (results.length < commands.length && supervisor.clock.nowMs() < stepEndMs);
     } catch (cause) {
       const index = commands[results.length]?.index;
-      this.#supervisor.logger.error(
-        { err: cause, machine, index },
-        "A machine could not complete a command.",
-      );
+      supervisor.logger.error({ err: cause, machine, index }, "A machine could not complete a command.");
       throw new Error(`It could not complete the command at entry ${index}: ${messageOf(cause)}.`, { cause });
     }
-    for (const error of errors)
-      this.#supervisor.commandLogger.error({ ...error, machine }, "A machine failed to apply a command.");
-    return results;
+    for (const { err, index } of errors) supervisor.commandFailed(err, index);
   }
 
   #applyOne(command: LoggedCommand, errors: { err: unknown; index: number }[]): MachineResult {
     const { index, version, maxResultBytes: reservedBytes } = command;
     this.#hash = undefined;
     try {
-      const data = this.#runner.apply(command.data, { index, version }, reservedBytes);
+      const data = applyCommand(this.#loaded, command.data, { index, version }, reservedBytes);
       this.#results = extendChecksum(crc32("result", this.#results), data);
       return { kind: "machineResult", failed: false, data, reservedBytes };
     } catch (err) {
@@ -173,32 +199,49 @@ class GuardedMachine implements MachineInstance {
   }
 
   query(name: string, argument: Uint8Array): MachineResult | QueryRefusal {
+    const guard = new QueryGuard(this.#loaded.state);
+    const result = this.#query(guard, name, argument);
+    if (!guard.isLifted) return result;
+    this.unguardedQueries += 1;
+    this.#hash = undefined;
+    this.#supervisor.ranUnguarded(name);
+    if (!guard.findsChange()) return result;
+    this.isChanged = true;
+    this.#supervisor.reportChange(name);
+    return failure(new TypeError(changeRefusal), this.#loaded.definition.maxResultBytes);
+  }
+
+  #query(guard: QueryGuard, name: string, argument: Uint8Array): MachineResult | QueryRefusal {
+    const { definition } = this.#loaded;
+    const run = (state: unknown): Uint8Array => runQuery({ definition, state }, name, argument);
     try {
-      const data = this.#supervisor.query(name, () => this.#runner.query(name, argument));
+      const data = this.#supervisor.query(name, () => guard.run(run, this.#supervisor.trusts(name)));
       if ("kind" in data) return data;
       return { kind: "machineResult", failed: false, data, reservedBytes: data.length };
     } catch (error) {
-      return failure(error, this.#runner.definition.maxResultBytes);
+      return failure(error, definition.maxResultBytes);
     }
   }
 
-  save(): Uint8Array | undefined {
-    return this.#examine(() => withResults(this.#results, this.#runner.save()));
+  *save(): Steps<Uint8Array[] | undefined> {
+    const saved = yield* this.#examine(saveState(this.#loaded.state));
+    return saved && withResults(this.#results, saved);
   }
 
-  digest(check: number): { readonly results: number; readonly state: number } {
-    if (this.#hash === undefined && check % this.#checksPerHash === 0) {
-      const { hash = 0, values = 0 } = this.#examine(() => hashMachineState(this.#runner.state)) ?? {};
-      this.#hash = hash;
-      this.#checksPerHash = 2 ** Math.ceil(Math.log2(Math.max(1, values / valuesPerCheck)));
-    }
-    return { results: this.#results, state: this.#hash ?? 0 };
+  *digest(check: number): Steps<MachineDigest> {
+    const { unguardedQueries } = this;
+    if (this.#hash !== undefined || check % this.#checksPerHash !== 0)
+      return { results: this.#results, state: this.#hash ?? 0 };
+    const { hash = 0, lines = 0 } = (yield* this.#examine(hashMachineState(this.#loaded.state))) ?? {};
+    if (unguardedQueries === this.unguardedQueries) this.#hash = hash;
+    this.#checksPerHash = 2 ** Math.ceil(Math.log2(Math.max(1, lines / linesPerCheck)));
+    return { results: this.#results, state: hash };
   }
 
-  #examine<T>(read: () => T): T | undefined {
-    const machine = this.#runner.definition.name;
+  *#examine<T>(steps: Steps<T>): Steps<T | undefined> {
+    const machine = this.#loaded.definition.name;
     try {
-      const value = read();
+      const value = yield* this.#supervisor.timeSteps("saving or hashing its state", steps);
       this.saveFailure = undefined;
       return value;
     } catch (err) {

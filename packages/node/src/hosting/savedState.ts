@@ -1,122 +1,244 @@
 /**
- * The saved form of a machine's state: the length of a table (4 bytes), the table as JSON, and all buffers.
+ * The saved form of a machine's state: a sequence of cells, written as lines that are JSON arrays. Each line is one
+ * step of saving or loading, and may end within an object.
  *
- * The table has one row for each object, and the first row is the state itself. It is flat, so any depth and any cycle
- * can be loaded. V8's serializer is not an option, because an earlier Node.js cannot read what a later one writes.
+ * The first cell that mentions an object creates it empty, and gives it the next number. The state is object 0. The
+ * contents of all objects follow in the order of their numbers. The form is flat, so any depth and any cycle can be
+ * loaded. V8's serializer is not an option, because an earlier Node.js cannot read what a later one writes.
  */
 import { types } from "node:util";
+import { extendChecksum } from "@quorate/base";
+import type { Steps } from "@quorate/raft";
+import { plainClassOf, plainProperty, refuse, remainingKeys, typedArrays } from "./plainState.ts";
 
-/** A reference is `[row]`. A value that JSON lacks is `["undefined"]`, `["number", text]` or `["bigint", text]`. */
-type Cell = string | number | boolean | null | readonly [number] | readonly [type: string, text?: string];
-/** See `rowOf`. */
-type Row = [kind: string, ...Cell[]];
+/**
+ * A reference is `[number]`. A new object is `[class, ...arguments]`. A value that JSON lacks is `["undefined"]`,
+ * `["number", text]` or `["bigint", text]`. The content of a buffer is a series of Base64 strings.
+ */
+type Cell = string | number | boolean | null | readonly Cell[];
 
-/** The typed arrays that every supported version of Node.js has. */
-export const typedArrays: Record<
-  string,
-  new (
-    buffer: ArrayBuffer,
-    offset: number,
-    length: number,
-  ) => object
-> = {
-  ...{ Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array },
-  ...{ Uint8Array, Uint8ClampedArray, Uint16Array, Uint32Array, BigUint64Array },
-};
+/** Ends the content of an object. */
+const end: Cell = [];
+/** The rest of an array's content consists of keys and values, because it has holes or other properties. */
+const keyed: Cell = ["keyed"];
 
-const lengthBytes = 4;
+const cellsPerLine = 4_096;
+/** A string counts as one more cell for each this many characters. */
+const charsPerCell = 64;
+const bufferCellBytes = 49_152;
+/** Lines are joined to pieces of about this size. */
+const pieceBytes = 262_144;
+const newline = 0x0a;
 
-/** `rows` numbers every object of the state, in order. The buffers of its typed arrays are added to it. */
-export function encodeObjects(rows: Map<object, number>): Uint8Array {
-  const cellOf = (value: unknown): Cell => {
-    if (typeof value !== "object" || value === null) return primitiveCell(value);
-    if (!rows.has(value)) rows.set(value, rows.size);
-    return [rows.get(value) as number];
-  };
-  const table: unknown[] = [];
-  const buffers: Uint8Array[] = [];
-  for (const object of rows.keys()) {
-    const row = rowOf(object);
-    table.push(row.map(cellOf));
-    if (row[0] === "buffer") buffers.push(new Uint8Array(object as ArrayBuffer));
+/** Throws if the state is not plain data. The state must not change between the steps. */
+export function* saveState(state: unknown): Steps<Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  let text = "";
+  yield* new Encoder("whole").encode(state, (line) => {
+    text += `${line}\n`;
+    if (text.length < pieceBytes) return;
+    pieces.push(Buffer.from(text));
+    text = "";
+  });
+  return text === "" ? pieces : [...pieces, Buffer.from(text)];
+}
+
+/** Like `saveState`, but returns a hash that is never 0, and the number of lines hashed. */
+export function* hashMachineState(state: unknown): Steps<{ readonly hash: number; readonly lines: number }> {
+  let [hash, lines] = [0, 0];
+  yield* new Encoder("visible").encode(state, (line) => {
+    hash = extendChecksum(hash, line);
+    lines += 1;
+  });
+  return { hash: hash || 1, lines };
+}
+
+class Encoder {
+  /** A hash omits the parts of a buffer that no typed array shows, because they may differ between nodes. */
+  readonly #buffers: "whole" | "visible";
+  readonly #numbers = new Map<object, number>();
+  readonly #classes: string[] = [];
+  #cells: Cell[] = [];
+  #weight = 0;
+
+  constructor(buffers: "whole" | "visible") {
+    this.#buffers = buffers;
   }
-  const json = Buffer.from(JSON.stringify(table));
-  const saved = Buffer.concat([Buffer.alloc(lengthBytes), json, ...buffers]);
-  saved.writeUInt32BE(json.length);
-  return saved;
+
+  *encode(state: unknown, write: (line: string) => void): Steps {
+    if (typeof state !== "object" || state === null)
+      throw new TypeError("The state must be an object, because apply() changes it in place.");
+    this.#add(state);
+    const flush = (): void => {
+      write(JSON.stringify(this.#cells));
+      this.#cells = [];
+      this.#weight = 0;
+    };
+    for (const [object, number] of this.#numbers) {
+      for (const _ of this.#addContent(object, this.#classes[number])) yield flush();
+      if (this.#push(end)) yield flush();
+    }
+    flush();
+  }
+
+  /** Yields whenever the line is full. */
+  #addContent(object: object, name: string | undefined): Iterable<void> {
+    if (name === "Object") return this.#addProperties(object, Reflect.ownKeys(object));
+    if (name === "Array") return this.#addElements(object as unknown[]);
+    if (name === "Map") return this.#addEntries(object as Map<unknown, unknown>);
+    if (name === "Set") return this.#addEach(object as Set<unknown>);
+    if (name === "ArrayBuffer") return this.#addEach(base64Of(new Uint8Array(object as ArrayBuffer)));
+    return this.#buffers === "visible" && types.isTypedArray(object) ? this.#addEach(base64Of(object)) : [];
+  }
+
+  *#addProperties(object: object, keys: Iterable<string | symbol>): Steps {
+    for (const key of keys) if (this.#addPair(key, plainProperty(object, key))) yield;
+  }
+
+  *#addElements(array: readonly unknown[]): Steps {
+    let at = 0;
+    for (; Object.hasOwn(array, at); at += 1) if (this.#add(plainProperty(array, at))) yield;
+    let isKeyed = false;
+    for (const key of remainingKeys(array, at)) {
+      const value = plainProperty(array, key);
+      if (key === "length" && value === at) continue;
+      if (!isKeyed) this.#push(keyed);
+      isKeyed = true;
+      if (this.#addPair(key, value)) yield;
+    }
+  }
+
+  *#addEntries(map: ReadonlyMap<unknown, unknown>): Steps {
+    for (const [key, value] of map) if (this.#addPair(key, value)) yield;
+  }
+
+  *#addEach(values: Iterable<unknown>): Steps {
+    for (const value of values) if (this.#add(value)) yield;
+  }
+
+  /** A line never ends between a key and its value. */
+  #addPair(key: unknown, value: unknown): boolean {
+    this.#add(key);
+    return this.#add(value);
+  }
+
+  #add(value: unknown): boolean {
+    return this.#push(
+      typeof value === "object" && value !== null ? this.#objectCell(value) : primitiveCell(value),
+    );
+  }
+
+  /** Returns true if the line is full. */
+  #push(cell: Cell): boolean {
+    this.#cells.push(cell);
+    this.#weight += typeof cell === "string" ? 1 + cell.length / charsPerCell : 1;
+    return this.#weight >= cellsPerLine;
+  }
+
+  #objectCell(object: object, knownClass?: string): Cell {
+    const number = this.#numbers.get(object);
+    // A bare buffer is refused even if a typed array has already brought it in.
+    if (number !== undefined && (knownClass !== undefined || this.#classes[number] !== "ArrayBuffer"))
+      return [number];
+    const name = knownClass ?? plainClassOf(object);
+    const cell: Cell[] = [name];
+    if (name === "Date") cell.push(primitiveCell((object as Date).getTime()));
+    else if (name === "ArrayBuffer") cell.push((object as ArrayBuffer).byteLength);
+    else if (this.#buffers === "whole" && types.isTypedArray(object))
+      cell.push(this.#objectCell(object.buffer, "ArrayBuffer"), object.byteOffset, object.length);
+    this.#numbers.set(object, this.#classes.push(name) - 1);
+    return cell;
+  }
 }
 
 function primitiveCell(value: unknown): Cell {
+  if (typeof value === "string") return value;
+  if (typeof value === "function" || typeof value === "symbol") refuse(`a ${typeof value}`);
   if (value === undefined) return ["undefined"];
   if (typeof value === "bigint") return ["bigint", String(value)];
   if (Object.is(value, -0)) return ["number", "-0"];
   return typeof value === "number" && !Number.isFinite(value) ? ["number", String(value)] : (value as Cell);
 }
 
-function rowOf(object: object): unknown[] {
-  if (Array.isArray(object)) {
-    const keys = Object.keys(object);
-    const isDense = keys.length === object.length && (keys.at(-1) ?? "-1") === String(object.length - 1);
-    return isDense
-      ? ["[", ...object]
-      : withPairs(["sparse", "length", object.length], Object.entries(object));
+function* base64Of({ buffer, byteOffset, byteLength }: ArrayBufferView): Iterable<string> {
+  const bytes = Buffer.from(buffer, byteOffset, byteLength);
+  for (let at = 0; at < byteLength; at += bufferCellBytes)
+    yield bytes.toString("base64", at, at + bufferCellBytes);
+}
+
+/** A piece may end at any byte. */
+export function* loadState(pieces: readonly Uint8Array[]): Steps<unknown> {
+  const decoder = new Decoder();
+  let line: Uint8Array[] = [];
+  for (let piece of pieces) {
+    for (let at = piece.indexOf(newline); at >= 0; at = piece.indexOf(newline)) {
+      yield decoder.add(JSON.parse(Buffer.concat([...line, piece.subarray(0, at)]).toString()));
+      [line, piece] = [[], piece.subarray(at + 1)];
+    }
+    line.push(piece);
   }
-  if (types.isMap(object)) return withPairs(["map"], object as Map<unknown, unknown>);
-  if (types.isSet(object)) return ["set", ...(object as Set<unknown>)];
-  if (types.isDate(object)) return ["date", object.getTime()];
-  if (types.isArrayBuffer(object)) return ["buffer", object.byteLength];
-  if (types.isTypedArray(object))
-    return [object[Symbol.toStringTag], object.buffer, object.byteOffset, object.length];
-  return withPairs(["{"], Object.entries(object));
+  return decoder.finish();
 }
 
-function withPairs(row: unknown[], pairs: Iterable<readonly [unknown, unknown]>): unknown[] {
-  for (const [key, value] of pairs) row.push(key, value);
-  return row;
-}
+class Decoder {
+  readonly #objects: object[] = [];
+  readonly #classes: string[] = [];
+  #state: unknown;
+  /** The number of the object whose content is being read. */
+  #current = 0;
+  #bufferOffset = 0;
 
-export function loadState(pieces: readonly Uint8Array[]): unknown {
-  const saved = Buffer.concat(pieces);
-  const table: Row[] = JSON.parse(saved.toString("utf8", lengthBytes, lengthBytes + saved.readUInt32BE()));
-  const objects = new Array<object>(table.length);
-  const read = (cell: Cell | undefined): never => {
+  add(cells: readonly Cell[]): void {
+    for (let at = 0; at < cells.length; at += 1) {
+      const cell = cells[at];
+      const name = this.#classes[this.#current];
+      const object = this.#objects[this.#current] as unknown[] &
+        Set<unknown> &
+        Map<unknown, unknown> &
+        ArrayBuffer;
+      if (this.#state === undefined) this.#state = this.#read(cell);
+      else if (Array.isArray(cell) && cell.length === 0) {
+        this.#current += 1;
+        this.#bufferOffset = 0;
+      } else if (name === "Object") setProperty(object, this.#read(cell), this.#read(cells[++at]));
+      else if (name === "Map") object.set(this.#read(cell), this.#read(cells[++at]));
+      else if (name === "Set") object.add(this.#read(cell));
+      else if (name === "ArrayBuffer")
+        this.#bufferOffset += Buffer.from(object, this.#bufferOffset).write(cell as string, "base64");
+      else if (Array.isArray(cell) && cell[0] === "keyed") this.#classes[this.#current] = "Object";
+      else object.push(this.#read(cell));
+    }
+  }
+
+  finish(): unknown {
+    if (this.#state === undefined || this.#current !== this.#objects.length)
+      throw new Error("The saved state is incomplete.");
+    return this.#state;
+  }
+
+  #read(cell: Cell | undefined): never {
     if (typeof cell !== "object" || cell === null) return cell as never;
-    const [type, text = ""] = cell;
-    if (typeof type === "number") return objects[type] as never;
-    return (type === "undefined" ? undefined : type === "bigint" ? BigInt(text) : Number(text)) as never;
-  };
-  // The rows of buffers come last, and a typed array needs its buffer.
-  for (let at = table.length - 1, end = saved.length; at >= 0; at -= 1) {
-    const row = table[at] as Row;
-    if (row[0] === "buffer") {
-      objects[at] = new Uint8Array(saved.subarray(end - read(row[1]), end)).buffer;
-      end -= read(row[1]);
-    } else objects[at] = create(row, read);
+    const type = cell[0] as string | number;
+    if (typeof type === "number") return this.#objects[type] as never;
+    if (type === "undefined") return undefined as never;
+    if (type === "bigint") return BigInt(cell[1] as string) as never;
+    if (type === "number") return Number(cell[1]) as never;
+    const object = this.#create(type, cell);
+    this.#objects.push(object);
+    this.#classes.push(type);
+    return object as never;
   }
-  for (const [at, row] of table.entries()) fill(objects[at] as never, row, read);
-  return objects[0];
-}
 
-type Read = (cell: Cell | undefined) => never;
-
-function create([kind, first, second, third]: Row, read: Read): object {
-  if (kind === "{") return {};
-  if (kind === "[" || kind === "sparse") return [];
-  if (kind === "map") return new Map();
-  if (kind === "set") return new Set();
-  if (kind === "date") return new Date(read(first));
-  const type = typedArrays[kind];
-  if (type === undefined) throw new Error(`The saved state has an object of the unknown kind ${kind}.`);
-  return new type(read(first), read(second), read(third));
-}
-
-function fill(object: unknown[] & Set<unknown> & Map<unknown, unknown>, row: Row, read: Read): void {
-  const [kind] = row;
-  for (let at = 1; at < row.length; at += 1) {
-    if (kind === "[") object.push(read(row[at]));
-    else if (kind === "set") object.add(read(row[at]));
-    else if (kind === "map") object.set(read(row[at]), read(row[++at]));
-    else if (kind === "{" || kind === "sparse") setProperty(object, read(row[at]), read(row[++at]));
+  #create(name: string, cell: readonly Cell[]): object {
+    if (name === "Object") return {};
+    if (name === "Array") return [];
+    if (name === "Map") return new Map();
+    if (name === "Set") return new Set();
+    if (name === "Date") return new Date(this.#read(cell[1]));
+    if (name === "ArrayBuffer") return new ArrayBuffer(this.#read(cell[1]));
+    const type = typedArrays[name];
+    if (type === undefined) throw new Error(`The saved state has an object of the unknown class ${name}.`);
+    return new type(this.#read(cell[1]), this.#read(cell[2]), this.#read(cell[3]));
   }
 }
 

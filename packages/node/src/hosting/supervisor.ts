@@ -3,6 +3,7 @@
 import { type Clock, type Logger, limitLogger } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
 import type { QueryRefusal } from "@quorate/kv/machine";
+import type { Steps } from "@quorate/raft";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 
@@ -11,29 +12,41 @@ const reducedLimitMs = 20;
 /** How much longer a restriction lasts than the time that was lost. */
 const backoffFactor = 20;
 const maxMessageLength = 200;
+/** As long as the warning about repeated elections, which a pause may explain. */
+const pauseWarningMs = 300_000;
 
 export class MachineSupervisor {
   readonly definition: ResolvedMachine;
   readonly logger: Logger;
   /** For failures that a client can repeat with each command. */
-  readonly commandLogger: Logger;
-  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #commandLogger: Logger;
+  readonly clock: Pick<Clock, "nowMs">;
   /** The query that last used up the full time limit, and the time until which the reduced limit applies. */
   #reduced: { readonly query: string; readonly untilMs: number } | undefined;
   /** By query name. */
   readonly #refusedUntilMs = new Map<string, number>();
+  readonly #longPauseMs: number;
+  #pause: { readonly warning: string; readonly untilMs: number } | undefined;
+  readonly #unguardedQueries = new Set<string>();
+  /** The queries that were seen to change the state. */
+  readonly #changingQueries = new Set<string>();
+  #changeWarning: string | undefined;
   #strayErrors = 0;
   #strayWarning: string | undefined;
 
-  constructor(definition: ResolvedMachine, logger: Logger, clock: Pick<Clock, "nowMs">) {
+  constructor(definition: ResolvedMachine, logger: Logger, clock: Pick<Clock, "nowMs">, longPauseMs: number) {
+    this.#longPauseMs = longPauseMs;
     this.definition = definition;
     this.logger = logger;
-    this.commandLogger = limitLogger(logger, clock);
-    this.#clock = clock;
+    this.#commandLogger = limitLogger(logger, clock);
+    this.clock = clock;
   }
 
   warnings(): readonly string[] {
-    return [this.#strayWarning, this.#queryWarning()].filter((each) => each !== undefined);
+    const pause = this.clock.nowMs() < (this.#pause?.untilMs ?? 0) ? this.#pause?.warning : undefined;
+    return [this.#strayWarning, this.#changeWarning, this.#queryWarning() ?? pause].filter(
+      (each) => each !== undefined,
+    );
   }
 
   /** Calls the machine's code. */
@@ -41,18 +54,79 @@ export class MachineSupervisor {
     return withStrayErrors((error) => this.#reportStray(error), fn);
   }
 
+  runLimited<T>(activity: string, timeoutMs: number, fn: () => T): T {
+    return this.#time(activity, () => this.run(() => runWithin(timeoutMs, fn)));
+  }
+
+  *timeSteps<T>(activity: string, steps: Steps<T>): Steps<T> {
+    for (;;) {
+      const step = this.#time(activity, () => steps.next());
+      if (step.done) return step.value;
+      yield;
+    }
+  }
+
+  #time<T>(activity: string, fn: () => T): T {
+    const startMs = this.clock.nowMs();
+    try {
+      return fn();
+    } finally {
+      const pauseMs = Math.round(this.clock.nowMs() - startMs);
+      if (pauseMs >= this.#longPauseMs) this.#reportPause(activity, pauseMs);
+    }
+  }
+
+  #reportPause(activity: string, pauseMs: number): void {
+    const machine = this.definition.name;
+    const warning =
+      `The machine "${machine}" blocked this node for ${pauseMs} ms while ${activity}, which can cause elections. ` +
+      "Do less in each command and query, and keep large collections in a Map or an array.";
+    this.#pause = { warning, untilMs: this.clock.nowMs() + pauseWarningMs };
+    this.#commandLogger.warn({ machine, activity, pauseMs }, "A machine blocked this node.");
+  }
+
+  commandFailed(err: unknown, index: number): void {
+    this.#commandLogger.error(
+      { err, index, machine: this.definition.name },
+      "A machine failed to apply a command.",
+    );
+  }
+
+  /** Returns false for a query that has changed the state, because each change makes the node rebuild the state. */
+  trusts(query: string): boolean {
+    return !this.#changingQueries.has(query);
+  }
+
+  ranUnguarded(query: string): void {
+    this.#unguardedQueries.add(query);
+  }
+
+  /** Reports that the state differs from what its commands produce. `query` is the cause, if that is known. */
+  reportChange(query?: string): void {
+    const machine = this.definition.name;
+    if (query !== undefined) this.#changingQueries.add(query);
+    const cause =
+      query === undefined
+        ? `Either apply() is not deterministic, or a query (${[...this.#unguardedQueries].join(", ")})`
+        : `The query "${query}"`;
+    this.#changeWarning =
+      `${cause} changed the state of the machine "${machine}". ` +
+      "This node has rebuilt the state from its commands. Correct the code and restart the node.";
+    this.logger.error({ machine, query }, this.#changeWarning);
+  }
+
   /** Runs a query, unless queries that ran out of time have had their share of the node's time. */
   query(query: string, fn: () => Uint8Array): Uint8Array | QueryRefusal {
     const { name: machine, timeoutMs } = this.definition;
     const warning = this.#queryWarning();
     const refusal = warning === undefined ? undefined : ({ kind: "refused", message: warning } as const);
-    if (refusal !== undefined && this.#clock.nowMs() < (this.#refusedUntilMs.get(query) ?? 0)) return refusal;
+    if (refusal !== undefined && this.clock.nowMs() < (this.#refusedUntilMs.get(query) ?? 0)) return refusal;
     const shortMs = Math.min(timeoutMs, reducedLimitMs);
     try {
-      return this.run(() => runWithin(refusal === undefined ? timeoutMs : shortMs, fn));
+      return this.runLimited(`running the query "${query}"`, refusal === undefined ? timeoutMs : shortMs, fn);
     } catch (err) {
       if (!isTimeout(err)) throw err;
-      const nowMs = this.#clock.nowMs();
+      const nowMs = this.clock.nowMs();
       // All queries that run out of time divide one share between them.
       const sharers = this.#refusedUntilMs.set(query, nowMs).size;
       this.#refusedUntilMs.set(query, nowMs + shortMs * backoffFactor * sharers);
@@ -64,7 +138,7 @@ export class MachineSupervisor {
   }
 
   #queryWarning(): string | undefined {
-    if (this.#reduced === undefined || this.#clock.nowMs() >= this.#reduced.untilMs) return undefined;
+    if (this.#reduced === undefined || this.clock.nowMs() >= this.#reduced.untilMs) return undefined;
     const { name, timeoutMs } = this.definition;
     return (
       `The query "${this.#reduced.query}" of the machine "${name}" blocked this node for ${timeoutMs} ms. ` +

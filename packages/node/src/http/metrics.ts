@@ -11,7 +11,7 @@ import {
   type Sample,
 } from "@quorate/client/internal";
 import type { ClientServer, MachineHost } from "@quorate/kv";
-import { createKeyMap, getLease, revision } from "@quorate/kv/machine";
+import { createKeyMap, getLease, machineSizes, revision } from "@quorate/kv/machine";
 import {
   type ByteString,
   type CommandResult,
@@ -195,6 +195,9 @@ export class NodeMetrics {
 
   #store(): readonly Metric[] {
     const { host, server } = this.#sources;
+    const machines = machineSizes(host.store.machines);
+    const eachMachine = (field: "imageBytes" | "commandBytes"): readonly Sample[] =>
+      machines.map((machine) => ({ labels: { name: machine.name }, value: machine[field] }));
     return [
       {
         name: "build_info",
@@ -211,6 +214,18 @@ export class NodeMetrics {
       gauge("store_revision", "Store revision on this node", revision(host.store)),
       gauge("store_keys", "Keys in the store", host.store.pairs.size),
       gauge("store_sessions", "Sessions in the store", host.store.sessions.size),
+      {
+        name: "machine_image_bytes",
+        kind: "gauge",
+        help: "Size of a machine's state when it was last saved",
+        samples: eachMachine("imageBytes"),
+      },
+      {
+        name: "machine_command_bytes",
+        kind: "gauge",
+        help: "Size of a machine's commands since its state was saved",
+        samples: eachMachine("commandBytes"),
+      },
       counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
       gauge("server_connections", "Open client connections", server.connections),
       gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),

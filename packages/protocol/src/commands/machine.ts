@@ -23,8 +23,8 @@ export const machineCommands = {
       maxResultBytes: integer(1, maxValueBytes),
       data,
       /**
-       * The command is rejected if its version is lower. Only the leader sets this field. Default: the highest version
-       * of the machine's earlier commands.
+       * In a request, the leader may lower `version` to this value. The leader then replaces the field. In the log,
+       * the command is rejected if its version is lower. Default there: the highest version of the earlier commands.
        */
       minVersion: optional(positive),
     },

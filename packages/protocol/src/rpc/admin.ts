@@ -90,6 +90,14 @@ const jobState = oneOf(["none", "running", "draining", "closed"]);
 /** The state of the jobs of the application that embeds a node. After `closed`, the node is about to stop. */
 export type JobState = ValueOf<typeof jobState>;
 
+const maxReportedMachines = 64;
+const reportedMachine = struct({
+  name: idField,
+  version: nonNegative,
+  imageBytes: nonNegative,
+  commandBytes: nonNegative,
+});
+
 export const reportedStatus = struct({
   id: idField,
   pid: nonNegative,
@@ -117,6 +125,8 @@ export const reportedStatus = struct({
   version: positive,
   /** Absent until the application starts a job or closes. */
   jobs: optional(jobState),
+  /** Absent if there are no application-defined machines, or if the caller lacks `monitor` access. */
+  machines: optional(truncatedList(reportedMachine, maxReportedMachines)),
 });
 
 /** A node's local view of itself and the cluster. */

@@ -271,7 +271,7 @@ const maxLostLeaders = 4;
 const electionWindowMs = 300_000;
 const electionsAlarm =
   `Elections keep repeating: this node has lost ${maxLostLeaders} leaders within five minutes. If they did not crash, ` +
-  "the network or the hosts are too slow for the election timeout. " +
+  "and no node warns that a machine blocked it, the network or the hosts are too slow for the election timeout. " +
   "Raise electionTimeoutMs (QUORATE_ELECTION_TIMEOUT_MS) on every node.";
 
 /** Keeps the most recent distinct warnings for the status, and logs them. */

@@ -59,7 +59,7 @@ import {
 import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
-import { type HostedMachine, type LoggedCommand, piecesOf, weightOf } from "../hostedState.ts";
+import { type HostedMachine, type LoggedCommand, piecesOf, storeCommand } from "../hostedState.ts";
 import { countPair } from "../kv.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
 import { countAcquisition, countDelay } from "../limits.ts";
@@ -572,7 +572,7 @@ const hashed = (): [] => [];
 const machineData = byteArray(maxValueBytes);
 const pieceBytes = 65_536;
 
-type MachineParts = "base" | "commands" | "instance" | "failure" | "incoming";
+type MachineParts = "base" | "commands" | "failure" | "incoming";
 
 /** `position` is that of the machine's image. Restoring the later commands advances it. */
 const machines = section({
@@ -619,9 +619,8 @@ const machineCommands = section({
   },
   hashed,
   restore: each((state, { name, command }) => {
-    const machine = hostedMachine(state, name);
-    machine.commands.push(command);
-    machine.position += weightOf(command);
+    const stored = state.sessions.get(command.session)?.responses.get(command.sequence);
+    storeCommand(hostedMachine(state, name), command, stored?.kind === "machineResult" ? stored : undefined);
   }),
 });
 

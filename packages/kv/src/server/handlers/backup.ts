@@ -50,6 +50,7 @@ export class SnapshotExports {
       throw new QuorateError("OVERLOADED", message, { retryable: true });
     }
     const { node, host } = this.#ports;
+    host.runs.takeImages();
     const status = node.status();
     this.#taken += 1;
     const name = `${node.member}/${status.appliedIndex}/${this.#taken}`;

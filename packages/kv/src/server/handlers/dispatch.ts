@@ -13,7 +13,13 @@ import type {
   WriteResponse,
 } from "@quorate/protocol";
 import { membersOf, type NodeStatus, nodeIdOf, type RaftNode, type Steps } from "@quorate/raft";
-import { graceWarning, machineProblem, quotaAlarm, type StoreState } from "../../machine/index.ts";
+import {
+  graceWarning,
+  machineProblem,
+  machineSizes,
+  quotaAlarm,
+  type StoreState,
+} from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
 import { leaderlessError } from "../leaderMonitor.ts";
@@ -26,7 +32,7 @@ import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { diskWarning } from "./diskSpace.ts";
 import { LeaseRequests, type LeaseWaits, type WaitEnd } from "./leases.ts";
-import { machineWarnings, queryMachine } from "./machines.ts";
+import { machineWarnings, queryMachine, whenCaughtUp } from "./machines.ts";
 import type { MembershipService } from "./members.ts";
 import { handleQueueRequest, type QueueLines } from "./queues.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
@@ -140,16 +146,21 @@ export class RequestHandler {
     const current = (): number => host.store.machines.get(name)?.position ?? 0;
     const isUnchanged = (): boolean =>
       current() <= body.position && machineProblem(host.store, name, version) === undefined;
-    const response = (): ResponseBody => {
+    const response = (position: number): ResponseBody => {
       if (isUnchanged()) return { kind: "machineState", position: body.position, result: undefined };
-      const answer = queryMachine(host.store, body, (error) => this.failed(error));
+      const answer = queryMachine(host, body, position, (error) => this.failed(error));
       if (answer.kind !== "executed") return answer;
-      return { kind: "machineState", position: current(), result: answer.result };
+      return {
+        kind: "machineState",
+        position: Math.max(position, host.runs.get(name)?.position ?? 0),
+        result: answer.result,
+      };
     };
     const fail = (error: QuorateError): void => read(() => this.failed(error));
     const onEnd = (reason: WaitEnd): void => {
       if (reason === "leaderless") fail(leaderlessError());
-      else this.#reads.add(() => read(response), fail);
+      else
+        this.#reads.add(() => whenCaughtUp(host, name, (position) => read(() => response(position))), fail);
     };
     // Respond before the client times out, so that it can tell an idle machine from an unavailable one.
     if (isUnchanged()) return waits.forMachine(name, timeoutMs / 2, onEnd);
@@ -279,8 +290,13 @@ export class RequestHandler {
   }
 
   #read(body: StoreRead | MachineQuery, { read }: RequestContext): void {
-    const now = (): void =>
-      read(() => readStore(this.#ports.host.store, body, (error) => this.failed(error)));
+    const { host } = this.#ports;
+    const failed = (error: QuorateError): ResponseBody => this.failed(error);
+    const now = (): void => {
+      if (body.kind !== "queryMachine") read(() => readStore(host.store, body, failed));
+      else
+        whenCaughtUp(host, body.name, (position) => read(() => queryMachine(host, body, position, failed)));
+    };
     if (body.consistency === "local") now();
     else this.#reads.add(now, (error) => read(() => this.failed(error)));
   }
@@ -299,19 +315,21 @@ export class RequestHandler {
       ...(isMonitor ? this.#ports.accounts.report().map(({ warning }) => warning) : []),
       diskWarning(node.status()),
       graceWarning(host.store),
-      ...machineWarnings(host.store),
+      ...machineWarnings(host, node.status()),
       this.#ports.membership.autopilot.warning,
       checker.warning,
       this.#minRevisionWarning(),
       ...(this.#options.warnings?.() ?? []),
     ];
     const warnings = [...notices, ...leaseStats.warnings].filter((each) => each !== undefined);
-    return statusReport({
+    const report = statusReport({
       status: node.status(),
       store: host.store,
       ...this.#options,
       warnings,
     });
+    const machines = isMonitor ? machineSizes(host.store.machines) : [];
+    return machines.length === 0 ? report : { ...report, machines };
   }
 }
 

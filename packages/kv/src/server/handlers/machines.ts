@@ -12,23 +12,26 @@ import {
 import {
   fitness,
   type MemberId,
+  membersOf,
   type NodeStatus,
   nodeIdOf,
   type RaftNode,
   reachedByQuorum,
   votersOf,
 } from "@quorate/raft";
-import { currentInstance, machineProblem, type StoreState } from "../../machine/index.ts";
+import { isPendingResult, machineProblem, unknownResult } from "../../machine/index.ts";
 import { notLeader } from "../errors.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import { MachineImages } from "../tasks/machineImages.ts";
 
 interface GatePorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "status" | "lowDisks">;
-  readonly host: Pick<MachineHost, "store" | "features">;
+  readonly host: Pick<MachineHost, "store" | "features" | "runs">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
+
+type Outcome = CommandResult | QuorateError;
 
 export class MachineGate {
   readonly #ports: GatePorts;
@@ -42,14 +45,23 @@ export class MachineGate {
   /** Returns the proposal to append, or the reason to refuse it. Other kinds of commands pass unchanged. */
   admit(proposal: Proposal, bytes: Uint8Array): Uint8Array | QuorateError {
     if (proposal.command.kind !== "machineCommand") return bytes;
-    const { minVersion: claimed, ...command } = proposal.command;
+    const { minVersion: claimed, ...given } = proposal.command;
     const { node, host } = this.#ports;
     const status = node.status();
-    const { name } = command;
+    const { name } = given;
     const ofQuorum = this.#quorumVersion(status, name);
-    // An image also restarts the machine on the voters that have halted it.
-    const isStuck = ofQuorum < (host.store.machines.get(name)?.version ?? 0);
-    if (status.role === "leader") this.#images.check(name, status.term, isStuck);
+    const inUse = host.store.machines.get(name)?.version ?? 0;
+    // The version is lowered only as far as necessary, and only as far as the proposer allows.
+    const runnable = Math.max(inUse, Math.min(ofQuorum, this.#versionOn(status, status.member, name)));
+    const command = {
+      ...given,
+      version: Math.min(given.version, Math.max(runnable, claimed ?? given.version)),
+    };
+    if (status.role === "leader") {
+      const need = isLackedByMember(status, name, inUse) ? "regularly" : "never";
+      // An image also restarts the machine on the voters that have halted it.
+      this.#images.check(name, status.term, ofQuorum < inUse ? "now" : need);
+    }
     const refusal = this.#codeRefusal(status, command, ofQuorum) ?? this.#images.refusal(command);
     if (refusal !== undefined) return status.role === "leader" ? refusal : notLeader();
     const wanted = host.store.machineCode.get(name)?.minVersion;
@@ -57,6 +69,24 @@ export class MachineGate {
     // Until a quorum can run `wanted`, enforcing it would leave no version that is accepted.
     const limit = wanted === undefined ? {} : { minVersion: Math.min(wanted, ofQuorum) };
     return encodeProposal({ ...proposal, command: { ...command, ...limit } });
+  }
+
+  /** Passes on the outcome of a command once the machine has run the command. */
+  complete(name: string, outcome: Outcome, settle: (outcome: Outcome) => void): void {
+    const { store, runs } = this.#ports.host;
+    const [machine, run] = [store.machines.get(name), runs.get(name)];
+    // A result that was unknown when a snapshot was written also looks like a failure.
+    if (outcome instanceof QuorateError || outcome.kind !== "machineResult" || !outcome.failed || !run) {
+      settle(outcome);
+      return;
+    }
+    void run.caughtUp().then(() => {
+      if (!isPendingResult(outcome)) return settle(outcome);
+      if (store.machines.get(name) === machine)
+        return settle(unknownResult(outcome.reservedBytes, machineProblem(store, name, 1)));
+      const message = "This node installed a snapshot before it had run the command.";
+      settle(new QuorateError("UNAVAILABLE", message, { retryable: true, outcome: "unknown" }));
+    });
   }
 
   #versionOn({ member, peers }: NodeStatus, id: MemberId, name: string): number {
@@ -113,25 +143,67 @@ export class MachineGate {
   }
 }
 
+/** A member that is not connected receives no commands, so it needs no image yet. */
+function isLackedByMember({ configuration, peers }: NodeStatus, name: string, version: number): boolean {
+  return peers.some(
+    ({ member, connected, features }) =>
+      connected &&
+      (features?.get(name) ?? 0) < version &&
+      configuration !== undefined &&
+      membersOf(configuration).some(({ id }) => id === member),
+  );
+}
+
+/** Calls `ready` with the machine's current position, once its code has run that far or cannot do so. */
+export function whenCaughtUp(
+  { store, runs }: MachineHost,
+  name: string,
+  ready: (position: number) => void,
+): void {
+  const [position, run] = [store.machines.get(name)?.position ?? 0, runs.get(name)];
+  if (run === undefined || run.position >= position) ready(position);
+  else void run.caughtUp().then(() => ready(position));
+}
+
+/** Runs a query on a state that includes the commands up to `position`. */
 export function queryMachine(
-  store: StoreState,
+  { store, runs }: MachineHost,
   { name, version, query, data }: Omit<MachineQuery, "kind" | "consistency">,
+  position: number,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody {
-  const result = currentInstance(store, name, version)?.query(query, data);
+  const problem = machineProblem(store, name, version);
+  const result = problem === undefined ? runs.get(name)?.query(position, query, data) : undefined;
   // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
   if (result?.kind === "refused")
     return failed(new QuorateError("OVERLOADED", result.message, { retryable: true }));
   if (result !== undefined) return { kind: "executed", result };
   // `UNAVAILABLE` makes the client try another node.
-  return failed(
-    new QuorateError("UNAVAILABLE", `${machineProblem(store, name, version)}`, { retryable: true }),
-  );
+  const message = problem ?? `This node is loading the machine "${name}".`;
+  return failed(new QuorateError("UNAVAILABLE", message, { retryable: true }));
 }
 
-export function machineWarnings(store: StoreState): readonly string[] {
-  const problems = [...store.machines].flatMap(
-    ([name, { instance }]) => machineProblem(store, name, 1) ?? instance?.saveFailure ?? [],
+export function machineWarnings({ store, runs }: MachineHost, status: NodeStatus): readonly string[] {
+  const problems = [...store.machines.keys()].flatMap(
+    (name) => machineProblem(store, name, 1) ?? runs.get(name)?.saveFailure ?? [],
   );
-  return [...problems, ...[...store.machineCode.values()].flatMap((code) => code.warnings())];
+  const ofCode = [...store.machineCode].flatMap(([name, code]) => {
+    const needed = code.minVersion ?? code.version;
+    const isNew = needed > (store.machines.get(name)?.version ?? 0);
+    return [...code.warnings(), ...(isNew ? upgradeWarnings(status, name, needed) : [])];
+  });
+  return [...problems, ...ofCode];
+}
+
+/** The node stays ready, because a rolling deployment would otherwise never reach a majority. */
+function upgradeWarnings({ configuration, peers }: NodeStatus, name: string, needed: number): string[] {
+  const versionOn = (id: MemberId): number => {
+    const peer = peers.find(({ member, connected }) => member === id && connected);
+    return peer === undefined ? needed : (peer.features?.get(name) ?? 0);
+  };
+  if (configuration === undefined || reachedByQuorum(configuration, versionOn) >= needed) return [];
+  return [
+    `Commands of this node's definition of the machine "${name}" fail until a majority of the voters has version ${needed}. ` +
+      "Continue the deployment. To write during an upgrade, set minVersion to the previous version.",
+  ];
 }

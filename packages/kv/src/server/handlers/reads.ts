@@ -1,11 +1,5 @@
 import { QuorateError } from "@quorate/base";
-import {
-  hasSelection,
-  type MachineQuery,
-  type RequestBody,
-  type ResponseBody,
-  singleKeyRange,
-} from "@quorate/protocol";
+import { hasSelection, type RequestBody, type ResponseBody, singleKeyRange } from "@quorate/protocol";
 import type { RaftNode, ReadPoint, Steps } from "@quorate/raft";
 import {
   getPair,
@@ -16,7 +10,6 @@ import {
   type StoreState,
 } from "../../machine/index.ts";
 import { asQuorateError } from "../errors.ts";
-import { queryMachine } from "./machines.ts";
 
 export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
 
@@ -26,10 +19,9 @@ export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
  */
 export function readStore(
   store: StoreState,
-  read: StoreRead | MachineQuery,
+  read: StoreRead,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody | Steps<ResponseBody> {
-  if (read.kind === "queryMachine") return queryMachine(store, read, failed);
   const { revision = store.revision } = read;
   const status = revisionStatus(store, revision);
   if (status.kind === "compacted") return status;

@@ -180,7 +180,9 @@ export class WriteRequests {
     this.#batcher.add(
       guard.principal === undefined ? stamped : asPrincipal(stamped, guard.principal),
       isBatchable(command) ? cost.weight : Number.POSITIVE_INFINITY,
-      settle,
+      command.kind === "machineCommand"
+        ? (outcome) => this.#machines.complete(command.name, outcome, settle)
+        : settle,
     );
   }
 

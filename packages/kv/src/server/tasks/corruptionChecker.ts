@@ -18,7 +18,8 @@ import {
   peekCommandKind,
 } from "@quorate/protocol";
 import { type Entry, nodeIdOf, type RaftNode } from "@quorate/raft";
-import { comparableDigest, type StoreState } from "../../machine/index.ts";
+import { comparableDigest } from "../../machine/index.ts";
+import type { MachineHost } from "../stateMachine.ts";
 
 export interface CorruptionCheckerPorts {
   readonly node: Pick<RaftNode<CommandResult>, "member" | "propose" | "status">;
@@ -28,17 +29,18 @@ export interface CorruptionCheckerPorts {
 
 /**
  * The number of digests to keep. It is large enough that a digest is still kept when the `checkHash` command for the
- * same index is applied.
+ * same index is applied, even if a large machine takes seconds to hash.
  */
-const maxKept = 8;
+const maxKept = 64;
 
 type Digests = Pick<CommandOf<"checkHash">, "digest" | "machines">;
 
-function digestsOf(store: StoreState, check: number): Digests {
-  const machines = [...store.machines].flatMap(([name, { instance }]) =>
-    instance === undefined ? [] : [{ name, ...instance.digest(check) }],
-  );
-  return { digest: comparableDigest(store), machines };
+interface Check extends Digests {
+  readonly machines: Digests["machines"][number][];
+  /** The number of machines that are still computing their digests. */
+  missing: number;
+  /** The leader's digests, if they have arrived. */
+  theirs?: CommandOf<"checkHash">;
 }
 
 /** Returns the name of a machine that differs. */
@@ -53,7 +55,7 @@ function differingMachine(own: Digests, theirs: Digests): string | undefined {
 export class CorruptionChecker {
   readonly #ports: CorruptionCheckerPorts;
   /** This node's digests by log index. */
-  readonly #digests: Map<number, Digests> = new Map();
+  readonly #digests: Map<number, Check> = new Map();
   #difference: string | undefined;
 
   constructor(ports: CorruptionCheckerPorts) {
@@ -66,38 +68,57 @@ export class CorruptionChecker {
   }
 
   /** Must be called after each applied entry. */
-  applied({ index, kind, data }: Entry, store: StoreState): void {
-    const { checkIntervalEntries } = store.thresholds;
-    if (index % checkIntervalEntries === 0) this.#note(index, digestsOf(store, index / checkIntervalEntries));
-    if (kind === "command" && peekCommandKind(data) === "checkHash") this.#compare(data);
+  applied({ index, kind, data }: Entry, host: MachineHost): void {
+    if (index % host.store.thresholds.checkIntervalEntries === 0) this.#begin(index, host);
+    if (kind === "command" && peekCommandKind(data) === "checkHash") this.#received(data);
   }
 
-  #note(index: number, digest: Digests): void {
-    this.#digests.set(index, digest);
+  #begin(index: number, { store, runs }: MachineHost): void {
+    const names = [...store.machines.keys()].filter((name) => runs.get(name) !== undefined);
+    const own: Check = { digest: comparableDigest(store), machines: [], missing: names.length };
+    this.#digests.set(index, own);
     const [oldest] = this.#digests.keys();
     if (this.#digests.size > maxKept && oldest !== undefined) this.#digests.delete(oldest);
-    this.#ports.defer(() => this.#propose(index, digest));
+    const complete = (): void => {
+      this.#compare(own);
+      this.#ports.defer(() => this.#propose(index, own));
+    };
+    if (names.length === 0) complete();
+    for (const name of names) {
+      runs.get(name)?.digest(index / store.thresholds.checkIntervalEntries, (digest) => {
+        if (digest !== undefined) own.machines.push({ name, ...digest });
+        own.missing -= 1;
+        if (own.missing === 0) complete();
+      });
+    }
   }
 
   /** A failed proposal is not retried, because the next check also compares the whole store. */
-  #propose(index: number, digest: Digests): void {
+  #propose(index: number, own: Digests): void {
     const { node, logger } = this.#ports;
     // A digest is taken after each command of a batch, but those commands share one log index. Propose only the last
     // digest for that index.
-    if (this.#digests.get(index) !== digest || node.status().role !== "leader") return;
-    const command = { kind: "checkHash", index, ...digest, node: nodeIdOf(node.member) } as const;
+    if (this.#digests.get(index) !== own || node.status().role !== "leader") return;
+    const { digest, machines } = own;
+    const command = { kind: "checkHash", index, digest, machines, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;
       logger.debug({ index, code: error.code }, "Failed to propose a corruption check.");
     });
   }
 
-  #compare(data: Uint8Array): void {
+  #received(data: Uint8Array): void {
     const decoded = decodeProposal(data);
     if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "checkHash") return;
-    const { index, digest, machines, node } = decoded.proposal.command;
-    const own = this.#digests.get(index);
+    const own = this.#digests.get(decoded.proposal.command.index);
     if (own === undefined) return;
+    own.theirs = decoded.proposal.command;
+    this.#compare(own);
+  }
+
+  #compare({ theirs, missing, ...own }: Check): void {
+    if (theirs === undefined || missing > 0) return;
+    const { index, digest, machines, node } = theirs;
     const isStoreEqual = own.digest[0] === digest[0] && own.digest[1] === digest[1];
     const machine = differingMachine(own, { digest, machines });
     if (isStoreEqual && machine === undefined) return;

@@ -3,24 +3,26 @@
  *
  * Every node stores a machine's commands until it has a later image. A node that cannot run the machine cannot
  * take an image itself, so the leader's images bound its memory. They also let a node continue after a command
- * that it could not complete.
+ * that it could not complete. If all members run the machine, the log needs no image.
  */
 
 import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import { type CommandOf, type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
-import { bytesIn, type HostedMachine, type Image, piecesOf, takeImage } from "../../machine/index.ts";
+import { bytesIn, type Image, piecesOf } from "../../machine/index.ts";
+import { type MachineRun, maxOverdueBytes } from "../hosting/machineRun.ts";
 import type { MachineHost } from "../stateMachine.ts";
 
 interface ImagePorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "lowDisks">;
-  readonly host: Pick<MachineHost, "store">;
+  readonly host: Pick<MachineHost, "store" | "runs">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The leader refuses commands while an image is overdue by this weight. */
-const maxOverdueBytes = 32 * 1024 * 1024;
+/** An image is needed `regularly` if a member cannot run the machine, and `now` if a quorum cannot. */
+type ImageNeed = "never" | "regularly" | "now";
+
 /** The pause after a state could not be saved, because each attempt examines the whole state. */
 const retryMs = 5_000;
 
@@ -28,6 +30,8 @@ export class MachineImages {
   readonly #ports: ImagePorts;
   /** The earliest time of the next attempt for each machine. It is infinite while an image is being written. */
   readonly #notBeforeMs = new Map<string, number>();
+  /** The position of each machine since which a member has needed images. */
+  readonly #neededSince = new Map<string, { readonly term: number; readonly position: number }>();
 
   constructor(ports: ImagePorts) {
     this.#ports = ports;
@@ -35,35 +39,50 @@ export class MachineImages {
 
   /** The first command of a new version is always accepted, so that it can repair a state that cannot be saved. */
   refusal({ name, version }: CommandOf<"machineCommand">): QuorateError | undefined {
-    const machine = this.#ports.host.store.machines.get(name);
-    if (machine === undefined || this.#overdueBytes(machine) < maxOverdueBytes || version > machine.version)
-      return undefined;
-    const failure = machine.instance?.saveFailure;
+    const { store, runs } = this.#ports.host;
+    const [machine, run] = [store.machines.get(name), runs.get(name)];
+    if (machine === undefined || run === undefined || version > machine.version) return undefined;
+    const isLate = (since: number): boolean =>
+      machine.position - since >= run.intervalBytes + maxOverdueBytes;
+    // The last commands may have repaired the state.
+    if (isLate(machine.base.position) && !run.isTakingImage) void run.takeImage();
+    const logged = Math.max(machine.logged.position, this.#neededSince.get(name)?.position ?? Infinity);
+    if (!isLate(Math.min(machine.base.position, logged))) return undefined;
+    const failure = run.isTakingImage ? undefined : run.saveFailure;
     if (failure === undefined) {
-      const message = `The machine "${name}" is waiting for its image to be replicated.`;
+      const message = `The machine "${name}" is waiting for its image to be saved or replicated.`;
       return new QuorateError("OVERLOADED", message, { retryable: true });
     }
     const remedy = "Deploy a new version whose first command repairs the state.";
     return new QuorateError("STATE_MACHINE_FAILED", `${failure} It accepts no more commands. ${remedy}`);
   }
 
-  /** Starts an image if one is due. If `isWanted`, any command since the last image makes one due. */
-  check(name: string, leaderTerm: number, isWanted: boolean): void {
+  /** Starts an image if one is due. */
+  check(name: string, term: number, need: ImageNeed): void {
     const { host, clock, node } = this.#ports;
-    const machine = host.store.machines.get(name);
-    if (machine?.instance === undefined || machine.position === machine.logged.position) return;
-    if (!isWanted && this.#overdueBytes(machine) < 0) return;
+    const [machine, run] = [host.store.machines.get(name), host.runs.get(name)];
+    if (need === "never") this.#neededSince.delete(name);
+    if (need === "never" || machine === undefined || run === undefined || run.position < 0) return;
+    const { position, logged } = machine;
+    if (this.#neededSince.get(name)?.term !== term) this.#neededSince.set(name, { term, position });
+    if (
+      position - logged.position <
+      (need === "now" ? 1 : Math.max(host.store.thresholds.imageIntervalBytes, logged.bytes))
+    )
+      return;
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
     // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;
-    const isSaved = takeImage(machine);
-    this.#notBeforeMs.set(name, isSaved ? Number.POSITIVE_INFINITY : clock.nowMs() + retryMs);
-    if (isSaved) void this.#write(name, leaderTerm, machine.base);
+    void this.#take(name, term, run, position);
   }
 
-  #overdueBytes({ position, logged }: HostedMachine): number {
-    const { imageIntervalBytes } = this.#ports.host.store.thresholds;
-    return position - logged.position - Math.max(imageIntervalBytes, logged.bytes);
+  async #take(name: string, term: number, run: MachineRun, position: number): Promise<void> {
+    const { host, clock } = this.#ports;
+    this.#notBeforeMs.set(name, Number.POSITIVE_INFINITY);
+    await run.takeImage();
+    const image = host.store.machines.get(name)?.base;
+    if (image !== undefined && image.position >= position) await this.#write(name, term, image);
+    else this.#notBeforeMs.set(name, clock.nowMs() + retryMs);
   }
 
   /** Proposes one piece at a time, so that other writes wait for at most one piece. */

@@ -2,7 +2,8 @@
 
 import { silentLogger } from "@quorate/base";
 import type { MachineDefinition } from "@quorate/client";
-import { attachMachines, currentInstance, viewOf } from "@quorate/kv/machine";
+import { createMachineHost } from "@quorate/kv";
+import { viewOf, writeContent } from "@quorate/kv/machine";
 import { loadMachines } from "@quorate/node/internal";
 import { decodeUtf8 } from "@quorate/protocol";
 import type { SimulatedClient } from "../../cluster/client.ts";
@@ -75,10 +76,11 @@ export class Machines implements Feature<"machines"> {
       const own = running?.store?.host.store;
       if (!own || own.machines.get(chain.name)?.position !== store.machines.get(chain.name)?.position)
         continue;
-      const result = currentInstance(attachMachines(viewOf(own), code), chain.name, 1)?.query(
-        "hash",
-        new Uint8Array(0),
-      );
+      const copy = createMachineHost(own.supportedVersion, code);
+      const restoration = copy.machine.restore();
+      for (const chunk of writeContent(viewOf(own))) restoration.add(chunk);
+      restoration.finish();
+      const result = copy.runs.get(chain.name)?.query(0, "hash", new Uint8Array(0));
       const hash = result?.kind === "machineResult" && Number(decodeUtf8(result.data));
       assert(
         hash === this.hashes.at(-1),

@@ -1,0 +1,301 @@
+/**
+ * Runs the code of one application-defined machine, in steps and behind the log.
+ *
+ * Applying an entry only stores its command. The machine runs the stored commands in order, and stands still while its
+ * state is loaded, saved or hashed. Each image and digest is therefore of exactly one position, and only the machine's
+ * own requests wait for it.
+ */
+import { errorText } from "@quorate/base";
+import type { MachineResult } from "@quorate/protocol";
+import type { Steps } from "@quorate/raft";
+import {
+  bytesIn,
+  commandsUpTo,
+  emptyMachine,
+  type HostedMachine,
+  type Image,
+  type MachineCode,
+  type MachineDigest,
+  type MachineInstance,
+  machineProblem,
+  type QueryRefusal,
+  replaceBase,
+  type StoredCommand,
+  type StoreState,
+} from "../../machine/index.ts";
+
+export interface RunPorts {
+  readonly store: StoreState;
+  /** Calls `step` until it returns false. */
+  repeat(step: () => boolean): void;
+  halted(): void;
+}
+
+/** The leader refuses commands while an image is overdue by this weight. */
+export const maxOverdueBytes: number = 32 * 1024 * 1024;
+/**
+ * Small commands can build a large state. So that its size is known, a new machine takes an image at this position, and
+ * then whenever the position has doubled, until an image has grown by less than `fastGrowth`.
+ */
+const firstImageBytes = 4_096;
+const fastGrowth = 1.5;
+const maxCommandsPerStep = 256;
+/** The steps that `takeImage` runs at once. They complete the image of a small state. */
+const immediateSteps = 4;
+
+interface Waiter<Value = void> {
+  readonly position: number;
+  readonly done: (value: Value) => void;
+}
+
+interface Running {
+  readonly instance: MachineInstance;
+  position: number;
+  /** How many of the instance's unguarded queries are known to have changed nothing. */
+  harmlessQueries: number;
+  /** The position of the last attempt to take an image. */
+  triedPosition: number;
+}
+
+export class MachineRun {
+  readonly #ports: RunPorts;
+  readonly #name: string;
+  readonly #code: MachineCode;
+  /** Stands in until the first command, because only a command may add a machine to the replicated state. */
+  readonly #empty: HostedMachine = emptyMachine();
+  #running: Running | undefined;
+  /** The work for which commands wait. */
+  #task: Steps | undefined;
+  /** The work on a copy of the state, for which commands do not wait. */
+  #copying: Steps | undefined;
+  /** Each of these lists is in the order of positions. */
+  readonly #requests: Waiter[] = [];
+  readonly #images: Waiter[] = [];
+  readonly #digests: (Waiter<MachineDigest | undefined> & { readonly check: number })[] = [];
+  /** The position after which a command was last interrupted. */
+  #interruptedAt = -1;
+  #isGrowing = true;
+  #isScheduled = false;
+
+  constructor(ports: RunPorts, name: string, code: MachineCode) {
+    this.#ports = ports;
+    this.#name = name;
+    this.#code = code;
+  }
+
+  get #machine(): HostedMachine {
+    return this.#ports.store.machines.get(this.#name) ?? this.#empty;
+  }
+
+  /** The position of the running state, or -1 if there is none. */
+  get position(): number {
+    return this.#running?.position ?? -1;
+  }
+
+  get saveFailure(): string | undefined {
+    return this.#running?.instance.saveFailure;
+  }
+
+  get isTakingImage(): boolean {
+    return this.#images.length > 0;
+  }
+
+  /** The weight of commands between two images. */
+  get intervalBytes(): number {
+    return Math.max(this.#ports.store.thresholds.imageIntervalBytes, bytesIn(this.#machine.base));
+  }
+
+  /** Call this after the machine has got a command or an image. */
+  wake(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#ports.repeat(() => (this.#isScheduled = this.#step()));
+  }
+
+  /** Call this after a snapshot has replaced the store. */
+  restored(): void {
+    this.#discard();
+    this.#interruptedAt = -1;
+    this.wake();
+  }
+
+  /** Resolves when the machine has run all commands that are stored now, or cannot run them. */
+  caughtUp(): Promise<void> {
+    return new Promise((done) => {
+      this.#requests.push({ position: this.#machine.position, done });
+      this.wake();
+    });
+  }
+
+  /** Does the machine's work in the caller's steps, until the machine is at `position` or cannot get there. */
+  *runTo(position: number): Steps {
+    while (this.position < position && this.#step()) yield;
+  }
+
+  /** Returns undefined unless the running state includes the commands up to `position`. */
+  query(position: number, name: string, argument: Uint8Array): MachineResult | QueryRefusal | undefined {
+    if (this.#running === undefined || this.position < position) return undefined;
+    const { instance } = this.#running;
+    const result = instance.query(name, argument);
+    if (instance.isChanged) {
+      this.#discard();
+      this.wake();
+    }
+    return result;
+  }
+
+  /** Computes the digest after the commands that are stored now. It is undefined if the machine does not get there. */
+  digest(check: number, done: (digest: MachineDigest | undefined) => void): void {
+    this.#digests.push({ position: this.#machine.position, check, done });
+    this.wake();
+  }
+
+  /** Resolves after an attempt to replace the commands that are stored now with an image. Applies no entry. */
+  takeImage(): Promise<void> {
+    return new Promise((done) => {
+      this.#images.push({ position: this.#machine.position, done });
+      for (let steps = 0; steps < immediateSteps && this.isTakingImage; steps += 1) this.#step();
+      this.wake();
+    });
+  }
+
+  /** Returns false if there was nothing to do. */
+  #step(): boolean {
+    this.#task ??= this.#nextTask();
+    const hasWork = this.#task !== undefined || this.#copying !== undefined;
+    try {
+      if (this.#task?.next().done) this.#task = undefined;
+      if (this.#copying?.next().done) this.#copying = undefined;
+    } catch (error) {
+      // Try once more from the image, because a pause of the whole process can also exceed the time limit.
+      if (this.position <= this.#interruptedAt) this.#halt(errorText(error));
+      else this.#interruptedAt = this.position;
+      this.#discard();
+    }
+    release(this.#requests, this.position);
+    return hasWork;
+  }
+
+  #nextTask(): Steps | undefined {
+    const machine = this.#machine;
+    const from = commandsUpTo(machine, this.position);
+    const isTooNew = ({ version }: StoredCommand): boolean => version > this.#code.version;
+    const next = machine.commands[from];
+    if (this.position < machine.base.position || (next !== undefined && isTooNew(next))) this.#discard();
+    const running = this.#running;
+    if (running === undefined) {
+      if (machine.failure === undefined && machineProblem(this.#ports.store, this.#name, 1) === undefined)
+        return this.#load(machine.base);
+      for (const waiters of [this.#requests, this.#images, this.#digests]) release(waiters, Infinity);
+      return undefined;
+    }
+    release(this.#digests, running.position - 1);
+    const digest = this.#digests[0];
+    if (digest?.position === running.position) return this.#hash(running, digest.check);
+    if (this.#copying === undefined && this.#isImageDue(running)) return this.#save(running);
+    if (next === undefined) return undefined;
+    const to = commandsUpTo(machine, digest?.position ?? machine.position);
+    const commands = machine.commands.slice(from, Math.min(to, from + maxCommandsPerStep));
+    const end = commands.findIndex(isTooNew);
+    return runCommands(running, end < 0 ? commands : commands.slice(0, end));
+  }
+
+  #isImageDue({ position, triedPosition }: Running): boolean {
+    if (position >= (this.#images[0]?.position ?? Infinity)) return true;
+    const last = Math.max(triedPosition, this.#machine.base.position);
+    if (this.#isGrowing && position >= Math.max(firstImageBytes, 2 * last)) return true;
+    return position - last >= this.intervalBytes;
+  }
+
+  *#load({ position, pieces }: Image): Steps {
+    const instance = yield* this.#code.start(pieces);
+    this.#running = { instance, position, harmlessQueries: 0, triedPosition: position };
+  }
+
+  *#hash({ instance, position }: Running, check: number): Steps {
+    const digest = yield* instance.digest(check);
+    while (this.#digests[0]?.position === position) this.#digests.shift()?.done(digest);
+  }
+
+  *#save(running: Running): Steps {
+    const { instance, position } = running;
+    const isTrusted = (): boolean => instance.unguardedQueries === running.harmlessQueries;
+    const pieces = isTrusted() && position > running.triedPosition ? yield* instance.save() : undefined;
+    // Queries also run between the steps.
+    if (isTrusted()) return this.#saved(running, position, pieces);
+    const { unguardedQueries } = instance;
+    const { base, commands } = this.#machine;
+    const replayed = commands.slice(0, commandsUpTo(this.#machine, position));
+    const digest = yield* instance.digest(0);
+    this.#copying = this.#saveCopy(running, base, replayed, { ...digest, unguardedQueries });
+  }
+
+  /**
+   * Takes the image from a state that no query has seen, so that a query's change never reaches a snapshot or another
+   * node. `found` describes the running state after the same commands.
+   */
+  *#saveCopy(
+    running: Running,
+    base: Image,
+    commands: readonly StoredCommand[],
+    found: MachineDigest & Pick<MachineInstance, "unguardedQueries">,
+  ): Steps {
+    const copy = { instance: yield* this.#code.start(base.pieces), position: base.position };
+    yield* runCommands(copy, commands);
+    const { results, state } = yield* copy.instance.digest(0);
+    this.#saved(running, copy.position, commands.length > 0 ? yield* copy.instance.save() : undefined);
+    if (results !== found.results || state !== found.state) {
+      this.#code.reportChange();
+      this.#discard();
+    } else if (state !== 0) running.harmlessQueries = found.unguardedQueries;
+  }
+
+  /** If the state could not be saved, the commands stay, and reproduce the state exactly. */
+  #saved(running: Running, position: number, pieces: Uint8Array[] | undefined): void {
+    running.triedPosition = position;
+    const bytesBefore = bytesIn(this.#machine.base);
+    if (pieces !== undefined && replaceBase(this.#machine, { position, pieces }))
+      this.#isGrowing = bytesIn(this.#machine.base) >= fastGrowth * bytesBefore;
+    release(this.#images, position);
+    // A leader that could not save its state would have refused these commands. Halting makes it send an image.
+    const isAlone = position - this.#machine.base.position > 4 * (this.intervalBytes + maxOverdueBytes);
+    if (isAlone && this.saveFailure !== undefined) this.#halt(this.saveFailure);
+  }
+
+  #halt(failure: string): void {
+    this.#machine.failure = failure;
+    this.#discard();
+    this.#ports.halted();
+  }
+
+  #discard(): void {
+    this.#running = undefined;
+    this.#task = undefined;
+    this.#copying = undefined;
+  }
+}
+
+function* runCommands(
+  state: Pick<Running, "instance" | "position">,
+  commands: readonly StoredCommand[],
+): Steps {
+  for (let at = 0; at < commands.length; ) {
+    if (at > 0) yield;
+    const results: MachineResult[] = [];
+    try {
+      state.instance.apply(commands.slice(at, at + maxCommandsPerStep), results);
+    } finally {
+      for (const result of results) {
+        const command = commands[at++] as StoredCommand;
+        if (command.result !== undefined) Object.assign(command.result, result);
+        command.result = undefined;
+        state.position = command.position;
+      }
+    }
+  }
+}
+
+function release(waiters: Waiter<undefined>[], upTo: number): void {
+  const count = waiters.findIndex(({ position }) => position > upTo);
+  for (const { done } of waiters.splice(0, count < 0 ? waiters.length : count)) done(undefined);
+}
