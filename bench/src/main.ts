@@ -29,6 +29,7 @@ const standalone = [
   "isolation",
   "leases",
   "limits",
+  "machines",
   "restart",
   "service",
   "sim",
