@@ -20,6 +20,7 @@ function rig(options: {
   throwAt?: number;
   msPerEntry?: number;
   slowAt?: number;
+  result?: Promise<void>;
 }): Rig {
   const seen: number[] = [];
   const failures: unknown[] = [];
@@ -44,6 +45,7 @@ function rig(options: {
       if (applied.index === options.throwAt) throw new Error("the machine broke");
       seen.push(applied.index);
       nowMs += options.msPerEntry ?? 0;
+      return options.result;
     },
     applied: () => {},
     queue: new Scheduler({ defer: (fn) => void deferred.push(fn), nowMs: () => nowMs }, (error) =>
@@ -62,6 +64,16 @@ async function run({ deferred }: Rig): Promise<void> {
 }
 
 describe("the applier", () => {
+  it("does not go back if a snapshot is restored before the promise of an entry resolves", async () => {
+    const late = rig({ cachedFrom: 0, batchSize: 3, result: Promise.resolve() });
+    late.applier.advance(asIndex(3));
+    late.applier.hold();
+    late.applier.resumeAt(asIndex(10));
+    late.applier.advance(asIndex(11));
+    await run(late);
+    expect(late.seen).toEqual([1, 11]);
+  });
+
   it("applies each entry once and in order, first from disk, then from memory", async () => {
     const all = rig({ cachedFrom: 8, batchSize: 3 });
     all.applier.advance(asIndex(10));

@@ -133,7 +133,8 @@ export class Applier<Result> {
     const result = await pending;
     if (this.#stopped) return;
     this.#isWaiting = false;
-    this.#finish(entry, result);
+    // A snapshot may have been restored between the end of the machine's call and this point.
+    if (entry.index > this.#appliedIndex) this.#finish(entry, result);
     this.#ports.awaited?.();
     this.#ports.queue.repeat(next);
   }
