@@ -12,6 +12,7 @@ import { connect } from "quorate";
 import { describe, expect, it } from "vitest";
 import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
 import { hashMachineState, loadState, saveState } from "../../../packages/node/src/hosting/savedState.ts";
+import { virtualClock } from "../../harness/virtualClock.ts";
 
 const size = 8_000;
 const time = { ms: 0, nowMs: () => time.ms };
@@ -51,7 +52,8 @@ async function replica(thresholds = defaultThresholds) {
   const code = await loadMachines([records], silentLogger, time, 100);
   const host = createMachineHost(undefined, code, thresholds);
   const tasks: (() => boolean)[] = [];
-  host.runs.start(() => ({ repeat: (task) => void tasks.push(task) }) as WorkQueue);
+  const clock = virtualClock();
+  host.runs.start(() => ({ repeat: (task) => void tasks.push(task) }) as WorkQueue, clock);
   const run = host.runs.get("records")!;
   const apply = (command: Command, origin: Origin = { kind: "anonymous" }): CommandResult => {
     const data = encodeProposal({ origin, command });
@@ -63,6 +65,7 @@ async function replica(thresholds = defaultThresholds) {
   const stored = () => host.store.machines.get("records")!;
   return {
     host,
+    clock,
     run,
     apply,
     stored,
@@ -218,6 +221,17 @@ describe("a query that reads much", () => {
       expect(one.warnings()).toMatch(`The query "${name}" changed the state`);
     },
   );
+
+  it("is reported and undone in time if it hides a change in a machine that gets no commands", async () => {
+    const one = await started();
+    for (const delayMs of [5_000, 300_000]) {
+      expect(one.query("hidden")).toBe("100");
+      await one.clock.advance(delayMs);
+      one.work();
+      expect(one.warnings()).toMatch("a query (hidden) changed the state");
+    }
+    expect(one.query("sum")).toBe("2");
+  });
 
   it.each(["before", "during"])("is reported and undone if it hides a change %s an image", async (when) => {
     const one = await started();

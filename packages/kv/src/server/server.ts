@@ -212,7 +212,7 @@ class Server implements ClientServer {
 
   #followMachine(checker: CorruptionChecker): void {
     const { host, node } = this.#ports;
-    host.runs.start(() => node.scheduler.queue("node"));
+    host.runs.start(() => node.scheduler.queue("node"), this.#ports.clock);
     const groups: SessionGroups[] = [this.#disconnections, this.witness].flatMap(
       (each) => each?.sessions ?? [],
     );

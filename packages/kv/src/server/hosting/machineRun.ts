@@ -5,7 +5,7 @@
  * state is loaded, saved or hashed. Each image and digest is therefore of exactly one position, and only the machine's
  * own requests wait for it.
  */
-import { errorText } from "@quorate/base";
+import { type Cancel, errorText } from "@quorate/base";
 import type { MachineResult } from "@quorate/protocol";
 import type { Steps } from "@quorate/raft";
 import {
@@ -28,6 +28,7 @@ export interface RunPorts {
   readonly store: StoreState;
   /** Calls `step` until it returns false. */
   repeat(step: () => boolean): void;
+  after(delayMs: number, fn: () => void): Cancel | undefined;
   halted(): void;
 }
 
@@ -42,6 +43,9 @@ const fastGrowth = 1.5;
 const maxCommandsPerStep = 256;
 /** The steps that `takeImage` runs at once. They complete the image of a small state. */
 const immediateSteps = 4;
+/** The delays from an unguarded query to the image that checks it: for the first call of a query, and for later ones. */
+const firstCheckMs = 5_000;
+const laterCheckMs = 300_000;
 
 interface Waiter<Value = void> {
   readonly position: number;
@@ -74,6 +78,8 @@ export class MachineRun {
   readonly #digests: (Waiter<MachineDigest | undefined> & { readonly check: number })[] = [];
   /** The position after which a command was last interrupted. */
   #interruptedAt = -1;
+  readonly #unguardedNames = new Set<string>();
+  #cancelCheck: Cancel | undefined;
   #isGrowing = true;
   #isScheduled = false;
 
@@ -136,12 +142,29 @@ export class MachineRun {
   query(position: number, name: string, argument: Uint8Array): MachineResult | QueryRefusal | undefined {
     if (this.#running === undefined || this.position < position) return undefined;
     const { instance } = this.#running;
+    const { unguardedQueries } = instance;
     const result = instance.query(name, argument);
     if (instance.isChanged) {
       this.#discard();
       this.wake();
-    }
+    } else if (instance.unguardedQueries > unguardedQueries) this.#scheduleCheck(name);
     return result;
+  }
+
+  /** A machine that gets few commands would otherwise take no image, and never find the change that a query made. */
+  #scheduleCheck(name: string): void {
+    const isFirst = !this.#unguardedNames.has(name);
+    if (!isFirst && this.#cancelCheck !== undefined) return;
+    this.#unguardedNames.add(name);
+    this.#cancelCheck?.();
+    this.#cancelCheck = this.#ports.after(isFirst ? firstCheckMs : laterCheckMs, () => {
+      this.#cancelCheck = undefined;
+      void this.takeImage();
+    });
+  }
+
+  stop(): void {
+    this.#cancelCheck?.();
   }
 
   /** Computes the digest after the commands that are stored now. It is undefined if the machine does not get there. */

@@ -1,4 +1,5 @@
 /** Connects the application-defined machines that this node can run to the log and to the scheduler. */
+import type { Clock } from "@quorate/base";
 import { decodeProposal, peekCommandKind } from "@quorate/protocol";
 import type { Entry, Steps, WorkQueue } from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
@@ -11,6 +12,7 @@ export class MachineRuns {
   readonly #store: StoreState;
   readonly #runs = new Map<string, MachineRun>();
   #createQueue: (() => WorkQueue) | undefined;
+  #clock: Pick<Clock, "after"> | undefined;
   #isStopped = false;
 
   constructor(store: StoreState, halted: () => void) {
@@ -22,17 +24,21 @@ export class MachineRuns {
         if (queue === undefined) while (step());
         else queue.repeat(() => !this.#isStopped && step());
       };
-      this.#runs.set(name, new MachineRun({ store, repeat, halted }, name, code));
+      const after = (delayMs: number, fn: () => void) => this.#clock?.after(delayMs, fn);
+      this.#runs.set(name, new MachineRun({ store, repeat, after, halted }, name, code));
     }
   }
 
   /** Gives each machine a queue. Without one, a machine does all its work at once. */
-  start(createQueue: () => WorkQueue): void {
+  start(createQueue: () => WorkQueue, clock: Pick<Clock, "after">): void {
+    this.#clock = clock;
     this.#createQueue = createQueue;
   }
 
   stop(): void {
     this.#isStopped = true;
+    this.#clock = undefined;
+    for (const run of this.#runs.values()) run.stop();
   }
 
   /** Returns undefined if this node has no version of the machine. */
