@@ -226,7 +226,7 @@ describe("a query that reads much", () => {
     const one = await started();
     for (const delayMs of [5_000, 300_000]) {
       expect(one.query("hidden")).toBe("100");
-      await one.clock.advance(delayMs);
+      await one.clock.pass(delayMs);
       one.work();
       expect(one.warnings()).toMatch("a query (hidden) changed the state");
     }

@@ -7,6 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { setTimeout } from "node:timers/promises";
 import { healthyProfile, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { checkSafety, type MachineStart, type SafetyOptions } from "@quorate/sim/property";
+import { Level } from "level";
 import type { CommandEntry, RestoreContext } from "quorate/raft";
 import { describe, expect, it } from "vitest";
 import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
@@ -61,6 +62,28 @@ describe("checkSafety with default options", { tags: ["full"], timeout: 300_000 
 
   it.each(Object.entries(latencies))("passes the correct twin on %s", async (_name, latency) => {
     expect(await checkSafety(ledger(undefined, latency))).toMatchObject({ runs: 100 });
+  });
+
+  it("finds a position that is stored apart from its data in level, and passes one batch", async () => {
+    const check = (isAtomic: boolean) =>
+      checkSafety({
+        machine({ directory }) {
+          const db = new Level(directory);
+          const sum = async () => Number((await db.get("sum")) ?? 0);
+          async function apply(entry: CommandEntry): Promise<void> {
+            const next = String((await sum()) + decoded<Increment>(entry).by);
+            if (isAtomic) return db.batch().put("sum", next).put("position", entry.position).write();
+            await db.put("sum", next);
+            await db.put("position", entry.position);
+          }
+          return { apply, sum, lastApplied: () => db.get("position"), close: () => db.close() };
+        },
+        state: ({ sum }) => sum(),
+        commands: increments,
+      });
+    const error = await failureOf(check(false));
+    expect(error.violation.message).toMatch(/was killed after a change of its files .* one atomic write/);
+    expect(await check(true)).toMatchObject({ runs: 100 });
   });
 
   it("names a call that hangs", async () => {

@@ -193,7 +193,7 @@ export function machineNodeFactory(options: RaftOptions, replicas: () => Replica
       const replica = new Replica(replicas(), process, host.machineStorage);
       const bare = await startBare(cluster, host, process, options, async ({ log, logger, member }) => {
         const warn = (message: string): void => logger.warn({}, message);
-        const machine = await replica.open(host.starts);
+        const machine = await replica.open(host.starts, log.isRestoring);
         const adapter = new MachineAdapter(machine, { clock: process.clock, stallMs: 1_000, warn });
         await adapter.open(log);
         return cluster.checks.adapter(adapter.port, member, replica);

@@ -89,11 +89,12 @@ export function generateFault(
 
 /** Aims most crashes at the writes of a custom state machine, or keeps its node down until it needs a snapshot. */
 function generateMachineCrash(
-  { name: node, machineStorage: { hasSnapshots, usesDisk } }: SimulatedHost,
+  { name: node, machineStorage: { hasSnapshots, usesDisk, usesDirectory } }: SimulatedHost,
   random: DeterministicRandom,
   forMs: number,
 ): Fault | undefined {
-  if (usesDisk && random.happens(0.35)) return { kind: "crash", node, inMachine: "apply", forMs };
+  if ((usesDisk || usesDirectory) && random.happens(0.35))
+    return { kind: "crash", node, inMachine: "apply", forMs };
   if (!hasSnapshots || random.happens(0.25)) return undefined;
   return {
     kind: "crash",

@@ -40,6 +40,7 @@ interface Timer {
 export class MachineCalls {
   readonly #run: Run;
   readonly #process: SimulatedProcess;
+  readonly #onIo: (call: Call) => void;
   readonly #timers = new Set<Timer>();
   readonly #calls = new WeakMap<object, Call>();
   readonly #changed = new Wakeup();
@@ -47,7 +48,9 @@ export class MachineCalls {
   #skippedMs = 0;
   #isReal = false;
 
-  constructor(run: Run, process: SimulatedProcess) {
+  /** `onIo` is called just before a call starts a real asynchronous operation. */
+  constructor(run: Run, process: SimulatedProcess, onIo: (call: Call) => void) {
+    this.#onIo = onIo;
     this.#run = run;
     this.#process = process;
   }
@@ -204,7 +207,10 @@ export class MachineCalls {
         }
       },
       wait: () => () => {},
-      usedResource: () => this.#makeReal(),
+      usedResource: () => {
+        this.#makeReal();
+        inRealTime(() => this.#onIo(call));
+      },
     };
     this.#calls.set(context, call);
     return context;

@@ -7,6 +7,7 @@
  * after a seeded delay. The speed of real I/O therefore cannot change the run.
  */
 import { Readable } from "node:stream";
+import { isDeepStrictEqual } from "node:util";
 import { sleep } from "@quorate/base";
 import {
   type CommandEntry,
@@ -24,7 +25,7 @@ import { errorMessage } from "../world/trace.ts";
 import { type Call, MachineCalls } from "./calls.ts";
 import { detectNondeterminism } from "./determinism.ts";
 import { formatValue, type Replicas } from "./replicas.ts";
-import type { MachineStorage, WritingMethod } from "./storage.ts";
+import type { Files, MachineStorage, WritingMethod } from "./storage.ts";
 
 const meanCallMs = 1;
 /** A resumed snapshot is suspended this often, and for long enough that commands arrive meanwhile. */
@@ -49,6 +50,8 @@ export class Replica {
   #machine: StateMachine<unknown> | undefined;
   /** The last call of `apply` or `restore`. */
   #writing: { readonly method: WritingMethod; readonly call: Call } | undefined;
+  /** The real files as they were last seen, while a crash waits for `apply`. After that crash, what it has left. */
+  #files: Files | undefined;
   #snapshotting: { readonly call: Call; readonly controller: AbortController } | undefined;
 
   constructor(replicas: Replicas, process: SimulatedProcess, storage: MachineStorage) {
@@ -56,7 +59,7 @@ export class Replica {
     this.#process = process;
     this.#storage = storage;
     this.#random = replicas.run.random(`calls of ${process.name}`);
-    this.#calls = new MachineCalls(replicas.run, process);
+    this.#calls = new MachineCalls(replicas.run, process, (call) => this.#checkFiles(call));
     // A faulty machine may also fail to close, which must not hide the violation.
     const dispose = (): Promise<void> =>
       this.#dispose().catch((error: unknown) => {
@@ -67,7 +70,7 @@ export class Replica {
   }
 
   /** Creates the machine, and returns its stand-in for the adapter. */
-  open(start: number): Promise<StateMachine<unknown>> {
+  open(start: number, isRestoring: boolean): Promise<StateMachine<unknown>> {
     return this.#step(async () => {
       const storage = this.#storage;
       const disk = storage.openDisk(this.#process, (write) => this.#wrote(write));
@@ -94,7 +97,7 @@ export class Replica {
           const content = Buffer.concat(await source.toArray());
           await this.#step(() => this.#restore(content, context));
         },
-        lastApplied: () => this.#step(() => this.#lastApplied()),
+        lastApplied: () => (isRestoring ? this.#uncheckedPosition() : this.#step(() => this.#lastApplied())),
       };
       // The adapter validates the machine's shape.
       for (const name of Object.keys(methods)) {
@@ -123,7 +126,9 @@ export class Replica {
   async #finish<T>(call: Call<T>, invariant: InvariantName = "no unexpected stop"): Promise<T> {
     await this.#calls.advance(call);
     return call.result.catch((error: unknown) => {
-      this.#fail(invariant, `${call.name} throws: ${errorMessage(error)}`, error);
+      const interruption = this.#replicas.interruptions.get(this.#process.name);
+      const history = interruption === undefined ? "" : `. The node was killed ${interruption}`;
+      this.#fail(invariant, `${call.name} throws: ${errorMessage(error)}${history}`, error);
       throw reported;
     });
   }
@@ -151,9 +156,21 @@ export class Replica {
     return position;
   }
 
+  /** After an interrupted restore, the state may be incomplete or unreadable. The adapter must cope with both. */
+  async #uncheckedPosition(): Promise<string | null | undefined> {
+    const { result } = await this.#step(async () => {
+      const call = this.#calls.begin("lastApplied()", () => this.#machine?.lastApplied?.());
+      await this.#calls.advance(call);
+      this.#replicas.interruptions.delete(this.#process.name);
+      return call;
+    });
+    return result;
+  }
+
   /** Makes a call that changes the state, and checks that the state stays as it was when the call ended. */
   async #change(method: WritingMethod, name: string, work: () => unknown): Promise<unknown> {
     let atEnd: Call<string> | undefined;
+    if (method === "apply" && this.#storage.crashes.has(method)) this.#files = this.#storage.copyFiles();
     const call = this.#calls.begin(
       name,
       (begun) => {
@@ -165,6 +182,8 @@ export class Replica {
       },
     );
     const result = await this.#finish(call);
+    this.#checkFiles(call);
+    if (this.#process.isAlive) this.#files = undefined;
     call.isSuspended = true;
     const early = atEnd && (await this.#finish(atEnd));
     await this.#calls.drain(call);
@@ -181,15 +200,28 @@ export class Replica {
     if (this.#writing === undefined) return;
     const { call, method } = this.#writing;
     const { current } = this.#calls;
-    const crash = this.#storage.crashes.get(method);
     inRealTime(() => {
-      if (call.hasEnded && current === call) this.#endedEarly(call, `${write} happens`);
-      if (call.hasEnded || crash === undefined || !this.#random.happens(crashShare)) return;
-      this.#storage.crashes.delete(method);
-      this.#replicas.history.probe(`killed in a machine's ${method}`);
-      this.#replicas.interruptions.set(this.#process.name, `after ${write} in ${call.name}`);
-      crash();
+      if (!call.hasEnded) this.#mayCrash(method, `after ${write} in ${call.name}`);
+      else if (current === call) this.#endedEarly(call, `${write} happens`);
     });
+  }
+
+  /** A real write cannot be observed, but its effect is in the files when the next operation starts. */
+  #checkFiles(call: Call): void {
+    if (this.#files === undefined || call !== this.#writing?.call || !this.#process.isAlive) return;
+    const files = this.#storage.copyFiles();
+    if (files === undefined || isDeepStrictEqual(files, this.#files)) return;
+    this.#files = files;
+    this.#mayCrash("apply", `after a change of its files in ${call.name}`);
+  }
+
+  #mayCrash(method: WritingMethod, where: string): void {
+    const crash = this.#storage.crashes.get(method);
+    if (crash === undefined || !this.#random.happens(crashShare)) return;
+    this.#storage.crashes.delete(method);
+    this.#replicas.history.probe(`killed in a machine's ${method}`);
+    this.#replicas.interruptions.set(this.#process.name, where);
+    crash();
   }
 
   async #apply(entry: CommandEntry): Promise<unknown> {
@@ -301,6 +333,7 @@ export class Replica {
       const dispose: unknown = machine[Symbol.asyncDispose] ?? machine[Symbol.dispose] ?? machine.close;
       return typeof dispose === "function" ? dispose.call(machine) : undefined;
     });
+    if (this.#files !== undefined) this.#storage.revertFiles(this.#files);
   }
 }
 
