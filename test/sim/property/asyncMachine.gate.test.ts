@@ -1,14 +1,15 @@
 import { createReadStream, createWriteStream, existsSync } from "node:fs";
 import { readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
+import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { setTimeout } from "node:timers/promises";
+import { createGunzip, createGzip } from "node:zlib";
 import { healthyProfile, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { checkSafety, type MachineStart, type SafetyOptions } from "@quorate/sim/property";
 import { Level } from "level";
-import type { CommandEntry, RestoreContext } from "quorate/raft";
+import type { CommandEntry, RestoreContext, SnapshotContext } from "quorate/raft";
 import { describe, expect, it } from "vitest";
 import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
 import { type Bug, type Latency, Ledger, latencies } from "./ledger.ts";
@@ -117,6 +118,32 @@ describe("an asynchronous machine", () => {
     const { violations } = await simulate({ schedule: lagging(), machine });
     expect(violations[0]?.message).toMatch(/the state changes from \{\} to .* Await every write$/);
   });
+
+  it.each([true, false])(
+    "is checked even if a pipe reads its snapshot at once (live: %s)",
+    async (isLive) => {
+      const machine = () => {
+        let count = 0;
+        function* content(before: number) {
+          yield String(isLive ? count : before);
+        }
+        return {
+          count: () => count,
+          apply: () => ++count,
+          snapshot({ resume }: SnapshotContext) {
+            resume();
+            return Readable.from(content(count)).pipe(createGzip());
+          },
+          restore: async (source: Readable) => (count = Number(await text(source.pipe(createGunzip())))),
+        };
+      };
+      const { violations } = await simulate({
+        schedule: lagging(),
+        machine: { machine, state: (one) => one.count() },
+      });
+      expect(violations[0]?.message ?? "none").toMatch(isLive ? "before it calls resume()" : "none");
+    },
+  );
 
   it("gets its snapshot in chunks that end at any byte", async () => {
     const machine = () => ({

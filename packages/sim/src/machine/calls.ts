@@ -5,7 +5,7 @@
  * real I/O on, its timers are real, because a timeout must not overtake the I/O that it guards.
  */
 import { inspect, types } from "node:util";
-import { type Cancel, type Clock, monotonicMs, QuorateError, timers, Wakeup } from "@quorate/base";
+import { type Cancel, type Clock, errorText, monotonicMs, QuorateError, timers, Wakeup } from "@quorate/base";
 import { isThenable } from "../conditions.ts";
 import { type Context, contexts, inRealTime } from "../runtime/context.ts";
 import type { Run } from "../runtime/run.ts";
@@ -25,6 +25,8 @@ export interface Call<T = unknown> {
   hasEnded: boolean;
   /** While this is true, the call's timers fire only if nothing else can run. */
   isSuspended: boolean;
+  /** If this is true, the next callbacks of `process.nextTick` wait for a checkpoint, so that no stream starts to flow. */
+  delaysTicks?: boolean;
   readonly result: Promise<T>;
 }
 
@@ -127,6 +129,12 @@ export class MachineCalls {
     return new Promise((fire) => this.#add({ call, dueMs: this.#skippedMs, fire, isCheckpoint: true }));
   }
 
+  async #checkpointOrEnd(call: Call): Promise<void> {
+    const checkpoint = this.checkpoint(call);
+    await undefined; // The call may not have its result yet.
+    await Promise.race([checkpoint, Promise.allSettled([call.result])]);
+  }
+
   #hung({ name }: Call): QuorateError {
     return new QuorateError(
       "TIMED_OUT",
@@ -189,6 +197,11 @@ export class MachineCalls {
   #contextOf(call: Call): Context {
     const run = this.#run;
     const isReal = (): boolean => this.#isReal;
+    const ticks: (() => void)[] = [];
+    const scheduleTicks = (): void => {
+      call.delaysTicks = false;
+      for (const schedule of ticks.splice(0)) schedule();
+    };
     const context: Context = {
       run,
       name: this.#process.name,
@@ -205,6 +218,17 @@ export class MachineCalls {
         } catch (error) {
           run.fail(error);
         }
+      },
+      delaysTick: (schedule) => {
+        if (!call.delaysTicks || call.hasEnded) return false;
+        if (ticks.push(schedule) === 1) void this.#checkpointOrEnd(call).then(scheduleTicks);
+        return true;
+      },
+      explainRejection: (cause) => {
+        const what = `On ${this.#process.name}, a promise that ${call.name} did not await has rejected`;
+        return new QuorateError("STATE_MACHINE_FAILED", `${what}: ${errorText(cause)}. Await every write.`, {
+          cause,
+        });
       },
       wait: () => () => {},
       usedResource: () => {

@@ -126,11 +126,19 @@ export class Replica {
   async #finish<T>(call: Call<T>, invariant: InvariantName = "no unexpected stop"): Promise<T> {
     await this.#calls.advance(call);
     return call.result.catch((error: unknown) => {
-      const interruption = this.#replicas.interruptions.get(this.#process.name);
-      const history = interruption === undefined ? "" : `. The node was killed ${interruption}`;
-      this.#fail(invariant, `${call.name} throws: ${errorMessage(error)}${history}`, error);
+      this.#fail(invariant, `${call.name} throws: ${errorMessage(error)}${this.#likelyCause()}`, error);
       throw reported;
     });
+  }
+
+  /** Explains the failure of a machine that has not been read since its restart. */
+  #likelyCause(): string {
+    if (this.state !== "") return "";
+    const interruption = this.#replicas.interruptions.get(this.#process.name);
+    const killed = interruption === undefined ? "" : `. The node was killed ${interruption}`;
+    return this.#storage.isLeftOpen
+      ? `${killed}. If the previous instance still holds its files, add close()`
+      : killed;
   }
 
   #fail(invariant: InvariantName, message: string, cause?: unknown): void {
@@ -283,7 +291,13 @@ export class Replica {
   }
 
   async #read(call: Call, context: SnapshotContext): Promise<Buffer> {
-    const source = await this.#machine?.snapshot?.(context);
+    // A pipe would otherwise read a small state to its end before any command can change it.
+    call.delaysTicks = true;
+    const resume = (): void => {
+      call.delaysTicks = true;
+      context.resume();
+    };
+    const source = await this.#machine?.snapshot?.({ ...context, resume });
     // If a stream fails before it is read, the loop below reports the error.
     (source as Partial<Readable> | undefined)?.on?.("error", () => {});
     await this.#calls.checkpoint(call);
@@ -331,6 +345,7 @@ export class Replica {
     await this.#call("close()", () => {
       this.#ending.abort();
       const dispose: unknown = machine[Symbol.asyncDispose] ?? machine[Symbol.dispose] ?? machine.close;
+      this.#storage.isLeftOpen = this.#storage.usesDirectory && dispose === undefined;
       return typeof dispose === "function" ? dispose.call(machine) : undefined;
     });
     if (this.#files !== undefined) this.#storage.revertFiles(this.#files);

@@ -17,6 +17,8 @@ export class MachineStorage {
   usesDisk = false;
   /** True once a machine with `snapshot` has started. */
   hasSnapshots = false;
+  /** True if the last machine used `directory`, and had no method to close it. */
+  isLeftOpen = false;
   /** The crashes that wait for a write of the machine. */
   readonly crashes: Map<WritingMethod, () => void> = new Map();
   /** The values are serialized, so that changing an object in memory does not change the disk. */

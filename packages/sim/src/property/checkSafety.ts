@@ -27,7 +27,7 @@ import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import type { FaultKind } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { type DefinitionUnderTest, underTest } from "../machine/definitionUnderTest.ts";
-import type { AnyMachineUnderTest, MachineUnderTest } from "../machine/machineUnderTest.ts";
+import type { AnyMachineUnderTest, MachineStart, MachineUnderTest } from "../machine/machineUnderTest.ts";
 import { minimize } from "../minimize/minimize.ts";
 import { cutAfter } from "../minimize/shrink.ts";
 import type { Schedule } from "../schedule/schedule.ts";
@@ -146,7 +146,7 @@ class Search {
   private events = 0;
   private acknowledged = 0;
   private readonly machine: AnyMachineUnderTest;
-  private readonly maxAttempts: number;
+  private maxAttempts: number;
   private readonly signal: AbortSignal | undefined;
 
   private readonly nodes: readonly number[];
@@ -154,7 +154,14 @@ class Search {
   // biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own command type.
   constructor(options: SafetyOptions<any, any>, nodes: readonly number[]) {
     this.nodes = nodes;
-    this.machine = options;
+    // Runs on real files are so slow that a test would time out while a failure is shrunk.
+    const get = (start: object, key: string | symbol): unknown => {
+      if (key === "directory") this.maxAttempts = options.maxAttempts ?? 50;
+      return Reflect.get(start, key);
+    };
+    this.machine = Object.create(options, {
+      machine: { value: (start: MachineStart) => options.machine(new Proxy<MachineStart>(start, { get })) },
+    });
     this.maxAttempts = options.maxAttempts ?? 500;
     this.signal = options.signal;
   }
@@ -253,7 +260,7 @@ export interface SearchOptions<Command> {
   readonly maxFaults?: number;
   /** The fault kinds to inject. Default: all that need no autopilot or client connections. */
   readonly faults?: readonly FaultKind[];
-  /** The maximum number of runs spent shrinking. Default: 500. */
+  /** The maximum number of runs spent shrinking. Default: 500, or 50 if the machine uses `directory`. */
   readonly maxAttempts?: number;
   /**
    * Stops the search after the current run. `checkSafety` then rejects with the smallest counterexample so far. If no

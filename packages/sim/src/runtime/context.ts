@@ -17,6 +17,10 @@ export interface Context {
   /** Marks the code as waiting for something in virtual time, until the returned function is called. */
   wait(): Cancel;
   usedVirtualTimer?(): void;
+  /** Returns true if the context delays a call of `process.nextTick`. It then calls `schedule` later. */
+  delaysTick?(schedule: () => void): boolean;
+  /** Returns the error with which an unhandled rejection fails the run. Default: the reason itself. */
+  explainRejection?(reason: unknown): unknown;
   /** Called when the code starts real I/O or a real timer. `type` is a resource type of `node:async_hooks`. */
   usedResource(type: string, resource: object): void;
 }

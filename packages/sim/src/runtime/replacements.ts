@@ -196,7 +196,9 @@ const exit = inProcess((runtime, _call, code) => {
 
 const processMethods: Readonly<Record<string, Replacement>> = {
   ...Object.fromEntries(listenerMethods.map((name) => [name, listenerMethod(name)])),
-  nextTick: queued,
+  nextTick(call, ...given) {
+    if (!call.context.delaysTick?.(() => call.real())) queued(call, ...given);
+  },
   abort: inProcess((runtime) => {
     runtime.terminate({ code: null });
     throw exited;
@@ -212,7 +214,7 @@ const processMethods: Readonly<Record<string, Replacement>> = {
     if (runtime && /^SIG/.test(String(event))) return runtime.events.emit(event, ...given);
     if (event !== "unhandledRejection") return inRealTime(real);
     if (runtime) runtime.uncaught(given[0], event, given[1]);
-    else if (given[0] !== exited) context.run.fail(given[0]);
+    else if (given[0] !== exited) context.run.fail(context.explainRejection?.(given[0]) ?? given[0]);
     return true;
   },
   emitWarning: ({ context, real }) => (context.run.isSearch ? undefined : inRealTime(real)),
