@@ -17,7 +17,9 @@ export async function serve(database, { id, peers, dataDir, joinUrl }) {
     joins: (await call(`${joinUrl}/status`)).clusterId,
     peers: { [id]: peers[id] },
   };
-  const node = await startNode({ id, peers, dataDir, machine: database, ...joining });
+  const print = (_, message) => console.error(message);
+  const logger = { debug() {}, info() {}, warn: print, error: print };
+  const node = await startNode({ id, peers, dataDir, machine: database, logger, ...joining });
   if (joinUrl) await call(`${joinUrl}/members`, { id: node.member, address: peers[id] });
 
   const routes = {

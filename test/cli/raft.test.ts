@@ -70,6 +70,7 @@ it("rejects invalid commands and changes, and keeps running", async () => {
   const invalid = { code: "INVALID_ARGUMENT" };
   for (const data of ["text", Uint16Array.of(300), {}, undefined])
     await expect(node.propose(data as never)).rejects.toMatchObject(invalid);
+  await expect(node.propose(Uint8Array.of(1), { timeoutMs: 1 } as never)).rejects.toMatchObject(invalid);
   const member = { id: "b.0123456789abcdef", address: "ws://b:1" };
   const additions = [{ id: "b" }, { address: undefined }, { address: `ws://${"b".repeat(3_000)}:1` }].map(
     (wrong) => ({ kind: "add", member: { ...member, ...wrong }, promotes: false }),

@@ -37,6 +37,7 @@ import {
   type RaftRequests,
   type RaftStatus,
   startNode as startOnPorts,
+  type WaitOptions,
 } from "@quorate/raft";
 import { resolveRaftOptions } from "@quorate/raft/internal";
 import { openStorage } from "@quorate/storage";
@@ -188,15 +189,15 @@ function publicNode<Result>(
   const close = (): Promise<void> => node.close().finally(() => ended);
   return {
     member: node.member,
-    propose: async (data, given) => node.propose(copyOfCommand(data), given),
-    readIndex: (given) => node.readIndex(given),
+    propose: async (data, given) => node.propose(copyOfCommand(data), waitOptionsOf(given, "propose()")),
+    readIndex: async (given) => node.readIndex(waitOptionsOf(given, "readIndex()")),
     async changeMembers(changes, given) {
       const names = { ifIndex: "the index of the configuration" };
       rejectUndefinedConditions(given, { call: "changeMembers()", names }, names);
       return node.changeMembers(copyOfChanges(changes), given);
     },
     transferLeadership: (given) => node.transferLeadership(given),
-    snapshot: (given) => node.snapshot(given),
+    snapshot: async (given) => node.snapshot(waitOptionsOf(given, "snapshot()")),
     status() {
       const status = node.status();
       const notReadyReason = status.notReadyReason ?? adapter.notReadyReason;
@@ -207,6 +208,12 @@ function publicNode<Result>(
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+const waitOptions = optionSet<WaitOptions>({ signal: abortSignal });
+
+function waitOptionsOf(given: WaitOptions | undefined, call: string): WaitOptions {
+  return parseOptions(waitOptions, given, call) as WaitOptions;
 }
 
 /** The log keeps the bytes, so the caller must not be able to change them. */
@@ -224,7 +231,7 @@ function copyOfChanges(changes: readonly MemberChange[]): MemberChange[] {
       case "add":
         return {
           kind: "add",
-          member: memberOf(change.member),
+          member: memberOf(change.member, "member"),
           promotes: parseValue(boolean, change.promotes, "promotes"),
         };
       case "promote":
@@ -232,11 +239,11 @@ function copyOfChanges(changes: readonly MemberChange[]): MemberChange[] {
       case "remove":
         return { kind: change.kind, id: idOf(change.id) };
       case "replace":
-        return { kind: "replace", id: idOf(change.id), by: memberOf(change.by) };
+        return { kind: "replace", id: idOf(change.id), by: memberOf(change.by, "by") };
       case "swap":
         return { kind: "swap", id: idOf(change.id), by: idOf(change.by) };
       case "move":
-        return { kind: "move", ...memberOf(change) };
+        return { kind: "move", ...memberOf(change, "change") };
       default:
         // Only autopilot reads the directives.
         throw invalidArgument(
@@ -251,8 +258,8 @@ function idOf(id: unknown): MemberId {
   throw invalidArgument(`${showValue(id)} is not a member id. Use the member property of the node`);
 }
 
-function memberOf(member: Member | undefined): Member {
-  const address = parseValue(text, member?.address, "address") as string;
+function memberOf(member: Member | undefined, name: string): Member {
+  const address = parseValue(text, member?.address, `${name}.address`) as string;
   parseAddress(address);
   return { id: idOf(member?.id), address };
 }

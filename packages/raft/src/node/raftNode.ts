@@ -211,8 +211,7 @@ export interface RaftRequests<Result> {
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
   /**
    * Resolves once this node has applied all entries that were committed before the call. Reading the state
-   * machine at that point is linearizable. Calls that pass no signal are batched, and all calls in a batch return the
-   * same promise.
+   * machine at that point is linearizable. Calls that pass no signal are batched.
    *
    * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
    * `ABORTED`.
