@@ -11,7 +11,10 @@ import { asIndex, asTerm, type Steps, type WorkQueue } from "@quorate/raft";
 import { connect } from "quorate";
 import { describe, expect, it } from "vitest";
 import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
+import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { hashMachineState, loadState, saveState } from "../../../packages/node/src/hosting/savedState.ts";
+import { until } from "../../harness/real/waiting.ts";
+import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 
 const size = 8_000;
@@ -188,6 +191,23 @@ describe("a large machine", () => {
     expect(one.warnings()).toBe("");
   });
 
+  it("keeps a restarted node from being ready until it has run its commands", async () => {
+    let count = 0;
+    const counting = defineMachine({ ...records, apply: () => ++count });
+    const options = {
+      id: "a",
+      dataDir: temporaryDirectory(),
+      machines: [{ ...counting, initial: () => ({ list: Array(5e5).fill(0) }) }],
+    };
+    const first = await join(options);
+    await first.machine(counting).propose(undefined, { timeoutMs: 60_000 });
+    await first.close();
+    count = 0;
+    await using second = await join(options);
+    await until("the node is ready", () => second.node.status().notReadyReason === undefined);
+    expect(count).toBe(1);
+  });
+
   it("shows its size in the status and the metrics", async () => {
     await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", machines: [records] });
     for (let count = 1; count <= 17; count += 1)
@@ -198,6 +218,15 @@ describe("a large machine", () => {
     expect(metrics).toMatch(/^quorate_machine_image_bytes\{name="records"\} \d{6}$/m);
     expect(metrics).toContain('quorate_machine_command_bytes{name="records"} 256');
   });
+});
+
+it("refuses a query that changes a date or a typed array of a small state", () => {
+  const state = { at: new Date(5), values: Float64Array.of(2, 1) };
+  for (const query of [
+    (view: typeof state) => view.at.setTime(0),
+    (view: typeof state) => view.values.sort(),
+  ])
+    expect(() => new QueryGuard(state).run(query as never, true)).toThrow("cannot change the state");
 });
 
 describe("a query that reads much", () => {
@@ -248,6 +277,13 @@ describe("a query that reads much", () => {
 describe("a large state", () => {
   const numbers = Array.from({ length: 40_000 }, (_, at) => at);
   const shared = { numbers };
+
+  it("has a hash that depends on its values, but not on which equal objects are shared", () => {
+    const hashOf = (value: unknown): number => finish(hashMachineState({ value })).hash;
+    const plans = Array(200).fill({ seats: [1] });
+    expect(hashOf(JSON.parse(JSON.stringify(plans)))).toBe(hashOf(plans));
+    expect(hashOf(plans.with(150, { seats: [2] }))).not.toBe(hashOf(plans));
+  });
 
   function inSteps<T>(steps: Steps<T>): T {
     for (let count = 0; count < 8; count += 1) expect(steps.next().done).toBe(false);

@@ -103,6 +103,7 @@ export function createMachineHost(
       validate: (data) => validateEntry(store, data),
       apply: (entry) => applyEach(entry, apply),
       prepare: (entry) => (isSlow(store, entry) ? drafts.prepare(entry) : runs.prepare(entry)),
+      caughtUp: () => runs.caughtUp(),
       commandCount: ({ batched }: EntryResult) => batched?.length ?? 1,
       sizeBytes: () =>
         store.bytes + store.leaseBytes + store.responseBytes + store.history.bytes + machineBytes(store),

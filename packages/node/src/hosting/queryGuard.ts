@@ -6,7 +6,7 @@
  * stopped, and runs again on the state itself, of which a sample is compared before and after. A change outside the
  * sample is found when the next image is taken (see `MachineRun`).
  */
-import { types } from "node:util";
+import { isDeepStrictEqual, types } from "node:util";
 
 const maxGuardedReads = 500;
 /** Copying this many bytes of a typed array counts as one read. */
@@ -43,13 +43,23 @@ export class QueryGuard {
     // The count decides, because the query may catch the error.
     try {
       const result = query(readOnly(this.#state, this.#views, count));
+      this.#checkCopies();
       if (reads <= maxGuardedReads) return result;
     } catch (error) {
       if (reads <= maxGuardedReads) throw error;
     }
+    this.#checkCopies();
     if (!isTrusted) refuseChange();
     this.#sample = this.#takeSample();
     return query(this.#state);
+  }
+
+  /** The view of a date or a typed array is a copy, which cannot refuse a change. */
+  #checkCopies(): void {
+    for (const [original, view] of this.#views) {
+      if (types.isProxy(view)) continue;
+      if (!isDeepStrictEqual(contentOf(view), contentOf(original))) refuseChange();
+    }
   }
 
   /** Call this even if `run` threw or was terminated. */
@@ -73,6 +83,12 @@ export class QueryGuard {
       if (!top.has(object)) values.push(...sampleOf(object));
     return values;
   }
+}
+
+function contentOf(value: object): number | Uint8Array {
+  if (types.isDate(value)) return value.getTime();
+  const { buffer, byteOffset, byteLength } = value as ArrayBufferView;
+  return new Uint8Array(buffer, byteOffset, byteLength);
 }
 
 /** Objects with so many keys that listing them for each query would be slow. */

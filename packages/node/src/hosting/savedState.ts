@@ -34,7 +34,7 @@ const newline = 0x0a;
 export function* saveState(state: unknown): Steps<Uint8Array[]> {
   const pieces: Uint8Array[] = [];
   let text = "";
-  yield* new Encoder("whole").encode(state, (line) => {
+  yield* new Encoder().encode(state, (line) => {
     text += `${line}\n`;
     if (text.length < pieceBytes) return;
     pieces.push(Buffer.from(text));
@@ -43,27 +43,90 @@ export function* saveState(state: unknown): Steps<Uint8Array[]> {
   return text === "" ? pieces : [...pieces, Buffer.from(text)];
 }
 
-/** Like `saveState`, but returns a hash that is never 0, and the number of lines hashed. */
+interface OpenObject {
+  readonly object: object;
+  readonly content: Iterator<unknown>;
+  hash: number;
+}
+
+/**
+ * Like `saveState`, but returns a hash that is never 0, and the number of lines hashed.
+ *
+ * An object's hash covers the hashes of its children, so two equal objects count the same as one that is shared. Healthy
+ * nodes differ in that respect, because a constant that `apply` stores becomes a copy when the state is loaded.
+ */
 export function* hashMachineState(state: unknown): Steps<{ readonly hash: number; readonly lines: number }> {
-  let [hash, lines] = [0, 0];
-  yield* new Encoder("visible").encode(state, (line) => {
-    hash = extendChecksum(hash, line);
-    lines += 1;
-  });
-  return { hash: hash || 1, lines };
+  /** An object that is still open has its negated depth instead of a hash, which ends a cycle. */
+  const hashes = new Map<object, number>();
+  const path: OpenObject[] = [];
+  const open = (object: object): void => {
+    const name = plainClassOf(object);
+    hashes.set(object, -path.push({ object, content: contentOf(object, name), hash: hashOfText(0, name) }));
+  };
+  let [weight, lines] = [0, 1];
+  open(state as object);
+  for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
+    const { done, value } = top.content.next();
+    if (done) {
+      hashes.set(top.object, top.hash);
+      path.pop();
+      const parent = path.at(-1);
+      if (parent !== undefined) parent.hash = mix(parent.hash, top.hash);
+    } else if (typeof value !== "object" || value === null) top.hash = mix(top.hash, hashOfPrimitive(value));
+    else if (hashes.has(value)) top.hash = mix(top.hash, hashes.get(value) as number);
+    else open(value);
+    weight += weightOf(value);
+    if (weight < cellsPerLine) continue;
+    [weight, lines] = [0, lines + 1];
+    yield;
+  }
+  return { hash: (hashes.get(state as object) as number) >>> 0 || 1, lines };
+}
+
+function hashOfPrimitive(value: unknown): number {
+  if (typeof value === "string") return hashOfText(1, value);
+  return hashOfText(2, String(primitiveCell(value)));
+}
+
+/** A call of the native checksum pays off only for a long text. */
+function hashOfText(seed: number, text: string): number {
+  if (text.length > charsPerCell) return extendChecksum(seed, text);
+  let hash = mix(seed, text.length << 2);
+  for (let at = 0; at < text.length; at += 1) hash = mix(hash, text.charCodeAt(at));
+  return hash;
+}
+
+/** Each step is reversible, so a change of either argument changes the result. */
+function mix(hash: number, value: number): number {
+  const product = Math.imul((Math.imul(hash, 31) + value + 1) | 0, 0x9e3779b1);
+  return product ^ (product >>> 15);
+}
+
+/** Omits the parts of a buffer that no typed array shows, because they may differ between nodes. */
+function* contentOf(object: object, name: string): Iterator<unknown> {
+  if (name === "Object" || name === "Array") {
+    let at = 0;
+    for (; name === "Array" && Object.hasOwn(object, at); at += 1) yield plainProperty(object, at);
+    for (const key of Array.isArray(object) ? remainingKeys(object, at) : Reflect.ownKeys(object)) {
+      const value = plainProperty(object, key);
+      yield key;
+      yield value;
+    }
+  } else if (name === "Map") for (const pair of object as Map<unknown, unknown>) yield* pair;
+  else if (name === "Set") yield* object as Set<unknown>;
+  else if (name === "Date") yield (object as Date).getTime();
+  else yield* base64Of(object as ArrayBufferView);
+}
+
+function weightOf(value: unknown): number {
+  return typeof value === "string" ? 1 + value.length / charsPerCell : 1;
 }
 
 class Encoder {
-  /** A hash omits the parts of a buffer that no typed array shows, because they may differ between nodes. */
-  readonly #buffers: "whole" | "visible";
   readonly #numbers = new Map<object, number>();
   readonly #classes: string[] = [];
   #cells: Cell[] = [];
   #weight = 0;
-
-  constructor(buffers: "whole" | "visible") {
-    this.#buffers = buffers;
-  }
 
   *encode(state: unknown, write: (line: string) => void): Steps {
     if (typeof state !== "object" || state === null)
@@ -88,7 +151,7 @@ class Encoder {
     if (name === "Map") return this.#addEntries(object as Map<unknown, unknown>);
     if (name === "Set") return this.#addEach(object as Set<unknown>);
     if (name === "ArrayBuffer") return this.#addEach(base64Of(new Uint8Array(object as ArrayBuffer)));
-    return this.#buffers === "visible" && types.isTypedArray(object) ? this.#addEach(base64Of(object)) : [];
+    return [];
   }
 
   *#addProperties(object: object, keys: Iterable<string | symbol>): Steps {
@@ -131,7 +194,7 @@ class Encoder {
   /** Returns true if the line is full. */
   #push(cell: Cell): boolean {
     this.#cells.push(cell);
-    this.#weight += typeof cell === "string" ? 1 + cell.length / charsPerCell : 1;
+    this.#weight += weightOf(cell);
     return this.#weight >= cellsPerLine;
   }
 
@@ -144,7 +207,7 @@ class Encoder {
     const cell: Cell[] = [name];
     if (name === "Date") cell.push(primitiveCell((object as Date).getTime()));
     else if (name === "ArrayBuffer") cell.push((object as ArrayBuffer).byteLength);
-    else if (this.#buffers === "whole" && types.isTypedArray(object))
+    else if (types.isTypedArray(object))
       cell.push(this.#objectCell(object.buffer, "ArrayBuffer"), object.byteOffset, object.length);
     this.#numbers.set(object, this.#classes.push(name) - 1);
     return cell;

@@ -159,6 +159,11 @@ export class CoreDriver<Result> {
     return this.#inbox.length + (this.#applier.isWaiting ? this.#ports.waiters.size : 0);
   }
 
+  /** See `StateMachine.caughtUp`. */
+  machineCaughtUp(): Promise<unknown> | undefined {
+    return this.#ports.machine.caughtUp?.();
+  }
+
   /** See `RaftRequests.snapshot`. */
   async snapshot(signal: AbortSignal | undefined): Promise<SnapshotStatus> {
     if (this.#snapshots === undefined)

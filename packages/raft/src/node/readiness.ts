@@ -25,7 +25,7 @@ const diskWarning =
   "The disk of this node does not respond within diskStallMs, so the node stores no entries. " +
   "Check the disk, or replace the node.";
 
-type Driver = Pick<CoreDriver<unknown>, "state" | "appliedIndex" | "readIndex">;
+type Driver = Pick<CoreDriver<unknown>, "state" | "appliedIndex" | "readIndex" | "machineCaughtUp">;
 
 /**
  * A node cannot tell from its own log how far behind it is. It therefore performs one linearizable read after it has
@@ -59,8 +59,9 @@ export class Readiness {
     if (this.#read.kind !== "due" || isOutdated) return;
     this.#read = { kind: "pending" };
     this.#driver.readIndex(undefined).then(
-      ({ index, term }) => {
+      async ({ index, term }) => {
         this.hasCaughtUp = true;
+        await this.#driver.machineCaughtUp();
         this.#read = { kind: "applied", index, term };
       },
       // The next turn repeats the read. Until then, the node reports that it is catching up.

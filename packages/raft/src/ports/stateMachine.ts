@@ -77,6 +77,8 @@ export interface StateMachine<Result> extends Partial<Snapshotting> {
    * `snapshotEntries`. Default: 1.
    */
   commandCount?(result: Result): number;
+  /** Resolves once the work is done that the applied entries have left for later. The node is not ready before. */
+  caughtUp?(): Promise<unknown> | undefined;
 }
 
 /** A `StateView` that may be asynchronous. */

@@ -246,6 +246,7 @@ export class Checks {
       apply,
       prepare: (entry: Entry) => inner.prepare?.(entry),
       commandCount,
+      caughtUp: () => inner.caughtUp?.(),
       versions: inner.versions,
       validate: (data: Uint8Array) => inner.validate?.(data),
     };

@@ -46,6 +46,11 @@ export class MachineRuns {
     return this.#runs.get(name);
   }
 
+  /** Resolves when each machine has run the commands that are stored now, or cannot run them. */
+  caughtUp(): Promise<unknown> {
+    return Promise.all([...this.#runs.values()].map((run) => run.caughtUp()));
+  }
+
   restored(): void {
     for (const run of this.#runs.values()) run.restored();
   }
