@@ -40,6 +40,15 @@ function lagging(crash: { readonly inMachine?: "apply" | "restore" } = {}): Sche
   };
 }
 
+/** The seed selects the write after which a node crashes. Returns the first run with a violation or with `probe`. */
+async function firstReaching(schedule: Schedule, machine: ReturnType<typeof ledger>, probe?: string) {
+  for (let seed = 1; ; seed += 1) {
+    const result = await simulate({ schedule: { ...schedule, seed }, machine });
+    const hasProbe = [...result.probes.keys()].some((name) => name === probe);
+    if (result.violations.length > 0 || hasProbe || seed === 20) return result;
+  }
+}
+
 const bugs: readonly (readonly [Bug, RegExp])[] = [
   ["forgets", /gets \{ sum: \d+ \}, but the state at that entry was \{ sum: \d+, count: \d+ \}/],
   ["liveView", /copies the state before it calls resume\(\)/],
@@ -99,14 +108,15 @@ describe("checkSafety with default options", { tags: ["full"], timeout: 300_000 
 describe("an asynchronous machine", () => {
   it.each(bugs)("fails with the bug %s", async (bug, message) => {
     const schedule = lagging(bug === "positionApart" ? { inMachine: "apply" } : {});
-    const { violations } = await simulate({ schedule, machine: ledger(bug) });
+    const { violations } = await firstReaching(schedule, ledger(bug));
     expect(violations[0]?.message).toMatch(message);
   });
 
   it.each(["apply", "restore"] as const)("survives a crash within %s", async (inMachine) => {
-    const { probes, violations } = await simulate({ schedule: lagging({ inMachine }), machine: ledger() });
+    const killed = `killed in a machine's ${inMachine}` as const;
+    const { probes, violations } = await firstReaching(lagging({ inMachine }), ledger(), killed);
     expect(violations).toEqual([]);
-    expect(probes.get(`killed in a machine's ${inMachine}`)).toBe(1);
+    expect(probes.get(killed)).toBe(1);
     expect(probes.get("command applied during a machine's snapshot")).toBeGreaterThan(0);
   });
 

@@ -52,7 +52,7 @@ interface OpenObject {
 /**
  * Like `saveState`, but returns a hash that is never 0, and the number of lines hashed.
  *
- * An object's hash covers the hashes of its children, so two equal objects count the same as one that is shared. Healthy
+ * An object's hash covers the hashes of its children, so two equal objects count as one that is shared. Healthy
  * nodes differ in that respect, because a constant that `apply` stores becomes a copy when the state is loaded.
  */
 export function* hashMachineState(state: unknown): Steps<{ readonly hash: number; readonly lines: number }> {

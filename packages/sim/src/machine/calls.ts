@@ -25,7 +25,7 @@ export interface Call<T = unknown> {
   hasEnded: boolean;
   /** While this is true, the call's timers fire only if nothing else can run. */
   isSuspended: boolean;
-  /** If this is true, the next callbacks of `process.nextTick` wait for a checkpoint, so that no stream starts to flow. */
+  /** If this is true, the next callbacks of `process.nextTick` wait for a checkpoint, so that no stream flows. */
   delaysTicks?: boolean;
   readonly result: Promise<T>;
 }

@@ -43,7 +43,7 @@ const fastGrowth = 1.5;
 const maxCommandsPerStep = 256;
 /** The steps that `takeImage` runs at once. They complete the image of a small state. */
 const immediateSteps = 4;
-/** The delays from an unguarded query to the image that checks it: for the first call of a query, and for later ones. */
+/** The delays from an unguarded query to the image that checks it: for its first call, and for later ones. */
 const firstCheckMs = 5_000;
 const laterCheckMs = 300_000;
 
