@@ -340,7 +340,8 @@ export class Replica {
   }
 
   async #dispose(): Promise<void> {
-    await this.#cancelSnapshot();
+    // Cancelling would not stop the source of a pipe, which would then fail unhandled when its file is removed.
+    if (this.#snapshotting !== undefined) await this.#calls.advance(this.#snapshotting.call);
     const machine = Object(this.#machine);
     await this.#call("close()", () => {
       this.#ending.abort();
