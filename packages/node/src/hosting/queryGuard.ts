@@ -16,6 +16,16 @@ const sampledObjects = 48;
 const sampledItems = 16;
 const maxSampledKeys = 256;
 
+const scanningMethods = new Set<string | symbol>([
+  Symbol.iterator,
+  "values",
+  "entries",
+  "forEach",
+  "filter",
+  "map",
+  "reduce",
+]);
+
 const tooManyReads = new Error("The query is restarted without its read-only view.");
 
 /** Guards one call of a query. */
@@ -160,12 +170,22 @@ function readOnly(state: object, views: Map<object, object>, count: (reads: numb
     const target = !Object.isFrozen(value) ? value : Array.isArray(value) ? [...value] : { ...value };
     return new Proxy(target, {
       ...refusals,
-      get: (_, key) => view(Reflect.get(target, key)),
+      get(_, key) {
+        if (Array.isArray(target)) countScan(target, target.length, key);
+        return view(Reflect.get(target, key));
+      },
       getOwnPropertyDescriptor(_, key) {
         const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
         return descriptor?.writable ? { ...descriptor, value: view(descriptor.value) } : descriptor;
       },
     });
+  }
+
+  /** Stops a long scan before it begins, because a loop that has seen views stays several times slower in V8. */
+  function countScan(items: Collection | unknown[], size: number, method: string | symbol): void {
+    if (size <= maxGuardedReads || !scanningMethods.has(method)) return;
+    for (const item of firstOf(items.values(), sampledObjects)) view(item); // Adds the items to the sample.
+    count(size);
   }
 
   function* viewEach(items: Iterable<unknown>): Iterable<unknown> {
@@ -176,6 +196,7 @@ function readOnly(state: object, views: Map<object, object>, count: (reads: numb
     const method: unknown = Reflect.get(collection, key);
     if (typeof method !== "function" || key === "constructor") return method;
     if (/^(set|add|delete|clear|getOrInsert)/.test(String(key))) return refuseChange;
+    countScan(collection, collection.size, key);
     if (key === "forEach") {
       return (fn: (...given: unknown[]) => void, self: unknown) => {
         for (const [name, value] of collection.entries())
