@@ -1,8 +1,4 @@
-import { invalidArgument } from "@quorate/base";
-
-export function isThenable(value: unknown): value is PromiseLike<unknown> {
-  return typeof (value as PromiseLike<unknown> | undefined)?.then === "function";
-}
+import { invalidArgument, isThenable } from "@quorate/base";
 
 /** Returns the result of a condition. Throws `INVALID_ARGUMENT` for a promise, which would always count as true. */
 export function requireSynchronous<T>(result: T, subject: string, remedy: string = ""): T {

@@ -6,6 +6,8 @@
  *
  * Checks take amortized constant time per event, and must not modify the state that they observe.
  */
+
+import { isThenable } from "@quorate/base";
 import {
   type Entry,
   type Event,
@@ -20,7 +22,6 @@ import {
   type Transport,
 } from "@quorate/raft";
 import type { CoreObserver } from "@quorate/raft/internal";
-import { isThenable } from "../conditions.ts";
 import { Application, checkCommit } from "./commits.ts";
 import {
   initialized,

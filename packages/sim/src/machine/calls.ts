@@ -5,8 +5,16 @@
  * real I/O on, its timers are real, because a timeout must not overtake the I/O that it guards.
  */
 import { inspect, types } from "node:util";
-import { type Cancel, type Clock, errorText, monotonicMs, QuorateError, timers, Wakeup } from "@quorate/base";
-import { isThenable } from "../conditions.ts";
+import {
+  type Cancel,
+  type Clock,
+  errorText,
+  isThenable,
+  monotonicMs,
+  QuorateError,
+  timers,
+  Wakeup,
+} from "@quorate/base";
 import { type Context, contexts, inRealTime } from "../runtime/context.ts";
 import type { Run } from "../runtime/run.ts";
 import { duration } from "../runtime/story.ts";

@@ -8,7 +8,7 @@
  */
 import { Readable } from "node:stream";
 import { isDeepStrictEqual } from "node:util";
-import { sleep } from "@quorate/base";
+import { isThenable, sleep } from "@quorate/base";
 import {
   type CommandEntry,
   chunksOf,
@@ -16,7 +16,6 @@ import {
   type SnapshotContext,
   type StateMachine,
 } from "@quorate/node/application";
-import { isThenable } from "../conditions.ts";
 import type { InvariantName } from "../invariants/history.ts";
 import { inRealTime } from "../runtime/context.ts";
 import type { SimulatedProcess } from "../world/process.ts";

@@ -1,7 +1,7 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
-import { QuorateError, unreachable } from "@quorate/base";
+import { isThenable, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { holds, isThenable } from "../conditions.ts";
+import { holds } from "../conditions.ts";
 import type { RunRecorder } from "../recording/recorder.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import { type Point, Run } from "../runtime/run.ts";

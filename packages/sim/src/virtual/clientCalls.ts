@@ -3,9 +3,8 @@
  * The methods are replaced on the objects themselves, because the client recognizes these objects by their identity.
  */
 import { types } from "node:util";
-import { isPlainObject, onAbort } from "@quorate/base";
+import { isPlainObject, isThenable, onAbort } from "@quorate/base";
 import type { Lease } from "@quorate/client";
-import { isThenable } from "../conditions.ts";
 import { type CallSite, callerFiles, callSite, originOf, placeOf } from "../runtime/callSites.ts";
 import { beginWaiting, contexts } from "../runtime/context.ts";
 import type { Runtime } from "../runtime/runtime.ts";
