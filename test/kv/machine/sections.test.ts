@@ -116,7 +116,12 @@ describe("a snapshot", () => {
         responseBytes,
         accounts,
         pastGrants,
-        machines,
+        // The result of a command without a session belongs only to its proposer.
+        [...machines].map(([name, { commands, ...machine }]) => [
+          name,
+          machine,
+          commands.map(({ result, ...command }) => command),
+        ]),
         indexes,
         hashState(state),
       ];
