@@ -1,5 +1,5 @@
 /** The contract between a node of quorate/raft and its state machine. */
-import { createReadStream } from "node:fs";
+import { createReadStream, rmSync } from "node:fs";
 import { Readable } from "node:stream";
 import { buffer, json } from "node:stream/consumers";
 import { setImmediate as turn } from "node:timers/promises";
@@ -16,7 +16,7 @@ import {
   startNode,
 } from "quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { until } from "../../harness/real/waiting.ts";
+import { until, within } from "../../harness/real/waiting.ts";
 import { copyOf, filesEnding, flipByte, temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 
 type Options = Partial<RaftNodeOptions<unknown>>;
@@ -277,6 +277,23 @@ describe("a machine on disk", () => {
     machine.restore = Counter.prototype.restore;
     for (let n = 0; n < 2; n += 1) await (await ready(machine, { dataDir })).close();
     expect(machine).toMatchObject({ count: 15, restoredAt: [11, 11] });
+  });
+
+  it("gets no command while it is half restored, even if the snapshot is lost", async () => {
+    const dataDir = temporaryDirectory();
+    const first = await ready(new Counter(), { dataDir });
+    await write(first, 3);
+    await first.snapshot();
+    await first.close();
+    const torn = new StoredCounter();
+    torn.restore = (_, context) => Counter.prototype.restore.call(torn, Readable.from(["{"]), context);
+    await expect((await start(torn, { dataDir })).closed).rejects.toMatchObject(failed("restore()"));
+    rmSync(filesEnding(`${dataDir}/snapshots`, ".snapshot")[0]!);
+    const node = await start(torn, { dataDir });
+    await expect(within("the node to stop", node.closed)).rejects.toMatchObject({ code: "DATA_LOST" });
+    const empty = new StoredCounter();
+    await ready(empty, { dataDir });
+    expect(empty.count).toBe(3);
   });
 
   it("causes a warning if it has no position although the log has commands", async () => {

@@ -41,6 +41,10 @@ const replayWarning =
   "The state machine reports no position, so the node applies all commands of its log. If the state was not empty, " +
   "they now take effect twice. Check that apply() stores the position that lastApplied() returns.";
 
+const halfRestored =
+  "A restore of the state machine was interrupted, and its snapshot is lost. " +
+  "Remove the machine's own files, and start the node again.";
+
 /** The machines whose node has closed during a call. Another node would repeat that call. */
 const stillRunning = new WeakSet<object>();
 
@@ -107,14 +111,16 @@ export class MachineAdapter<Result> {
   async open(log: LogStore, signal?: AbortSignal): Promise<void> {
     const machine = this.#machine;
     // After an interrupted restore, the machine may have its position but only a part of its state, or be unreadable.
-    const isIncomplete = log.isRestoring && log.snapshots.kept.length > 0;
+    const canRepeat = log.isRestoring && log.snapshots.kept.length > 0;
     const position = await this.lastApplied(signal).catch((error: unknown) => {
-      if (!isIncomplete || signal?.aborted) throw error;
+      if (!canRepeat || signal?.aborted) throw error;
       this.#ports.warn(`${errorText(error)} The node repeats the restore that was interrupted.`);
     });
     if (position !== undefined) checkPosition(position, log.lifecycle);
     else if (machine.lastApplied !== undefined && replaysCommands(log)) this.#ports.warn(replayWarning);
-    const storedIndex = isIncomplete || position === undefined ? asIndex(0) : position.index;
+    // Without a snapshot to repeat the restore from, an empty machine starts afresh.
+    if (log.isRestoring && !canRepeat && position === undefined) await log.setRestoring(false);
+    const storedIndex = log.isRestoring || position === undefined ? asIndex(0) : position.index;
     const port: MachinePort<Result> = {
       storedIndex: machine.lastApplied === undefined ? undefined : storedIndex,
       stallReason: () => this.notReadyReason,
@@ -161,6 +167,7 @@ export class MachineAdapter<Result> {
     const { index, term, kind, data } = entry;
     // No caller waits for the result in these cases.
     if (kind !== "command" || this.#stopping.signal.aborted) return undefined as Result;
+    if (this.#log.isRestoring) throw new QuorateError("DATA_LOST", halfRestored);
     if (this.#paused !== undefined) return this.#paused.then(() => this.#apply(entry));
     const command = { index, term, kind, data: Buffer.from(data), position: this.#positionOf(entry) };
     try {
