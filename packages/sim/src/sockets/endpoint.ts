@@ -1,0 +1,48 @@
+/** The interface between a virtual connection and the code at its ends. */
+import type { Context } from "../runtime/context.ts";
+
+/** Takes what one end of a connection sends. */
+export interface Endpoint {
+  write(bytes: Buffer): void;
+  /** The sender will write no more, as after a FIN segment. */
+  end(): void;
+  /** The connection is gone, as after an RST segment. */
+  reset(): void;
+}
+
+export interface RequestSummary {
+  /** A few words that are the same for all requests of one line of code, such as `UPDATE outbox`. */
+  readonly name: string;
+  /** Distinguishes the lines of code that share `name`. It contains no values. Faults are aimed at each shape. */
+  readonly shape: string;
+  /** The request with its values, for the story. */
+  readonly text: string;
+}
+
+export interface ResponseSummary {
+  /** Follows the text of the request in the story, as in `returns 2 rows`. It may be "". */
+  readonly text: string;
+  readonly isFailure: boolean;
+}
+
+/** Reads along on one connection. Each call gets all bytes that one end has written in one event. */
+export interface ProtocolReader {
+  /** Returns undefined unless the bytes begin a request that the story shows, and at which faults are aimed. */
+  request(bytes: Buffer): RequestSummary | undefined;
+  /** Returns undefined unless the bytes answer the last request. */
+  response(bytes: Buffer): ResponseSummary | undefined;
+}
+
+/** A server outside the simulated processes. */
+export interface Acceptor {
+  /** Called once for each connection. */
+  reader(): ProtocolReader;
+  /**
+   * Returns the server's end of a new connection, whose methods are called in events of the simulator, outside any
+   * context. The server may call `client` in an event, or while it holds virtual time. `test` is the test's context.
+   */
+  accept(client: Endpoint, test: Context): Endpoint;
+}
+
+/** The acceptor of each public object that a test can use as a host, other than a function. */
+export const acceptors: WeakMap<object, Acceptor> = new WeakMap();
