@@ -94,7 +94,7 @@ describe.each(["a", "n1"])("the process %s", (name) => {
   );
 
   it.each<[string, Main, number | null, number]>([
-    ["ignores the stop", () => setInterval(() => {}, 10), 0, 0],
+    ["has no handler", () => setInterval(() => {}, 10), null, 0],
     ["waits for its signal", ({ signal }) => whenAborted(signal).then(() => sleep(2_000)), 0, 2],
     ["passes its signal on", ({ signal }) => sleep(1e6, undefined, { signal }), 0, 0],
     ["handles SIGTERM", () => process.on("SIGTERM", () => setTimeout(process.exit, 3_000, 4)), 4, 3],
@@ -120,6 +120,15 @@ describe.each(["a", "n1"])("the process %s", (name) => {
     expect(process.listenerCount("SIGTERM")).toBe(listeners);
   });
 });
+
+it("reports a node as running only when its client is available", () =>
+  inWorld(async (world) => {
+    expect(await world.stop("n1")).toEqual({ code: 0 });
+    world.start("n1");
+    expect(world.stateOf("n1")).toBe("starting");
+    await world.until(() => world.stateOf("n1") === "running");
+    await world.node("n1").kv.put("k", 1);
+  }));
 
 it("lets a process handle its uncaught errors", () =>
   inWorld(async (world) => {

@@ -138,6 +138,10 @@ export class Processes {
     const shutDown = async (): Promise<void> => {
       stopping.abort();
       if (runtime.events.emit("SIGTERM", "SIGTERM") || instance.usesSignal) await runtime.idle();
+      else if (runtime.hasMain) {
+        this.#run.story.note(process.name, "dies at once, because it has no SIGTERM handler");
+        return runtime.terminate({ code: null });
+      }
       if (host !== undefined) return inRealTime(() => this.#cluster.stop(host, false));
       await Promise.all([...clients].map((client) => client.close()));
       runtime.terminate({ code: runtime.exitCode });

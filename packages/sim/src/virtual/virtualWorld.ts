@@ -200,11 +200,14 @@ export class VirtualWorld {
     );
   }
 
-  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_ARGUMENT` if the node is down. */
+  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_ARGUMENT` if the node is down or starting. */
   node(name: string): NodeCluster {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
-    if (store === undefined) throw invalidArgument(`${name} is down: start it, and wait until it is up.`);
+    if (store === undefined)
+      throw invalidArgument(
+        `${name} is ${this.stateOf(name)}: start it, and wait until stateOf() returns "running".`,
+      );
     return this.processes.addClient(this.#process(name), () => store);
   }
 
@@ -295,9 +298,9 @@ export class VirtualWorld {
   }
 
   /**
-   * Stops a process gracefully, and resolves when it has ended. Aborts its `signal` and emits `SIGTERM` in it. If its
-   * code uses either, waits until no call or timer is pending. Then closes its clients or its node. After `graceMs`
-   * (default: 10,000), the process is killed.
+   * Aborts the `signal` of a process, emits `SIGTERM` in it, and resolves when it has ended. If its main function uses
+   * neither, it dies at once. Otherwise, its clients or its node are closed when no call or timer is pending. After
+   * `graceMs` (default: 10,000), the process is killed.
    */
   async stop(name: string, options: { readonly graceMs?: number } = {}): Promise<ProcessExit> {
     const { graceMs } = parseOptions(stopOptions, options, "this call");
@@ -317,12 +320,14 @@ export class VirtualWorld {
     return this.#process(name).clock;
   }
 
-  /** Returns the state of a node's or a client's process. */
-  stateOf(name: string): "running" | "paused" | "down" {
+  /** Returns the state of a node's or a client's process. A node is `starting` until `node()` can return it. */
+  stateOf(name: string): "starting" | "running" | "paused" | "down" {
     this.#requireName(name);
     const process = this.processes.processOf(name);
     if (process?.isAlive !== true) return "down";
-    return process.isPaused ? "paused" : "running";
+    if (process.isPaused) return "paused";
+    const host = this.processes.hostOf(name);
+    return host !== undefined && host.running === undefined ? "starting" : "running";
   }
 
   /** Starts a process that is down, with its node and its main function, if it has them. */
@@ -472,7 +477,7 @@ export class VirtualWorld {
   /** Returns a suffix that says why a process cannot run, or "" if the process is running. @internal */
   impairmentOf(name: string): string {
     if (!this.#hostNames.includes(name) && !this.processes.clients.has(name)) return "";
-    return { running: "", paused: " (paused)", down: " (killed)" }[this.stateOf(name)];
+    return { starting: "", running: "", paused: " (paused)", down: " (killed)" }[this.stateOf(name)];
   }
 
   /** Checks the name and the options of a client, and returns a function that connects it. */
