@@ -87,6 +87,62 @@ it("runs the timers of the state and of the hooks in virtual time", () =>
     sometimes: { "the interval fires": (state) => state.filter((id) => id < 0).length > 60 },
   }));
 
+/** Each replica judges the expiry of a lease by its own clock. */
+const ownLease: ServiceOptions<{ owner: string; untilMs: number; renewedMs: number; isStolen: boolean }> = {
+  timeline: false,
+  state: () => ({ owner: "", untilMs: 0, renewedMs: 0, isStolen: false }),
+  replica({ name, remote, state }) {
+    const renew = remote((nowMs: number) => {
+      if (state.owner !== name && state.untilMs > nowMs) return;
+      state.isStolen ||= state.owner !== name && Date.now() - state.renewedMs < 5_000;
+      Object.assign(state, { owner: name, untilMs: nowMs + 60_000, renewedMs: Date.now() });
+    });
+    setInterval(() => renew(Date.now()).catch(() => {}), 3_000);
+  },
+  always: { "the lease is not stolen": ({ isStolen }) => !isStolen },
+};
+
+it.each([
+  ["clockAhead", /CLOCK JUMPS .* AHEAD/],
+  ["clockBehind", /CLOCK JUMPS .* BACK/],
+] as const)("finds a bug that needs %s, and replays it without a cluster", async (kind, text) => {
+  const { message, replay } = await checkService({ ...ownLease, faults: [kind] }).catch((error) => error);
+  expect(message).toMatch(text);
+  expect(replay).toContain("/noCluster/");
+  await expect(checkService({ ...ownLease, replay })).rejects.toThrow(message.split("\n\n")[1]);
+});
+
+it("corrects the clocks before the load ends", () =>
+  checkService({
+    runs: 5,
+    faults: ["clockAhead", "clockBehind"],
+    state: () => new Map<string, number>(),
+    replica: ({ name, state }) => setInterval(() => state.set(name, Date.now()), 500),
+    endLoad: (state) =>
+      expect([...state.values()].filter((ms) => Math.abs(Date.now() - ms) > 501)).toEqual([]),
+    sometimes: { "a clock is ahead": (state) => Math.max(...state.values()) > Date.now() + 1_000 },
+  }));
+
+it("injects no fault of the cluster if nothing calls it", () =>
+  expect(checkService({ ...ownLease, faults: ["partition", "leaderCrash", "clusterCrash"] })).rejects.toThrow(
+    "no call that these faults can affect",
+  ));
+
+it("starts the cluster if only the recovery from a fault calls it", async () => {
+  const service: ServiceOptions<{ isReported: boolean }> = {
+    timeline: false,
+    state: () => ({ isReported: false }),
+    replica: ({ cluster, remote, state }) =>
+      remote(() => {})().catch(async () => {
+        await cluster.kv.put("failed", true, { timeoutMs: 100 });
+        state.isReported = true;
+      }),
+    always: { "nothing is reported": ({ isReported }) => !isReported },
+  };
+  const { replay } = await checkService(service).catch((error) => error);
+  await expect(checkService({ ...service, replay })).rejects.toThrow(/with 1 fault.*kv.put/s);
+});
+
 let leaked = 0;
 
 it.each<[string, Partial<typeof billing>, RegExp]>([

@@ -35,6 +35,8 @@ export class SimulatedNetwork {
    */
   readonly unresolved: Set<string> = new Set();
   readonly lifelines: SimulatedLifelines;
+  /** Called whenever a process tries to connect. */
+  onDial: (() => void) | undefined;
   private readonly wire: NetworkContext;
   private readonly listeners = new Map<string, Listening>();
   private ends: ChannelEnd[] = [];
@@ -158,6 +160,7 @@ export class SimulatedNetwork {
   ): Promise<DialResult> {
     process.countInteraction();
     if (!process.isAlive) return new Promise(() => {});
+    this.onDial?.();
     return new Promise((resolve, reject) => {
       let isSettled = false;
       const settle = (run: () => void): void => {

@@ -79,21 +79,28 @@ class Search {
 
   /** Returns the first run that fails. */
   async find(): Promise<ServiceRun | undefined> {
-    const { maxFaults, runs, seed } = this.#options;
-    const survey = await this.#search({ seed, durationMs: this.#options.durationMs ?? surveyMs, faults: [] });
+    const { embedded = false, maxFaults, runs, seed } = this.#options;
+    const survey = await this.#search({
+      seed,
+      durationMs: this.#options.durationMs ?? surveyMs,
+      hasCluster: embedded,
+      faults: [],
+    });
     if (survey.failure !== undefined) return survey;
     if (Object.keys(this.#options.sometimes).length === 0) requireWork(survey);
     const { durationMs = Math.round(survey.lastNewMs / 1_000) * 1_000 + minDurationMs } = this.#options;
-    const baseline = await this.#runTwice({ seed, durationMs, faults: [] });
+    const baseline = await this.#runTwice({ ...survey.scenario, durationMs });
     if (baseline.failure !== undefined) return baseline;
     const { replicas, requestTimeoutMs, ttlMs } = baseline;
-    const planner = new FaultPlanner({ ...this.#options, durationMs, replicas, requestTimeoutMs, ttlMs });
-    planner.learn(baseline.visits);
+    const planner = new FaultPlanner(
+      { ...this.#options, durationMs, replicas, requestTimeoutMs, ttlMs },
+      baseline,
+    );
     // The meaning of a draw depends on the runs before it, so the search shrinks scenarios instead of draws.
     for (const drawn of fc.sample(draws(maxFaults), { seed, numRuns: runs })) {
       const result = this.#count(await this.#search(planner.plan(drawn)));
       if (result.failure !== undefined) return result;
-      planner.learn(result.visits, result.effective);
+      planner.learn(result);
     }
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
     if (names === "") return undefined;
@@ -150,11 +157,17 @@ class Search {
     const { runs, signal } = this.#options;
     if (signal?.aborted)
       throw new QuorateError("ABORTED", `The search was aborted after ${this.report.runs} of ${runs} runs.`);
-    return new ServiceRun(this.#options, scenario, this.#unmet, {}).play();
+    return this.#run(scenario, {}, this.#unmet);
   }
 
-  #run(scenario: Scenario, observers: ConstructorParameters<typeof ServiceRun>[3] = {}): Promise<ServiceRun> {
-    return new ServiceRun(this.#options, scenario, new Map(), observers).play();
+  /** A run that turns out to need a cluster starts again, so that its first call does not wait for an election. */
+  async #run(
+    scenario: Scenario,
+    observers: ConstructorParameters<typeof ServiceRun>[3] = {},
+    unmet: Unmet = new Map(),
+  ): Promise<ServiceRun> {
+    const result = await new ServiceRun(this.#options, scenario, unmet, observers).play();
+    return result.lacksCluster ? this.#run({ ...scenario, hasCluster: true }, {}, unmet) : result;
   }
 
   #count(result: ServiceRun): ServiceRun {

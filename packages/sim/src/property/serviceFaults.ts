@@ -12,6 +12,8 @@ export const serviceFaultKinds = [
   "pause",
   "partition",
   "deploy",
+  "clockAhead",
+  "clockBehind",
   "lateRequest",
   "lostRequest",
   "lostResponse",
@@ -24,6 +26,7 @@ export type ServiceFaultKind = (typeof serviceFaultKinds)[number];
 
 export interface ServiceFault {
   readonly kind: ServiceFaultKind;
+  /** How long the fault lasts, or how far it moves a clock. */
   readonly forMs: number;
   /** A key of a point. For a fault at a random time, the name of the replica. */
   readonly target: string;
@@ -35,6 +38,8 @@ export interface ServiceFault {
 export interface Scenario {
   readonly seed: number;
   readonly durationMs: number;
+  /** If false, no node is started. */
+  readonly hasCluster: boolean;
   readonly faults: readonly ServiceFault[];
 }
 
@@ -55,17 +60,19 @@ export function siteKey(point: Point): string {
   return `${methodKey(point)} ${point.site.path}`;
 }
 
-export function formatScenario({ durationMs, faults, seed }: Scenario): string {
+export function formatScenario({ durationMs, faults, hasCluster, seed }: Scenario): string {
   return [
     seed,
     durationMs,
+    ...(hasCluster ? [] : ["noCluster"]),
     ...faults.map(({ at, forMs, kind, target }) => `${kind}:${forMs}:${target}:${at}`),
   ].join("/");
 }
 
 export function parseScenario(text: string): Scenario {
   const fault = `/(${serviceFaultKinds.join("|")}):(\\d{1,9}):([\\w.-]+):(\\d{1,9})`;
-  const [, seed, durationMs] = new RegExp(`^(\\d+)/(\\d{1,9})(?:${fault})*$`).exec(text) ?? [];
+  const [, seed, durationMs, noCluster] =
+    new RegExp(`^(\\d+)/(\\d{1,9})(/noCluster)?(?:${fault})*$`).exec(text) ?? [];
   if (seed === undefined)
     throw invalidArgument(
       `replay must be the value from the message of a failure, but is ${JSON.stringify(text)}.`,
@@ -76,7 +83,7 @@ export function parseScenario(text: string): Scenario {
     target,
     at: Number(at),
   }));
-  return { seed: Number(seed), durationMs: Number(durationMs), faults };
+  return { seed: Number(seed), durationMs: Number(durationMs), hasCluster: !noCluster, faults };
 }
 
 /** A long fault outlasts a lease. A short one lasts about as long as a request may take, or much less. */
@@ -111,6 +118,10 @@ const likelyVariants: readonly Variant[] = ["crash short", "pause long", "pause 
 
 const timedKinds = serviceFaultKinds.filter((kind) => !/^l(ate|ost)/.test(kind));
 const timedShare = 0.2;
+/** A wrong clock matters for as long as it is wrong, so it is aimed at each replica instead of each point. */
+const clockVariants: readonly Variant[] = ["clockAhead long", "clockBehind long"];
+/** The search cannot see the expiry times that a service computes itself, so some clocks are off by more than this. */
+const farSkewMs = 60_000;
 /** Most bugs need one fault, so code that only another fault reaches is tried this many times less often. */
 const recoveryCost = 3;
 
@@ -136,7 +147,8 @@ function pick<T>(list: readonly T[], share: number): T | undefined {
 interface Aim {
   readonly target: string;
   readonly count: number;
-  readonly variant: Variant;
+  readonly kind: ServiceFaultKind;
+  readonly isLong: boolean;
   /** The run that leads to the point, unless the first run has reached it. */
   readonly prefix: Scenario | undefined;
   /** What each try adds to `cost`. The aim with the lowest cost is tried next. */
@@ -153,46 +165,74 @@ export interface PlannerOptions {
   readonly replicas: readonly string[];
 }
 
+/** What a run has shown about the service. */
+interface Observed {
+  readonly visits: ReadonlyMap<string, Visits>;
+  readonly effective: Scenario;
+  readonly run: { readonly hasPeerTraffic: boolean };
+}
+
 export class FaultPlanner {
   readonly #options: PlannerOptions;
   readonly #aims: Aim[] = [];
   readonly #known = new Set<string>();
+  #hasCluster = false;
+  #hasPeerTraffic = false;
 
-  constructor(options: PlannerOptions) {
+  constructor(options: PlannerOptions, baseline: Observed) {
     this.#options = options;
+    this.learn(baseline, true);
+    for (const target of options.replicas)
+      this.#addAims(clockVariants, { target, count: options.durationMs, prefix: undefined });
   }
 
-  /** Adds the points that a run has reached. `scenario` is omitted for the first run. */
-  learn(visits: ReadonlyMap<string, Visits>, scenario?: Scenario): void {
+  /** Adds the points that a run has reached. */
+  learn({ effective, run, visits }: Observed, isBaseline: boolean = false): void {
+    this.#hasCluster ||= effective.hasCluster;
+    this.#hasPeerTraffic ||= run.hasPeerTraffic;
     for (const [target, { afterFaults, count, point }] of visits) {
       const isSynchronous = point.kind === "call" && !visits.has(siteKey({ ...point, phase: "after" }));
       if (this.#known.has(target) || isSynchronous || afterFaults >= this.#options.maxFaults) continue;
       this.#known.add(target);
-      const prefix = scenario && { ...scenario, faults: scenario.faults.slice(0, afterFaults) };
-      for (const variant of variants[`${point.phase} ${point.kind}`]) {
-        const price = (likelyVariants.includes(variant) ? 1 : 2) * (afterFaults > 0 ? recoveryCost : 1);
-        if (this.#options.faults.some((kind) => variant.startsWith(`${kind} `)))
-          this.#aims.push({ target, count, variant, prefix, price, cost: price / 2 });
-      }
+      const prefix = isBaseline
+        ? undefined
+        : { ...effective, faults: effective.faults.slice(0, afterFaults) };
+      this.#addAims(variants[`${point.phase} ${point.kind}`], { target, count, prefix });
     }
+  }
+
+  #addAims(list: readonly Variant[], place: Pick<Aim, "target" | "count" | "prefix">): void {
+    for (const variant of list) {
+      const [kind, length] = variant.split(" ") as [ServiceFaultKind, string];
+      const price =
+        (likelyVariants.includes(variant) ? 1 : 2) * (place.prefix?.faults.length ? recoveryCost : 1);
+      this.#aims.push({ ...place, kind, isLong: length === "long", price, cost: price / 2 });
+    }
+  }
+
+  #canAffect(kind: ServiceFaultKind): boolean {
+    if (!this.#options.faults.includes(kind)) return false;
+    if (kind === "partition") return this.#hasCluster || this.#hasPeerTraffic;
+    return this.#hasCluster || (kind !== "leaderCrash" && kind !== "clusterCrash");
   }
 
   plan({ seed, faults: drawn }: Draws): Scenario {
     const { durationMs, faults: kinds, maxFaults, replicas } = this.#options;
     const faults: ServiceFault[] = [];
-    const timed = timedKinds.filter((kind) => kinds.includes(kind));
+    const timed = timedKinds.filter((kind) => this.#canAffect(kind));
     for (const draw of drawn) {
       const isTimed = draw.placement < timedShare && timed.length > 0;
       const aim = isTimed ? undefined : this.#leastTried(draw, faults.length === 0);
       if (aim === undefined) {
         const kind = pick(timed, (draw.placement / timedShare) % 1);
         const target = pick(replicas, draw.target) ?? "";
-        const forMs = this.#lengthMs(draw, (draw.scale * 100) % 1 < 0.5);
-        if (kind !== undefined) faults.push({ kind, forMs, target, at: Math.floor(draw.at * durationMs) });
+        if (kind === undefined) continue;
+        const forMs = this.#lengthMs(kind, draw, (draw.scale * 100) % 1 < 0.5);
+        faults.push({ kind, forMs, target, at: Math.floor(draw.at * durationMs) });
         continue;
       }
-      const [kind, length] = aim.variant.split(" ") as [ServiceFaultKind, string];
-      const forMs = this.#lengthMs(draw, length === "long");
+      const { kind } = aim;
+      const forMs = this.#lengthMs(kind, draw, aim.isLong);
       faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
       aim.cost += aim.price;
       if (aim.prefix !== undefined)
@@ -200,11 +240,13 @@ export class FaultPlanner {
     }
     if (faults.length === 0 && drawn.length > 0 && kinds.length > 0)
       throw invalidArgument(`The replicas make no call that these faults can affect: ${kinds.join(", ")}.`);
-    return { seed, durationMs, faults };
+    return { seed, durationMs, hasCluster: this.#hasCluster, faults };
   }
 
   #leastTried(draw: Draw, isFirst: boolean): Aim | undefined {
-    const aims = this.#aims.filter(({ prefix }) => isFirst || prefix === undefined);
+    const aims = this.#aims.filter(
+      ({ kind, prefix }) => this.#canAffect(kind) && (isFirst || prefix === undefined),
+    );
     const least = Math.min(...aims.map(({ cost }) => cost));
     return pick(
       aims.filter(({ cost }) => cost === least),
@@ -212,8 +254,9 @@ export class FaultPlanner {
     );
   }
 
-  #lengthMs({ length, scale }: Draw, isLong: boolean): number {
-    if (isLong) return Math.ceil(this.#options.ttlMs * (1.1 + 0.6 * length));
+  #lengthMs(kind: ServiceFaultKind, { length, scale }: Draw, isLong: boolean): number {
+    const longMs = kind.startsWith("clock") && scale < 0.3 ? farSkewMs : this.#options.ttlMs;
+    if (isLong) return Math.ceil(longMs * (1.1 + 0.6 * length));
     return Math.ceil(1 + this.#options.requestTimeoutMs * (scale < 0.2 ? 0.1 : 1.6) * length);
   }
 }

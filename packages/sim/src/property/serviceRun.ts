@@ -19,6 +19,8 @@ const restartMs = 1_000;
 const aftermathMs = 5_000;
 /** Faults do not outlast longer leases, because a run would take too long. */
 const maxTtlMs = 300_000;
+/** How long a wall clock stays wrong. */
+const skewedMs = 15_000;
 const testClient = "test";
 
 /** The `sometimes` conditions that have not held yet, and when each of them is checked. */
@@ -37,6 +39,8 @@ export class ServiceRun {
   ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
   readonly injected: Map<ServiceFault, ServiceFault> = new Map();
+  /** True if the run was abandoned, because its scenario has no cluster and the code called Quorate. */
+  lacksCluster = false;
   readonly #options: ResolvedServiceOptions;
   readonly #unmet: Unmet;
   readonly #methodCounts = new Map<string, number>();
@@ -89,7 +93,12 @@ export class ServiceRun {
   }
 
   async play(): Promise<this> {
-    this.stage.cluster.startAll();
+    if (this.scenario.hasCluster) this.stage.cluster.startAll();
+    else
+      this.stage.world.network.onDial = () => {
+        this.lacksCluster = true;
+        this.run.fail(new QuorateError("UNAVAILABLE", "This run has no cluster."));
+      };
     await play(this.stage, this.run, (world) => this.#script(world), Infinity);
     if (this.#created !== undefined) await this.#options.teardown?.(this.#created.state);
     return this;
@@ -231,7 +240,8 @@ export class ServiceRun {
 
   #inject(fault: ServiceFault, replayed: ServiceFault, name: string, point?: Point): void {
     const world = this.#world;
-    const action = world.stateOf(name) === "running" ? this.#actionOf(fault, name, point) : undefined;
+    const isActive = ["starting", "running"].includes(world.stateOf(name));
+    const action = isActive ? this.#actionOf(fault, name, point) : undefined;
     if (action === undefined) return;
     const { kind, forMs } = fault;
     const [text, inject] = action;
@@ -265,8 +275,14 @@ export class ServiceRun {
         return ["CRASHES", () => world.crash(name)];
       case "pause":
         return [`PAUSED ${length}`, () => world.pause(name, forMs)];
-      case "partition":
-        return [`CUT OFF from the cluster ${length}`, () => world.inject({ kind, groups: [[name]], forMs })];
+      case "partition": {
+        const others = this.scenario.hasCluster ? "the cluster" : "the other replicas";
+        return [`CUT OFF from ${others} ${length}`, () => world.inject({ kind, groups: [[name]], forMs })];
+      }
+      case "clockAhead":
+        return [`CLOCK JUMPS ${duration(forMs)} AHEAD`, () => this.#skewClock(name, forMs)];
+      case "clockBehind":
+        return [`CLOCK JUMPS ${duration(forMs)} BACK`, () => this.#skewClock(name, -forMs)];
       case "deploy":
         return ["GETS SIGTERM from a rolling deploy", () => this.#deploy(name)];
       case "leaderCrash":
@@ -296,6 +312,20 @@ export class ServiceRun {
       default:
         return unreachable(kind);
     }
+  }
+
+  /** Moves the wall clock of a replica, and corrects it later, as a time daemon would. */
+  #skewClock(name: string, byMs: number): void {
+    const world = this.#world;
+    const process = world.processes.processOf(name);
+    world.setWallClock(name, Math.max(0, world.clockOf(name).wallMs() + byMs));
+    world.clock.after(skewedMs, () => {
+      if (!process?.isAlive) return;
+      process.clock.setWall(world.clock.wallMs());
+      this.run.story.note(name, "its clock is corrected");
+    });
+    // The dates that a fast clock has produced stay in the future for a while.
+    this.#extendBy(skewedMs + Math.max(0, byMs));
   }
 
   async #deploy(first: string): Promise<void> {

@@ -43,6 +43,8 @@ export class Run {
   /** The first error that failed the run. */
   failure: { readonly error: unknown } | undefined;
   isOver = false;
+  /** True once a replica has connected to another replica. */
+  hasPeerTraffic = false;
   /** The real timers of remote objects and hooks. Their deadlines are virtual dates, so they end with the run. */
   readonly realTimers: NodeJS.Timeout[] = [];
   /** True for the runs of `checkService`, which print no process warnings. */
