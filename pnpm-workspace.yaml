@@ -16,6 +16,7 @@ catalog:
   "@observablehq/plot": 0.6.17
   "@opentelemetry/api": 1.9.0
   "@opentelemetry/sdk-trace-node": 2.12.2
+  "@oxc-project/runtime": 0.163.0
   "@peculiar/x509": 3.1.0
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
@@ -26,6 +27,7 @@ catalog:
   etcd3: 1.1.2
   fast-check: 4.11.0
   fastify: 5.12.10
+  get-tsconfig: 4.14.8
   hdr-histogram-js: 3.0.1
   ioredis: 5.11.1
   knip: 6.44.2
@@ -34,6 +36,8 @@ catalog:
   msgpackr: 2.1.4
   mysql2: 3.24.5
   node-sqlite3-wasm: 0.8.60
+  oxc-resolver: 11.24.2
+  oxc-transform: 0.158.0
   p-retry: 7.1.1
   pg: 8.23.1
   pino: 10.4.0

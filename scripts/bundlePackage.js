@@ -14,6 +14,8 @@ export const root = fileURLToPath(new URL("..", import.meta.url)).replaceAll("\\
 const readJson = (path) => JSON.parse(readFileSync(path, "utf8"));
 export const manifestOf = (folder) => readJson(`${root}packages/${folder}/package.json`);
 
+const isPrivate = (name) => name.startsWith("@quorate/");
+
 /** The dependencies of `quorate`. Its other libraries are small, and are bundled. */
 const dependencies = ["level", "msgpackr", "pino", "ws"];
 /** The ranges are wide, because npm refuses an install that conflicts with an optional peer. */
@@ -48,7 +50,9 @@ function exportsOf(folder) {
 /** Returns the exports of a distributed package. `quorate` adds the private packages that the simulator runs. */
 export function entryPoints(folder) {
   if (folder !== "cli") return exportsOf(folder);
-  const shared = Object.keys(manifestOf("sim").dependencies).map((name) => name.split("/")[1]);
+  const shared = Object.keys(manifestOf("sim").dependencies)
+    .filter(isPrivate)
+    .map((name) => name.split("/")[1]);
   const internal = shared.flatMap((each) =>
     exportsOf(each).map(({ subpath, file }) => {
       const name = posix.join("internal", each, subpath);
@@ -83,13 +87,18 @@ export function notices(modules) {
 }
 
 function dependencyFields(folder) {
-  const { version, peerDependencies, peerDependenciesMeta } = manifestOf(folder);
+  const { version, dependencies: own = {}, peerDependencies, peerDependenciesMeta } = manifestOf(folder);
+  const installed = (name) => readJson(`${root}packages/${folder}/node_modules/${name}/package.json`).version;
+  const pinned = (names) => Object.fromEntries(names.map((name) => [name, installed(name)]));
   if (folder !== "cli")
-    return { peerDependencies: { ...peerDependencies, quorate: version }, peerDependenciesMeta };
-  const installed = (name) => readJson(`${root}packages/cli/node_modules/${name}/package.json`).version;
+    return {
+      dependencies: pinned(Object.keys(own).filter((name) => !isPrivate(name))),
+      peerDependencies: { ...peerDependencies, quorate: version },
+      peerDependenciesMeta,
+    };
   return {
     bin: { quorate: "dist/bin.js" },
-    dependencies: Object.fromEntries(dependencies.map((name) => [name, installed(name)])),
+    dependencies: pinned(dependencies),
     peerDependencies: optionalPeers,
     peerDependenciesMeta: Object.fromEntries(
       Object.keys(optionalPeers).map((name) => [name, { optional: true }]),
@@ -156,8 +165,7 @@ export async function bundlePackage(folder, target) {
     resolveId(id) {
       if (isBuiltin(id) || externals.some((name) => `${id}/`.startsWith(`${name}/`))) return false;
       if (id === "quorate") return input.index;
-      if (folder !== "cli" && id.startsWith("@quorate/"))
-        return { id: internalSpecifier(id), external: true };
+      if (folder !== "cli" && isPrivate(id)) return { id: internalSpecifier(id), external: true };
     },
     // The chunk of a module is not known yet, so `renderChunk` completes the replacement.
     transform: (code, id) =>

@@ -39,6 +39,9 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@quorate/transport",
     "@quorate/raft",
     "fast-check",
+    "get-tsconfig",
+    "oxc-resolver",
+    "oxc-transform",
   ],
   nestjs: ["quorate", "@nestjs/common", "@nestjs/core"],
   cli: [
@@ -80,7 +83,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src/core": "snapshot replication",
   "sim/src":
     "checker viewer world disk network invariants runtime machine cluster workload faults " +
-    "recording schedule liveness replacement minimize virtual property",
+    "recording schedule liveness replacement minimize virtual modules property",
   "sim/src/workload": "raft lease features kv",
   "storage/src": "snapshots log recovery directory",
   "transport/src": "codec links network websocket",

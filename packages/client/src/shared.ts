@@ -82,7 +82,7 @@ export function shared<Options extends object, C extends Cluster>(
 /** Returns a value that all copies of this package in the current thread have in common. */
 export function processWide<T>(name: string, create: () => T): T {
   const key = Symbol.for(`quorate.${name}`);
-  if (!(key in globalThis)) Reflect.set(globalThis, key, create());
+  if (Reflect.get(globalThis, key) === undefined) Reflect.set(globalThis, key, create());
   return Reflect.get(globalThis, key);
 }
 

@@ -7,7 +7,12 @@ import { counted, duration, formatSteps } from "../runtime/story.ts";
 import { withStory } from "../virtual/failure.ts";
 import { failureOf } from "../virtual/virtualCluster.ts";
 import { draws, FaultPlanner, formatScenario, parseScenario, type Scenario } from "./serviceFaults.ts";
-import { type ResolvedServiceOptions, resolveServiceOptions, type ServiceOptions } from "./serviceOptions.ts";
+import {
+  type ResolvedServiceOptions,
+  resolveServiceOptions,
+  type ServiceOptions,
+  withEmbeddedNodes,
+} from "./serviceOptions.ts";
 import { ServiceRun, type Unmet } from "./serviceRun.ts";
 
 /** Statistics of a successful check. */
@@ -25,8 +30,8 @@ const maxShrinkRuns = 60;
 
 const causes =
   "The code keeps something from one run to the next, such as a module-level variable or a database sequence, or " +
-  'it saved a clock or a random function before "@quorate/sim" was imported. nanoid and the time-based ids of ' +
-  "uuid keep such a variable, but crypto.randomUUID does not.";
+  'it saved a clock or a random function before "@quorate/sim" was imported. A replica function shares all ' +
+  "modules between replicas and runs, including packages such as nanoid. An entry file shares only those in modules.";
 
 /**
  * Runs replicas of a service in a virtual cluster, and searches for faults that violate a condition. A replica that
@@ -39,10 +44,17 @@ const causes =
 export async function checkService<State = undefined>(
   options: ServiceOptions<State>,
 ): Promise<ServiceReport> {
-  const search = new Search(resolveServiceOptions(options));
-  const found = await (options.replay === undefined ? search.find() : search.replay(options.replay));
-  if (found !== undefined)
-    throw await search.explain(options.replay === undefined ? await search.shrink(found) : found);
+  const resolved = await resolveServiceOptions(options);
+  const { replay, service } = resolved;
+  const search = new Search(resolved);
+  try {
+    const found = await (replay === undefined ? search.find() : search.replay(replay));
+    if (found !== undefined)
+      throw await search.explain(replay === undefined ? await search.shrink(found) : found);
+  } catch (error) {
+    throw service?.unusedModules ? withStory(error, service.unusedModules) : error;
+  }
+  if (replay === undefined && service?.unusedModules) throw invalidArgument(service.unusedModules);
   return search.report;
 }
 
@@ -68,7 +80,7 @@ function* simpler(scenario: Scenario, isSudden: boolean): Generator<Scenario> {
 
 class Search {
   readonly report = { runs: 0, faults: 0, virtualMs: 0 };
-  readonly #options: ResolvedServiceOptions;
+  #options: ResolvedServiceOptions;
   readonly #unmet: Unmet = new Map();
 
   constructor(options: ResolvedServiceOptions) {
@@ -167,6 +179,11 @@ class Search {
     unmet: Unmet = new Map(),
   ): Promise<ServiceRun> {
     const result = await new ServiceRun(this.#options, scenario, unmet, observers).play();
+    if (this.#options.service?.needsOtherNodes) {
+      this.#options.service.needsOtherNodes = false;
+      this.#options = withEmbeddedNodes(this.#options);
+      return this.#run({ ...scenario, hasCluster: true }, {}, unmet);
+    }
     return result.lacksCluster ? this.#run({ ...scenario, hasCluster: true }, {}, unmet) : result;
   }
 

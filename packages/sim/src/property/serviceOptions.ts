@@ -1,4 +1,4 @@
-import { invalidArgument, isRecord } from "@quorate/base";
+import { invalidArgument, isRecord, isUrl } from "@quorate/base";
 import {
   abortSignal,
   boolean,
@@ -9,13 +9,13 @@ import {
   oneOf,
   optionSet,
   parseOptions,
-  required,
   satisfying,
   text,
   unchecked,
   withDefault,
 } from "@quorate/base/options";
 import type { Cluster, ConnectOptions } from "@quorate/client";
+import type { Entry } from "../modules/entry.ts";
 import { nodeCount, seed } from "../schedule/schedule.ts";
 import { timelineOption } from "../virtual/failure.ts";
 import type { ProcessContext } from "../virtual/processes.ts";
@@ -27,6 +27,8 @@ export interface ReplicaContext<State> extends ProcessContext {
   readonly state: State;
 }
 
+type Variables = Readonly<Record<string, string | undefined>>;
+
 /** `cluster` is a client of the test, which is never paused or killed. */
 type Hook<State, Result> = (state: State, cluster: Cluster) => Result | Promise<Result>;
 
@@ -35,8 +37,28 @@ export interface ServiceOptions<State>
   extends Pick<VirtualClusterOptions, "nodes" | "heartbeatMs" | "machines" | "startsAt" | "timeline"> {
   /** Creates the outside world of one run, such as a database. It survives crashes, and may use real I/O. */
   readonly state?: () => State | Promise<State>;
-  /** The main function of each replica. It is called again after each restart. */
-  readonly replica: (context: ReplicaContext<State>) => unknown;
+  /**
+   * The file that starts the service, as a `file:` URL or a path. Each start of a replica evaluates it and all its
+   * imports afresh. `connect()` and `join()` in them reach the simulated cluster. Set either `entry` or `replica`.
+   */
+  readonly entry?: string | URL;
+  /**
+   * The environment variables of `entry`, or a function of the replica's name that returns them. They are added to a
+   * few defaults, such as `PORT=3000` and `NODE_ENV=production`, and not to the test's own variables.
+   */
+  readonly env?: Variables | ((name: string) => Variables);
+  /**
+   * Returns replacements for modules of `entry`, and is called at each start. A key is the name in an import, or a path
+   * from the entry file. A value is the module's exports.
+   */
+  readonly modules?: (
+    context: Pick<ReplicaContext<State>, "name" | "remote" | "state">,
+  ) => Readonly<Record<string, unknown>>;
+  /**
+   * The main function of each replica. It is called again after each restart. All replicas and runs share its modules,
+   * so a module-level variable can hide a race or survive a crash. With `entry`, they share none.
+   */
+  readonly replica?: (context: ReplicaContext<State>) => unknown;
   /** Must return true after every event. These conditions must be synchronous. */
   readonly always?: Readonly<Record<string, (state: State) => boolean>>;
   /** Must all return true within `withinMs` after the faults and the load have ended. An error counts as false. */
@@ -54,9 +76,9 @@ export interface ServiceOptions<State>
   readonly teardown?: (state: State) => unknown;
   /** The number of replicas, 1 to 26. They are named a, b, c, … Default: 3. */
   readonly replicas?: number;
-  /** If true, each node is embedded in a replica, which has the node's name. Default: false. */
+  /** If true, each node is embedded in a replica, which has the node's name. Default: whether `entry` calls `join()`. */
   readonly embedded?: boolean;
-  /** The options of the replicas' clients. Default: the defaults of `connect()`. */
+  /** The options of the replicas' clients, unless `entry` sets them. Default: the defaults of `connect()`. */
   readonly client?: Pick<ConnectOptions, "requestTimeoutMs" | "sessionTtlMs" | "failureDetector">;
   /** The number of runs with faults. Default: 100. */
   readonly runs?: number;
@@ -91,7 +113,7 @@ type Defaulted =
   | "withinMs";
 
 export type ResolvedServiceOptions = ServiceOptions<unknown> &
-  Required<Pick<ServiceOptions<unknown>, Defaulted>>;
+  Required<Pick<ServiceOptions<unknown>, Defaulted>> & { readonly service?: Entry };
 
 const conditions = <Condition>() =>
   withDefault(
@@ -105,7 +127,10 @@ const conditions = <Condition>() =>
 /** The stage checks the values that are unchecked here. */
 const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet({
   state: callback,
-  replica: required(callback),
+  entry: satisfying("a path or a file: URL", (value) => typeof value === "string" || isUrl(value)),
+  env: satisfying("an object or a function", (value) => isRecord(value) || typeof value === "function"),
+  modules: callback,
+  replica: callback,
   always: conditions(),
   eventually: conditions(),
   sometimes: conditions(),
@@ -136,12 +161,29 @@ const clientOptions = optionSet<NonNullable<ServiceOptions<unknown>["client"]>>(
   failureDetector: unchecked,
 });
 
-export function resolveServiceOptions(
+export async function resolveServiceOptions(
   options: Pick<ServiceOptions<unknown>, "replicas">,
-): ResolvedServiceOptions {
+): Promise<ResolvedServiceOptions> {
   const parsed = parseOptions(serviceOptions, options, "checkService()");
   parseOptions(clientOptions, parsed.client, "client");
   if (parsed.embedded && options.replicas !== undefined)
     throw invalidArgument("With embedded, each node is a replica. Set nodes instead of replicas.");
-  return Object.freeze(parsed);
+  if ((parsed.entry === undefined) === (parsed.replica === undefined))
+    throw invalidArgument("Set either entry, the file that starts the service, or replica, a function.");
+  if (parsed.entry === undefined) {
+    if ((parsed.env ?? parsed.modules) === undefined) return Object.freeze(parsed);
+    throw invalidArgument("env and modules need entry. A replica function shares both with the test.");
+  }
+  // The loader needs native addons, which other tests should not have to load.
+  const { Entry } = await import("../modules/entry.ts");
+  return Object.freeze({ ...parsed, service: new Entry(parsed) });
+}
+
+/** Returns the options for an entry file that turns out to call `join()`. */
+export function withEmbeddedNodes(options: ResolvedServiceOptions): ResolvedServiceOptions {
+  const { embedded, replicas, nodes = replicas } = options;
+  if (embedded) return options;
+  if (embedded === undefined && nodes === replicas)
+    return Object.freeze({ ...options, embedded: true, nodes });
+  throw invalidArgument("The service calls join(), so each replica is a node. Remove nodes and embedded.");
 }

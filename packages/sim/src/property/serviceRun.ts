@@ -31,7 +31,7 @@ export class ServiceRun {
   readonly stage: Stage;
   readonly run: Run;
   readonly replicas: readonly string[];
-  readonly requestTimeoutMs: number;
+  requestTimeoutMs: number;
   readonly visits: Map<string, Visits> = new Map();
   /** When the replicas last reached a new call site, in ms since their start. */
   lastNewMs = 0;
@@ -43,6 +43,7 @@ export class ServiceRun {
   lacksCluster = false;
   readonly #options: ResolvedServiceOptions;
   readonly #unmet: Unmet;
+  readonly #prints: boolean;
   readonly #methodCounts = new Map<string, number>();
   readonly #downForMs = new Map<string, number>();
   #world!: VirtualWorld;
@@ -61,6 +62,7 @@ export class ServiceRun {
     const { nodes = 3, heartbeatMs = 50, machines = [], client, embedded, replicas, startsAt } = options;
     this.#options = options;
     this.#unmet = unmet;
+    this.#prints = options.replay !== undefined && observers.recorder === undefined;
     this.scenario = scenario;
     this.stage = openVirtualStage(
       { nodes, heartbeatMs, machines, startsAt, seed: scenario.seed, ...observers },
@@ -70,6 +72,7 @@ export class ServiceRun {
     this.run.story.hidden = testClient;
     if (observers.recorder) observers.recorder.steps = this.run.story.steps;
     const { cluster } = this.stage;
+    for (const host of cluster.hosts) options.service?.configure(host);
     const { requestTimeoutMs, sessionTtlMs } = cluster.host("n1").clientOptions;
     this.requestTimeoutMs = requestTimeoutMs;
     this.ttlMs = Math.min(sessionTtlMs, maxTtlMs);
@@ -196,7 +199,7 @@ export class ServiceRun {
   }
 
   #startReplicas(state: unknown): void {
-    const { client, embedded, replica } = this.#options;
+    const { client, embedded, replica, service } = this.#options;
     const { run, scenario } = this;
     const world = this.#world;
     this.#startMs = world.nowMs;
@@ -210,12 +213,21 @@ export class ServiceRun {
       world.clock.after(this.#downForMs.get(name) ?? restartMs, () => world.processes.start(name));
       this.#downForMs.delete(name);
     };
+    const program = service?.program({
+      ...{ run, state, world, prints: this.#prints },
+      onClient: ({ requestTimeoutMs, sessionTtlMs }) => {
+        this.requestTimeoutMs = Math.max(this.requestTimeoutMs, Math.min(requestTimeoutMs, maxTtlMs));
+        this.ttlMs = Math.max(this.ttlMs, Math.min(sessionTtlMs, maxTtlMs));
+      },
+    });
     for (const name of this.replicas) {
-      world.process(
-        name,
-        (context) => replica(Object.assign(context, { state })),
-        embedded ? undefined : client,
-      );
+      if (program) world.processes.install(name, program);
+      else
+        world.process(
+          name,
+          (context) => replica?.(Object.assign(context, { state })),
+          embedded ? undefined : client,
+        );
       for (const fault of scenario.faults.filter(({ target }) => target === name))
         world.clock.after(fault.at, () => this.#isCalm || this.#inject(fault, fault, name));
     }

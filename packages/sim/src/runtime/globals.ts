@@ -31,7 +31,13 @@ const undo: Cancel[] = [];
 let runs = 0;
 let arePromisesWrapped = false;
 
-function redefine(owner: object, key: string, descriptor: PropertyDescriptor): void {
+/** Calls `restore` when no run is in progress any more. */
+export function afterRuns(restore: Cancel): void {
+  undo.push(restore);
+}
+
+/** Defines a property. If a run is in progress, the change is undone afterwards. */
+export function redefine(owner: object, key: PropertyKey, descriptor: PropertyDescriptor): void {
   const before = Object.getOwnPropertyDescriptor(owner, key);
   Object.defineProperty(owner, key, { configurable: true, ...descriptor });
   if (runs === 0) return;

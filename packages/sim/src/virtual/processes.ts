@@ -23,10 +23,7 @@ export interface ProcessContext {
   readonly remote: <T extends object>(object: T, options?: RemoteOptions) => Remote<T>;
 }
 
-export interface Program {
-  main(context: ProcessContext): unknown;
-  connect(): Cluster;
-}
+export type Program = (context: Omit<ProcessContext, "cluster">) => unknown;
 
 /** One start of a process. */
 interface Instance {
@@ -163,8 +160,7 @@ export class Processes {
     const { runtime, stopping } = instance;
     runtime.hasMain = true;
     const main = async (): Promise<unknown> =>
-      program.main({
-        cluster: program.connect(),
+      program({
         name,
         get signal() {
           instance.usesSignal = true;

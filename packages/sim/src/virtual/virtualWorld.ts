@@ -160,7 +160,7 @@ export class VirtualWorld {
     const connect = isNode ? () => this.node(name) : this.#connector(name, options ?? {});
     if (this.processes.programs.has(name) && this.stateOf(name) !== "down")
       throw invalidArgument(`${name} is already running. Stop it first.`);
-    this.processes.install(name, { main, connect });
+    this.processes.install(name, (context) => main(Object.assign(context, { cluster: connect() })));
   }
 
   /**

@@ -1,0 +1,184 @@
+/** The globals and built-in modules of one start of an entry file. */
+import { Console } from "node:console";
+import { Writable } from "node:stream";
+import { runInThisContext } from "node:vm";
+import { inRealTime } from "../runtime/context.ts";
+import { realProcess } from "../runtime/replacements.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { nativeRequire } from "./compiler.ts";
+import { Overlay } from "./overlay.ts";
+import { cached } from "./sources.ts";
+import { awaitThreadPool } from "./threadPool.ts";
+
+/** Modules run in the main realm, as the built-in modules do. In Jest, the simulator has another one. */
+export const realGlobal: typeof globalThis = runInThisContext("globalThis");
+
+export interface Identity {
+  readonly entry: string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly pid: number;
+  print(text: string): void;
+  createRequire(from: string | URL): unknown;
+}
+
+const fs = realProcess.getBuiltinModule("node:fs");
+const { writeSync } = fs;
+const virtualGlobals = /^((set|clear)(Timeout|Interval|Immediate)|queueMicrotask|Date|fetch)$/;
+const sharedClasses = [
+  "Error",
+  "TypeError",
+  "Promise",
+  "Object",
+  "Array",
+  "Map",
+  "Set",
+  "Uint8Array",
+] as const;
+
+/** The functions whose result Node.js keeps until the given method is called. */
+const subscriptions = [
+  ["node:async_hooks", "AsyncLocalStorage", "disable"],
+  ["node:async_hooks", "createHook", "disable"],
+  ["node:perf_hooks", "PerformanceObserver", "disconnect"],
+  ["node:perf_hooks", "monitorEventLoopDelay", "disable"],
+] as const;
+
+const threadRemedy =
+  "A thread cannot be simulated. If it is a transport of pino, turn the transport off through env. " +
+  "Otherwise, replace the module that starts it through modules.";
+
+export class BuiltIns {
+  readonly global: typeof globalThis;
+  readonly #overlay: Overlay;
+  readonly #modules = new Map<string, unknown>();
+
+  constructor(runtime: Runtime, identity: Identity) {
+    const overlay = new Overlay(runtime);
+    this.#overlay = overlay;
+    // Packages keep their singletons under symbols, and the test may have loaded the same packages.
+    this.global = overlay.viewOf(realGlobal, (key) => typeof key === "symbol" && key !== Symbol.toStringTag);
+    const names = Object.getOwnPropertyNames(realGlobal.Reflect);
+    Object.assign(overlay.layerOf(realGlobal), {
+      global: this.global,
+      globalThis: this.global,
+      // reflect-metadata adds a registry that cannot be removed.
+      Reflect: Object.fromEntries(names.map((name) => [name, Reflect.get(realGlobal.Reflect, name)])),
+    });
+    overlay.assign(globalThis, { [Symbol.for("quorate.shared")]: undefined });
+    if (realGlobal !== globalThis) this.#bridgeRealms();
+    this.#createProcess(identity);
+    this.#captureOutput(identity);
+    this.#limitLifetimes(runtime);
+    awaitThreadPool(runtime, overlay);
+  }
+
+  /** `id` begins with `node:`. */
+  module(id: string): unknown {
+    return cached(this.#modules, id, () => {
+      const exports = inRealTime(() => nativeRequire(id));
+      return typeof exports === "function" ? exports : this.#overlay.viewOf(exports);
+    });
+  }
+
+  #bridgeRealms(): void {
+    for (const name of Object.getOwnPropertyNames(globalThis).filter((each) => virtualGlobals.test(each)))
+      this.#overlay.assign(realGlobal, { [name]: Reflect.get(globalThis, name) });
+    this.#overlay.assign(realGlobal.Math, { random: Math.random });
+    const isInstance = Function.prototype[Symbol.hasInstance];
+    for (const name of sharedClasses)
+      this.#overlay.assign(realGlobal[name], {
+        [Symbol.hasInstance](value: unknown) {
+          return (
+            isInstance.call(this, value) ||
+            (this === realGlobal[name] && isInstance.call(globalThis[name], value))
+          );
+        },
+      });
+  }
+
+  #createProcess({ createRequire, entry, env: given, pid }: Identity): void {
+    const env = new Proxy(
+      { ...given },
+      { set: (target, key, value) => Reflect.set(target, key, String(value)) },
+    );
+    for (const owner of [process, realProcess]) this.#overlay.assign(owner, { env, pid });
+    // A test runner's own channel must not get the service's messages.
+    const channel = { send: undefined, disconnect: undefined, channel: undefined, connected: undefined };
+    Object.assign(this.#overlay.layerOf(realProcess), channel, {
+      argv: [process.execPath, entry],
+      execArgv: [],
+      getBuiltinModule: (id: string) =>
+        realProcess.getBuiltinModule(id) && this.module(id.replace(/^(node:)?/, "node:")),
+      loadEnvFile(path = ".env") {
+        Object.assign(env, { ...nativeRequire("node:util").parseEnv(fs.readFileSync(path, "utf8")), ...env });
+      },
+    });
+    Object.assign(this.#overlay.layerOf(realGlobal), { process: this.module("node:process") });
+    // Hooks for loading modules must not reach the test's own loader.
+    const real = nativeRequire("node:module");
+    const Module = class extends real {};
+    const hooks = {
+      register() {},
+      registerHooks() {},
+      syncBuiltinESMExports() {},
+      _extensions: { ...real._extensions },
+    };
+    this.#modules.set("node:module", Object.assign(Module, real, hooks, { Module, createRequire }));
+  }
+
+  #captureOutput({ print }: Identity): void {
+    const [stdout, stderr] = [1, 2].map((fd) => {
+      const write = (chunk: unknown, _encoding: string, done: () => void): void => {
+        print(String(chunk));
+        done();
+      };
+      return Object.assign(new Writable({ write, decodeStrings: false }), { fd });
+    }) as [Writable & { fd: number }, Writable & { fd: number }];
+    const console = Object.assign(new Console(stdout, stderr), { Console });
+    Object.assign(this.#overlay.layerOf(realProcess), { stdout, stderr });
+    Object.assign(this.#overlay.layerOf(realGlobal), { console });
+    this.#modules.set("node:console", console);
+    // Loggers such as pino print through the file descriptors.
+    const printed = (data: string): number => {
+      print(String(data));
+      return Buffer.byteLength(data);
+    };
+    const { write } = fs;
+    Object.assign(this.#overlay.layerOf(fs), {
+      writeSync: (fd: number, data: string, ...rest: []) =>
+        fd === 1 || fd === 2 ? printed(data) : writeSync(fd, data, ...rest),
+      write: (fd: number, data: string, ...rest: [() => void]) =>
+        fd === 1 || fd === 2
+          ? process.nextTick(rest.at(-1) as () => void, null, printed(data))
+          : write(fd, data, ...rest),
+    });
+  }
+
+  /** Keeps the process from leaving anything behind that would outlive it. */
+  #limitLifetimes(runtime: Runtime): void {
+    for (const [id, name, method] of subscriptions) {
+      const owner = nativeRequire(id);
+      const track = (created: Record<string, () => void>): object => {
+        runtime.onEnd.add(() => created[method]?.());
+        return created;
+      };
+      const tracking = new Proxy(owner[name], {
+        apply: (target, self, given) => track(Reflect.apply(target, self, given)),
+        construct: (target, given, type) => track(Reflect.construct(target, given, type)),
+      });
+      Reflect.set(this.#overlay.layerOf(owner), name, tracking);
+    }
+    const refuse = (what: string, remedy: string) =>
+      function refused(): never {
+        throw runtime.run.refuse(`${runtime.name} ${what}`, remedy);
+      };
+    Object.assign(this.#overlay.layerOf(nativeRequire("node:worker_threads")), {
+      Worker: refuse("started a worker thread", threadRemedy),
+      isMainThread: true,
+      parentPort: null,
+    });
+    Object.assign(this.#overlay.layerOf(inRealTime(() => nativeRequire("node:cluster"))), {
+      fork: refuse("forked a worker of node:cluster", "Use the file that a worker runs as the entry."),
+    });
+  }
+}

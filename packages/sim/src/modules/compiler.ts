@@ -1,0 +1,118 @@
+/** Turns a file into a function that evaluates it. Oxc does the parsing and the rewriting. */
+import { readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { compileFunction } from "node:vm";
+import type * as Tsconfig from "get-tsconfig";
+import type * as Oxc from "oxc-transform";
+import { realProcess } from "../runtime/replacements.ts";
+
+/** The `require` of Node.js, which a test runner does not intercept. */
+export const nativeRequire: NodeJS.Require = realProcess
+  .getBuiltinModule("node:module")
+  .createRequire(import.meta.url);
+
+const oxc: typeof Oxc = nativeRequire("oxc-transform");
+const { getTsconfig }: typeof Tsconfig = nativeRequire("get-tsconfig");
+
+/** The variables of a compiled file, in the order of its arguments. The first five differ in each process. */
+const moduleScope = ["globalThis", "global", "Reflect", "process", "console"].concat(
+  ["dynamic_import", "import", "exportAll", "exports", "import_meta"].map((name) => `__vite_ssr_${name}__`),
+);
+const commonJsScope = [...moduleScope, "exports", "require", "module", "__filename", "__dirname"];
+
+export interface Compiled {
+  /** The body of an ES module is a generator. Its first step links the module, and its second step evaluates it. */
+  readonly kind: "commonjs" | "module" | "asyncModule";
+  /** Takes the variables, and returns the body. */
+  readonly bind: (...scope: unknown[]) => () => unknown;
+  /** The source maps of the transformations, the last one first. */
+  readonly maps: readonly Oxc.SourceMap[];
+}
+
+type Text = Pick<Oxc.TransformResult, "code" | "map" | "errors">;
+
+export const isTypeScript = (path: string): boolean => /\.([cm]?ts|tsx)$/.test(path);
+
+/** Matches the statements that Oxc moves to the top of a module. */
+const linkStatement =
+  /^(const __vite_ssr_import_\d+__ = [\s\S]*?|__vite_ssr_exportAll__.*|Object\.defineProperty\(__vite_ssr_exports__[\s\S]*?^})\);$/gm;
+
+/** `isModule` is true if the extension or `package.json` declares an ES module. Throws a `SyntaxError`. */
+export function compile(path: string, isModule: boolean): Compiled {
+  const maps: Oxc.SourceMap[] = [];
+  const take = ({ code, errors, map }: Text): string => {
+    const error = errors.find(({ severity }) => String(severity) === "Error");
+    if (error) throw new SyntaxError(`${error.message} in ${path}\n${error.codeframe ?? ""}`);
+    if (map) maps.unshift({ ...map, sourcesContent: [] });
+    return code;
+  };
+  let code = readFileSync(path, "utf8").replace(/^\uFEFF?#!/, "//");
+  if (isTypeScript(path)) code = take(withoutTypes(path, code));
+  const script = isModule ? undefined : tryToWrap(path, "function () {", code);
+  if (script !== undefined) {
+    const options = { sourcemap: true };
+    const text = /\bimport\s*\(/.test(code) && oxc.moduleRunnerTransformSync(`${path}.cjs`, code, options);
+    const isChanged = text !== false && text.code.includes("__vite_ssr_dynamic_import__");
+    return { kind: "commonjs", bind: isChanged ? wrap(path, "function () {", take(text)) : script, maps };
+  }
+  const name = /\.m?js$/.test(path) ? path : `${path}.mjs`;
+  code = inTwoSteps(take(oxc.moduleRunnerTransformSync(name, code, { sourcemap: true })));
+  // A function would read `await (x)` as a call, but a static block reserves the word.
+  const isAsync =
+    /\bawait\b/.test(code) && !tryToWrap(path, "class { static {", `${code.replace(linked, "")}\n}`);
+  const head = `${isAsync ? "async " : ""}function* () { "use strict";`;
+  const scope = isTypeScript(path) && !isModule ? commonJsScope : moduleScope;
+  return { kind: isAsync ? "asyncModule" : "module", bind: wrap(path, head, code, scope), maps };
+}
+
+const linked = 'yield "linked";';
+
+/** Keeps every line in its place, so that the source map stays valid. */
+function inTwoSteps(code: string): string {
+  const last = [...code.matchAll(linkStatement)].at(-1);
+  const end = last === undefined ? 0 : last.index + last[0].length;
+  const links = code.slice(0, end).replaceAll("await __vite_ssr_import__(", "      __vite_ssr_import__(");
+  return links + linked + code.slice(end);
+}
+
+function wrap(filename: string, head: string, code: string, scope = commonJsScope): Compiled["bind"] {
+  try {
+    const options = { filename, lineOffset: -1 };
+    return compileFunction(`return (${head}\n${code}\n})`, scope, options) as Compiled["bind"];
+  } catch (cause) {
+    const remedy =
+      "If Node.js lacks this syntax, such as standard decorators, use the compiled file as the entry.";
+    throw new SyntaxError(`${Object(cause).message} in ${filename}. ${remedy}`, { cause });
+  }
+}
+
+function tryToWrap(path: string, head: string, code: string): Compiled["bind"] | undefined {
+  try {
+    return wrap(path, head, code);
+  } catch {
+    // The caller tries another form, which reports any real error.
+    return undefined;
+  }
+}
+
+function withoutTypes(path: string, code: string): Text {
+  const options = getTsconfig(dirname(path))?.config.compilerOptions ?? {};
+  const assignsFields = !(
+    options.useDefineForClassFields ?? !/^es(\d|201\d|202[01])$/i.test(options.target ?? "")
+  );
+  return oxc.transformSync(path, code, {
+    sourcemap: true,
+    target: `node${process.versions.node}`,
+    assumptions: { setPublicClassFields: assignsFields },
+    typescript: {
+      onlyRemoveTypeImports: options.verbatimModuleSyntax === true,
+      removeClassFieldsWithoutInitializer: assignsFields,
+    },
+    decorator: {
+      legacy: options.experimentalDecorators === true,
+      emitDecoratorMetadata: options.emitDecoratorMetadata === true,
+      strictNullChecks: options.strictNullChecks === true,
+    },
+    jsx: { importSource: options.jsxImportSource ?? "react" },
+  });
+}
