@@ -510,7 +510,16 @@ importers:
       oxc-transform:
         specifier: 'catalog:'
         version: 0.158.0
+      pg:
+        specifier: 'catalog:'
+        version: 8.23.1
     devDependencies:
+      '@electric-sql/pglite':
+        specifier: 'catalog:'
+        version: 0.5.16
+      '@types/pg':
+        specifier: 'catalog:'
+        version: 8.23.1
       fast-check:
         specifier: 'catalog:'
         version: 4.11.0

@@ -42,6 +42,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "get-tsconfig",
     "oxc-resolver",
     "oxc-transform",
+    "pg",
   ],
   nestjs: ["quorate", "@nestjs/common", "@nestjs/core"],
   cli: [
@@ -83,7 +84,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src/core": "snapshot replication",
   "sim/src":
     "checker viewer world disk network invariants runtime machine cluster workload faults " +
-    "recording schedule liveness replacement minimize virtual modules property",
+    "recording schedule liveness replacement minimize virtual postgres modules property",
   "sim/src/workload": "raft lease features kv",
   "storage/src": "snapshots log recovery directory",
   "transport/src": "codec links network websocket",

@@ -32,6 +32,7 @@ export { healthyProfile, namedProfiles, type Profile, type ProfileName } from ".
 export type { InvariantName, Violation } from "./invariants/history.ts";
 export { firstViolation, type MinimizeOptions, minimize } from "./minimize/minimize.ts";
 export type { ReplayOptions, SimulationOptions, WorldOptions } from "./options.ts";
+export { type Postgres, postgres } from "./postgres/postgres.ts";
 export { RunRecorder } from "./recording/recorder.ts";
 export type { ProcessExit } from "./runtime/runtime.ts";
 export { readSchedule, writeSchedule } from "./schedule/json.ts";

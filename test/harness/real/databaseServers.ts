@@ -3,7 +3,7 @@
  * no test depends on their durability.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { chownSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Connection, createConnection } from "mysql2/promise";
@@ -50,7 +50,8 @@ async function firstConnection<T>(server: Started, connect: () => Promise<T>): P
   });
 }
 
-export async function startPostgresql(): Promise<DatabaseServer> {
+/** The user `postgres` needs no password, and all other users need one. */
+export async function startPostgresql(): Promise<DatabaseServer & { readonly url: string }> {
   const bin = postgresqlPrograms();
   if (bin === undefined) throw new Error(postgresqlIsMissing);
   const folder = mkdtempSync(join(tmpdir(), "quorate-postgresql-"));
@@ -59,6 +60,7 @@ export async function startPostgresql(): Promise<DatabaseServer> {
   const data = join(folder, "data");
   const init = ["-A", "trust", "-U", "postgres", "-E", "UTF8", "--no-sync", "-D", data];
   execFileSync(join(bin, "initdb"), init, { ...identity, cwd: folder, stdio: "pipe" });
+  writeFileSync(join(data, "pg_hba.conf"), "host all postgres all trust\nhost all all all scram-sha-256\n");
   const port = await freePortBlock(1);
   const settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off"];
   const server = start(
@@ -76,6 +78,7 @@ export async function startPostgresql(): Promise<DatabaseServer> {
   const observer = await firstConnection(server, open);
   return {
     dialect: "postgresql",
+    url: `postgres://postgres@127.0.0.1:${port}/postgres`,
     connect: async () => postgresqlConnection(await open(), observer),
     async [Symbol.asyncDispose]() {
       await observer.end();

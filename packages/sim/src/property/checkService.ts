@@ -2,6 +2,7 @@
 import { types } from "node:util";
 import { invalidArgument, QuorateError } from "@quorate/base";
 import fc from "fast-check";
+import { retireDatabases } from "../postgres/database.ts";
 import { RunRecorder } from "../recording/recorder.ts";
 import { counted, duration, formatSteps } from "../runtime/story.ts";
 import { withStory } from "../virtual/failure.ts";
@@ -52,8 +53,11 @@ export async function checkService<State = undefined>(
     if (found !== undefined)
       throw await search.explain(replay === undefined ? await search.shrink(found) : found);
   } catch (error) {
+    // If the server is gone, the first error says more.
+    await Promise.allSettled([retireDatabases(false)]);
     throw service?.unusedModules ? withStory(error, service.unusedModules) : error;
   }
+  await retireDatabases(true);
   if (replay === undefined && service?.unusedModules) throw invalidArgument(service.unusedModules);
   return search.report;
 }

@@ -47,6 +47,8 @@ export class Run {
   hasPeerTraffic = false;
   /** The real timers of remote objects and hooks. Their deadlines are virtual dates, so they end with the run. */
   readonly realTimers: NodeJS.Timeout[] = [];
+  /** Called and awaited in real time when the run is over. */
+  readonly cleanups: ((hasPassed: boolean) => Promise<void>)[] = [];
   /** True for the runs of `checkService`, which print no process warnings. */
   readonly isSearch: boolean;
   onPoint: ((point: Point) => void) | undefined;

@@ -188,6 +188,10 @@ export function play<T>(
       for (const timer of run.realTimers) timers.clearTimeout(timer);
       restoreGlobals();
     }
+    for (const cleanUp of run.cleanups)
+      await cleanUp(run.failure === undefined && history.violations.length === 0).catch((error: unknown) => {
+        run.failure ??= { error };
+      });
     if (run.failure !== undefined && history.violations.length === 0)
       history.fail("callback succeeds", errorText(run.failure.error), run.failure.error);
     return end?.value;

@@ -1,0 +1,216 @@
+/** Shares the one session of PGlite. Connections take turns by transaction. */
+import { type Cancel, invalidArgument } from "@quorate/base";
+import { brief, duration } from "../runtime/story.ts";
+import { abort, dropEverything, type Engine, type Peer, setSeed, type Work, wallMsOf } from "./engine.ts";
+import { type Exchange, startPglite } from "./pgliteInstance.ts";
+import { assignmentsOf, quoted, type Statement, unquoted } from "./sql.ts";
+import { createSubstitutes } from "./substitutes.ts";
+import { errorIn, Fields, message, rowsIn, typeOf } from "./wire.ts";
+
+/** What a connection would have in a session of its own. */
+interface SessionState {
+  /** The SQL that restores its settings. */
+  settings: string;
+  /** The settings that it has changed. `pg_settings` does not list those of an application. */
+  readonly changed: Set<string>;
+  readonly channels: Set<string>;
+}
+
+interface Turn {
+  readonly peer: Peer;
+  readonly statements: Statement[];
+  stopWatching?: Cancel | undefined;
+}
+
+const remedy = "Use postgres(url) with the address of a PostgreSQL server.";
+/** How long a transaction may stay idle while another connection waits. */
+const maxIdleMs = 20_000;
+/** PGlite has no autovacuum, and dropped tables leave rows in the catalogs. */
+const runsPerVacuum = 50;
+
+const sharedState: readonly (readonly [RegExp, string])[] = [
+  [/\bpg_(try_)?advisory_lock(_shared)? ?\(/, "session-level advisory locks"],
+  [
+    /\b(create (or replace |local |global )?temp(orary)?|into temp(orary)? table) (?!.*on commit drop)/,
+    "temporary tables",
+  ],
+  [/^(prepare|deallocate|discard all)\b/, "the statements of PREPARE"],
+  [/^declare .* with hold\b/, "cursors WITH HOLD"],
+  [/^set session authorization\b/, "the session's user"],
+];
+
+const dropRoles = `DO $$ DECLARE name text; BEGIN
+  FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384
+  LOOP EXECUTE format('DROP OWNED BY %1$I; DROP ROLE %1$I', name); END LOOP;
+END $$`;
+
+function restoring(settings: ReadonlyMap<string, string>): string {
+  const calls = [...settings].map(([name, value]) => `set_config(${quoted(name)}, ${quoted(value)}, false)`);
+  return `RESET ROLE; RESET ALL; SELECT ${calls.join()}`;
+}
+
+/** Gives the prepared statements of each connection their own names. */
+function withPrefix(bytes: Buffer, prefix: string): Buffer {
+  const type = typeOf(bytes);
+  const isAboutStatement = "DC".includes(type) && typeOf(bytes.subarray(5)) === "S";
+  if (!isAboutStatement && !"PB".includes(type)) return bytes;
+  const at = type === "B" ? bytes.indexOf(0, 5) + 1 : 5 + Number(isAboutStatement);
+  return bytes[at] === 0
+    ? bytes
+    : message(type, bytes.subarray(5, at), Buffer.from(prefix), bytes.subarray(at));
+}
+
+export class PgliteEngine implements Engine {
+  version = "";
+  readonly #exchange: Exchange;
+  readonly #sessions = new Map<Peer, SessionState>();
+  #turn: Turn | undefined;
+  #settings = "";
+  #wallMs = Date.now();
+  #runs = 0;
+  #hasPreventedOverlap = false;
+
+  static async start(): Promise<Engine> {
+    const engine = new PgliteEngine(await startPglite());
+    engine.version = String(await engine.#query(`${createSubstitutes}; SHOW server_version`));
+    return engine;
+  }
+
+  constructor(exchange: Exchange) {
+    this.#exchange = exchange;
+  }
+
+  refusal({ code }: Statement, { status }: Peer): string | undefined {
+    if (/^copy .* from stdin\b/.test(code)) return `PGlite cannot wait for the data. ${remedy}`;
+    const readsSequence = status === "idle" && /^(?!create|do).*\b(currval|lastval) ?\(/.test(code);
+    const shared = readsSequence
+      ? "the last value of a sequence"
+      : sharedState.find(([pattern]) => pattern.test(code))?.[1];
+    return shared && `PGlite has one session, so all connections would share ${shared}. ${remedy}`;
+  }
+
+  admits(peer: Peer): boolean {
+    const turn = this.#turn;
+    if (turn === undefined || turn.peer === peer) return true;
+    const { run } = peer;
+    this.#hasPreventedOverlap ||= peer.isService;
+    turn.stopWatching ??= run.world.scheduler.schedule(maxIdleMs, undefined, () => {
+      const problem = `PGlite runs one transaction at a time, and one has kept the others waiting for ${duration(maxIdleMs)}`;
+      const cause = `after ${brief(turn.statements.at(-1)?.text, 100)}. It may need one of them, or never end.`;
+      // A fault, such as a pause, can explain the wait.
+      if (run.story.faults > 0) run.story.note("", `${problem}, unlike with postgres(url)`);
+      else run.fail(invalidArgument(`${problem} ${cause} ${remedy}`));
+    });
+    return false;
+  }
+
+  async send(peer: Peer, { messages, preparation, statements }: Work): Promise<void> {
+    this.#wallMs = wallMsOf(peer.run);
+    const session = this.#sessions.get(peer) ?? (await this.#open(peer));
+    await this.#apply(session);
+    const earlier = this.#endTurn();
+    const turn = { peer, statements: [...earlier, ...statements] };
+    this.#turn = turn;
+    if (preparation.length > 0) await this.#exchange(preparation, this.#wallMs);
+    const reply = await this.#exchange(
+      messages.map((each) => withPrefix(each, `${peer.id}:`)),
+      this.#wallMs,
+    );
+    peer.finish(reply.filter((each) => typeOf(each) !== "A"));
+    if (peer.status === "idle") {
+      this.#endTurn();
+      await this.#saveSettings(peer, session, turn.statements);
+      if (peer.hasCommitted) await this.#saveChannels(session, turn.statements);
+    }
+    for (const notification of reply.filter((each) => typeOf(each) === "A")) {
+      const fields = new Fields(notification, 9);
+      const channel = fields.string();
+      const renamed = message("A", peer.id, channel, fields.take());
+      for (const [listener, { channels }] of this.#sessions)
+        if (channels.has(channel)) listener.notify(renamed);
+    }
+  }
+
+  async disconnect(peer: Peer): Promise<void> {
+    this.#sessions.delete(peer);
+    if (this.#turn?.peer !== peer) return;
+    this.#endTurn();
+    await this.#exchange(abort, this.#wallMs);
+    await this.#query("ROLLBACK");
+  }
+
+  async reset(): Promise<void> {
+    for (const peer of this.#sessions.keys()) await this.disconnect(peer);
+    this.#settings = "";
+    await this.#query("DISCARD ALL");
+    await this.#query(`RESET ROLE; ${dropEverything}; ${dropRoles}`);
+    if (++this.#runs % runsPerVacuum === 0) await this.#query("VACUUM");
+  }
+
+  async retire(hasPassed: boolean): Promise<boolean> {
+    if (hasPassed && this.#hasPreventedOverlap)
+      process.emitWarning(
+        "Transactions of the service would have overlapped, but PGlite ran them one at a time. The test therefore " +
+          `could not find lost updates or deadlocks. ${remedy}`,
+        { code: "QUORATE_SERIAL_TRANSACTIONS" },
+      );
+    this.#hasPreventedOverlap = false;
+    return true;
+  }
+
+  async #open(peer: Peer): Promise<SessionState> {
+    const session: SessionState = {
+      settings: restoring(peer.settings),
+      changed: new Set(),
+      channels: new Set(),
+    };
+    this.#sessions.set(peer, session);
+    await this.#query(setSeed(peer));
+    return session;
+  }
+
+  async #apply({ settings }: SessionState): Promise<void> {
+    if (settings !== this.#settings) await this.#query(settings);
+    this.#settings = settings;
+  }
+
+  #endTurn(): readonly Statement[] {
+    const { statements = [], stopWatching } = this.#turn ?? {};
+    stopWatching?.();
+    this.#turn = undefined;
+    return statements;
+  }
+
+  async #saveSettings(peer: Peer, session: SessionState, statements: readonly Statement[]): Promise<void> {
+    const lasting = statements
+      .flatMap(assignmentsOf)
+      .filter(({ isLocal, name }) => !isLocal && name !== "transaction" && name !== "constraints");
+    if (lasting.length === 0) return;
+    for (const { name } of lasting) session.changed.add(name);
+    const unlisted = [...peer.settings.keys(), ...session.changed].filter((name) => name.includes("."));
+    const rows = await this.#query(`
+      SELECT name, setting FROM pg_settings WHERE source = 'session' AND name !~ '^transaction_'
+      UNION ALL SELECT name, current_setting(name) FROM unnest(ARRAY[${[...unlisted, "role"].map(quoted)}]) name
+      WHERE current_setting(name, true) <> ''`);
+    session.settings = restoring(new Map([...peer.settings, ...(rows as [string, string][])]));
+    this.#settings = "";
+  }
+
+  async #saveChannels({ channels }: SessionState, statements: readonly Statement[]): Promise<void> {
+    for (const { text } of statements) {
+      const [, isRemoval, name] = /^(un)?listen\b ?(.+)/i.exec(text) ?? [];
+      if (name === undefined) continue;
+      if (name === "*") channels.clear();
+      else channels[isRemoval ? "delete" : "add"](name.startsWith('"') ? unquoted(name) : name.toLowerCase());
+      const wanted = [...this.#sessions.values()].flatMap((session) => [...session.channels]);
+      await this.#query(wanted.map((channel) => `LISTEN "${channel.replaceAll('"', '""')}"`).join(";"));
+    }
+  }
+
+  async #query(text: string): Promise<(string | null)[][]> {
+    const reply = await this.#exchange([message("Q", text)], this.#wallMs);
+    const error = errorIn(reply);
+    if (error !== undefined) throw invalidArgument(`PGlite cannot prepare a session (${error}). ${remedy}`);
+    return rowsIn(reply);
+  }
+}

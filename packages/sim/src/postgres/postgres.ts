@@ -1,0 +1,102 @@
+import { Duplex } from "node:stream";
+import { invalidArgument } from "@quorate/base";
+import { parseValue, text as textSchema } from "@quorate/base/options";
+import type { Pool } from "pg";
+import { currentContext, follow, inRealTime } from "../runtime/context.ts";
+import type { Run } from "../runtime/run.ts";
+import { formatCall } from "../runtime/story.ts";
+import { acceptors } from "../sockets/endpoint.ts";
+import { Database } from "./database.ts";
+import { requirePg } from "./engine.ts";
+import { StatementReader } from "./summaries.ts";
+import { message } from "./wire.ts";
+
+/** A PostgreSQL database that a test can use as a host. It is empty at the start of each run. */
+export interface Postgres {
+  /**
+   * Runs SQL in a transaction of its own, which no fault affects. Values have the same types as with `pg`. Without
+   * `values`, the text may have several statements, and the result is that of the last. Rejects with the error of the
+   * database, or with `INVALID_ARGUMENT` outside a run.
+   */
+  query<Row = Record<string, unknown>>(
+    text: string,
+    values?: readonly unknown[],
+  ): Promise<{ rows: Row[]; rowCount: number }>;
+}
+
+/** Returns a database in PGlite, which runs one transaction at a time. It needs the package `@electric-sql/pglite`. */
+export function postgres(): Postgres;
+/**
+ * Returns a database on the PostgreSQL server at `url`, where transactions overlap. The simulator creates the database,
+ * and drops it after the test. Throws `INVALID_ARGUMENT` if `url` is undefined or invalid.
+ */
+export function postgres(url: string | undefined): Postgres;
+export function postgres(...given: readonly (string | undefined)[]): Postgres {
+  const [url] = given;
+  // The message omits the value, which may contain a password.
+  if (given.length > 0 && !(typeof url === "string" && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url)))
+    throw invalidArgument(
+      `The URL of postgres(url) is ${url ? "invalid" : "missing"}. Pass a string such as ` +
+        '"postgres://user:password@localhost:5432/postgres", or no argument to use PGlite.',
+    );
+  const opened = new WeakMap<Run, { readonly database: Database; pool?: Pool }>();
+  const open = (run: Run) => {
+    const found = opened.get(run) ?? { database: new Database(url, run) };
+    opened.set(run, found);
+    return found;
+  };
+  const handle: Postgres = {
+    async query(text, values) {
+      parseValue(textSchema, text, "The text of a query");
+      const run = currentContext()?.run;
+      if (run === undefined)
+        throw invalidArgument(
+          "The database exists only during a run. Call query() in setup, load, a condition or the callback of " +
+            "virtualCluster, and not in teardown or world.outside().",
+        );
+      const own = open(run);
+      const answered = inRealTime(() => {
+        own.pool ??= poolOf(own.database, run);
+        return own.pool.query(text, values as unknown[]);
+      });
+      const results = await follow(run, "world", formatCall("query", [text]), answered);
+      const { rows = [], rowCount } = [results].flat().at(-1) ?? {};
+      return { rows, rowCount: rowCount ?? rows.length };
+    },
+  };
+  acceptors.set(handle, {
+    reader: () => new StatementReader(),
+    accept: (client, { run }) => open(run).database.accept(client, true),
+  });
+  return handle;
+}
+
+const inTransaction = message("Z", Buffer.from("T"));
+
+/** The pool starts no timers, and its connections have no latency. */
+function poolOf(database: Database, run: Run): Pool {
+  const connect = (): Duplex => {
+    const push = (bytes: Buffer | null): void => {
+      if (bytes?.subarray(-inTransaction.length).equals(inTransaction))
+        run.fail(
+          invalidArgument("query() has left a transaction open. Send BEGIN and COMMIT in the same call."),
+        );
+      run.world.scheduler.schedule(0, undefined, () => stream.push(bytes));
+    };
+    const server = database.accept({ write: push, end: () => push(null), reset: () => push(null) }, false);
+    const stream = new Duplex({
+      read() {},
+      write(bytes, _encoding, done) {
+        server.write(bytes);
+        done();
+      },
+    }).on("close", server.end);
+    return Object.assign(stream, {
+      setNoDelay() {},
+      ref() {},
+      connect: () => queueMicrotask(() => stream.emit("connect")),
+    });
+  };
+  const pool = new (requirePg().Pool)({ stream: connect, user: "test", ssl: false, idleTimeoutMillis: 0 });
+  return pool.on("error", (error) => run.fail(error));
+}

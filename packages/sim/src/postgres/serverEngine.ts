@@ -1,0 +1,264 @@
+/**
+ * Gives each connection a session on a PostgreSQL server, and runs one statement at a time.
+ *
+ * If several statements waited for one transaction, they would race in real time when it ends. So only the first waits
+ * in the server. The others are withdrawn and sent again later, as if the network had delayed them.
+ */
+import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
+import { abort, type Engine, failing, type Peer, setSeed, type Work, wallMsOf } from "./engine.ts";
+import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
+import type { Statement } from "./sql.ts";
+import { setClock, substituteClocks } from "./substitutes.ts";
+import { errorIn, errorMessage, isFlushed, message, preparedBy, type Reply, sync, withSql } from "./wire.ts";
+
+interface ServerSession {
+  readonly peer: Peer;
+  readonly backend: Backend;
+  transactionMs: number;
+  isListening: boolean;
+  hasCreatedTable: boolean;
+}
+
+/** Work that has not finished. */
+interface Attempt {
+  readonly session: ServerSession;
+  readonly arrivalMs: number;
+  work: Work;
+  /** Undefined while the work is not in the server. */
+  reply: Reply | undefined;
+  /** The SQL that undoes the work after it was cancelled, if it can be withdrawn. */
+  undo: string | undefined;
+  /** Undefined if the work should be sent. */
+  wait: LockWait | undefined;
+  error?: Buffer;
+}
+
+const deadlock = errorMessage("40P01", "deadlock detected");
+const undoSavepoint = "ROLLBACK TO quorate; RELEASE quorate";
+/** These statements cannot be undone, or behave differently after a savepoint. */
+const irreversible =
+  /^(commit|end|rollback|abort|savepoint|release|set transaction|prepare|call|copy|fetch)\b|\bconcurrently\b/;
+const realClock =
+  /'(now|today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(now|today|tomorrow|yesterday)'/i;
+
+function undoOf({ session: { peer }, work: { messages, statements } }: Attempt): string | undefined {
+  if (isFlushed(messages) || statements.some(({ code }) => irreversible.test(code))) return undefined;
+  if (peer.status === "idle") return "ROLLBACK";
+  return peer.status === "transaction" ? undoSavepoint : undefined;
+}
+
+/** The server grants advisory locks in the order of the requests, so their waiters do not race. */
+function mayRace({ reply, wait }: Attempt): boolean {
+  return reply !== undefined && wait !== undefined && wait.type !== "advisory";
+}
+
+function pidOf({ session }: Attempt): number {
+  return session.backend.pid;
+}
+
+export class ServerEngine implements Engine {
+  readonly version: string;
+  readonly #database: ScratchDatabase;
+  readonly #sessions = new Map<Peer, ServerSession>();
+  /** In the order of their arrival. */
+  #attempts: Attempt[] = [];
+
+  static async start(url: string): Promise<Engine> {
+    const database = new ScratchDatabase(url);
+    await database.create();
+    return new ServerEngine(database);
+  }
+
+  constructor(database: ScratchDatabase) {
+    this.#database = database;
+    this.version = database.version;
+  }
+
+  refusal({ code, text }: Statement): string | undefined {
+    const changesRoles =
+      /(^|[;$']|\b(begin|then|else|loop)) ?((create|alter|drop) (role|user|group)|(drop|reassign) owned) /;
+    if (
+      changesRoles.test(code) ||
+      /^(grant|revoke) (?!.* on (?!database|tablespace|parameter))|^prepare transaction\b/.test(code)
+    )
+      return "It would change the server outside the database of the run. Leave it out in the test.";
+    if (realClock.test(text) || /\b(timeofday|age) ?\([^,()]*\)/.test(code))
+      return "It reads the real clock of the server. Compute the value from now().";
+    return undefined;
+  }
+
+  admits(): boolean {
+    return true;
+  }
+
+  async send(peer: Peer, work: Work): Promise<void> {
+    const session = this.#sessions.get(peer) ?? (await this.#open(peer));
+    const arrivalMs = wallMsOf(peer.run);
+    if (peer.status === "idle") session.transactionMs = arrivalMs;
+    session.isListening ||= work.statements.some(({ code }) => /\blisten\b/.test(code));
+    session.hasCreatedTable ||= work.statements.some(({ code }) => /\bcreate (unlogged )?table\b/.test(code));
+    this.#attempts.push({ session, arrivalMs, work, reply: undefined, undo: undefined, wait: undefined });
+    await this.#start(this.#attempts.at(-1) as Attempt);
+    await this.#proceed();
+  }
+
+  async interrupt(peer: Peer, error: Buffer): Promise<void> {
+    await this.#fail(this.#attempts.find(({ session }) => session.peer === peer) as Attempt, error);
+    await this.#proceed();
+  }
+
+  async disconnect(peer: Peer): Promise<void> {
+    const session = this.#sessions.get(peer);
+    if (session === undefined) return;
+    await this.#database.release(session.backend, peer.status === "idle");
+    this.#sessions.delete(peer);
+    this.#wakeBehind(session);
+    await this.#settle();
+    await this.#proceed();
+  }
+
+  async reset(): Promise<void> {
+    const waiting = this.#attempts.splice(0).map(({ session }) => session);
+    const sessions = [...this.#sessions.values()];
+    this.#sessions.clear();
+    // There is no deadlock, so each waiting statement ends when the sessions before it have been released.
+    await Promise.all(
+      sessions.map((each) =>
+        this.#database.release(each.backend, each.peer.status === "idle" && !waiting.includes(each)),
+      ),
+    );
+    await this.#database.empty();
+  }
+
+  async retire(): Promise<boolean> {
+    await this.#database.drop();
+    return false;
+  }
+
+  async #open(peer: Peer): Promise<ServerSession> {
+    const backend = await this.#database.connect(peer.settings);
+    const session = { peer, backend, transactionMs: 0, isListening: false, hasCreatedTable: false };
+    this.#sessions.set(peer, session);
+    await backend.query(setSeed(peer));
+    return session;
+  }
+
+  /** Sends withdrawn work whose blockers have moved, resolves deadlocks, and delivers notifications. */
+  async #proceed(): Promise<void> {
+    for (;;) {
+      const due = this.#attempts.find(({ wait }) => wait === undefined);
+      const victim = due ? undefined : this.#attempts.findLast((each) => this.#waitsForItself(each));
+      if (due !== undefined) await this.#start(due);
+      else if (victim !== undefined) await this.#fail(victim, deadlock);
+      else break;
+    }
+    const sessions = [...this.#sessions.values()];
+    for (const session of sessions) {
+      const { backend, peer } = session;
+      if (peer.status !== "idle" || this.#attempts.some((each) => each.session === session)) continue;
+      if (session.hasCreatedTable) await this.#database.disableAutovacuum();
+      session.hasCreatedTable = false;
+      // A backend sends its notifications before it answers a query.
+      if (session.isListening) await backend.query("");
+      for (const bytes of backend.notifications.splice(0)) {
+        const sender = sessions.find((each) => each.backend.pid === bytes.readInt32BE(5));
+        peer.notify(message("A", sender?.peer.id ?? 0, bytes.subarray(9)));
+      }
+    }
+  }
+
+  async #start(attempt: Attempt): Promise<void> {
+    const { session, work, arrivalMs } = attempt;
+    const { backend, peer } = session;
+    attempt.undo = this.#attempts.some(mayRace) ? undoOf(attempt) : undefined;
+    const savepoint = attempt.undo === undoSavepoint ? "; SAVEPOINT quorate" : "";
+    const takesQueries = peer.status === "idle" || peer.status === "transaction";
+    attempt.reply = backend.send(
+      takesQueries ? [message("Q", setClock(session.transactionMs, arrivalMs) + savepoint)] : [],
+      ...[work.preparation, work.messages].map((request) =>
+        request.map((each) => withSql(each, substituteClocks)),
+      ),
+    );
+    await settlesWithin(backend.answered(), 2);
+    await this.#settle();
+    if (attempt.undo === undefined || !this.#hasRival(attempt)) return;
+    await this.#database.cancel(backend);
+    const closes = work.messages
+      .flatMap((each) => preparedBy(each) ?? [])
+      .map((name) => message("C", `S${name}`));
+    await backend.query(attempt.undo, [...closes, sync]);
+    attempt.reply = undefined;
+  }
+
+  #hasRival(attempt: Attempt): boolean {
+    const isRival = (other: Attempt): boolean =>
+      other !== attempt &&
+      mayRace(other) &&
+      [pidOf(other), ...(other.wait?.pids ?? [])].some((pid) => attempt.wait?.pids.includes(pid));
+    return this.#attempts.includes(attempt) && mayRace(attempt) && this.#attempts.some(isRival);
+  }
+
+  async #fail(attempt: Attempt, error: Buffer): Promise<void> {
+    attempt.error = error;
+    if (attempt.reply === undefined) {
+      attempt.work = failing(attempt.work);
+      return this.#start(attempt);
+    }
+    await this.#database.cancel(attempt.session.backend);
+    return this.#settle();
+  }
+
+  /** Finishes all work in the server that does not wait for a lock, in an order that does not depend on real time. */
+  async #settle(): Promise<void> {
+    await this.#untilQuiet();
+    for (;;) {
+      const attempt = this.#attempts.find(({ reply }) => reply?.isComplete);
+      if (attempt?.reply === undefined) return;
+      const { session, reply, undo, error } = attempt;
+      this.#attempts = this.#attempts.filter((each) => each !== attempt);
+      if (undo === undoSavepoint && errorIn(reply.messages) !== undefined) {
+        // Without the savepoint, the error would have freed the locks of the transaction.
+        await session.backend.query("", [message("Q", undoSavepoint)], abort);
+        await this.#untilQuiet();
+      } else if (undo === undoSavepoint) await session.backend.query("RELEASE quorate");
+      session.peer.finish(reply.messages, error);
+      this.#wakeBehind(session);
+    }
+  }
+
+  /** The server reports the waits one after another, so they count only when two reports agree. */
+  async #untilQuiet(): Promise<void> {
+    const startMs = performance.now();
+    const isOwn = (pid: number): boolean =>
+      [...this.#sessions.values()].some(({ backend }) => backend.pid === pid);
+    const unanswered = (): Attempt[] => this.#attempts.filter(({ reply }) => reply?.isComplete === false);
+    for (let sent = unanswered(); sent.length > 0; sent = unanswered()) {
+      const before = JSON.stringify(sent.map(({ wait }) => wait));
+      const waits = await this.#database.waits(sent.map(({ session }) => session.backend));
+      for (const [at, attempt] of sent.entries()) attempt.wait = waits[at];
+      const running = sent.find(({ wait }) => !wait?.pids.some(isOwn));
+      if (running === undefined && JSON.stringify(waits) === before) return;
+      const waitedMs = performance.now() - startMs;
+      requirePatience(waitedMs);
+      if (running !== undefined) await settlesWithin(running.session.backend.answered(), 1 + waitedMs / 2);
+    }
+  }
+
+  /** Those that queue for the same row move up behind the first, which saves sending each of them again. */
+  #wakeBehind({ backend }: ServerSession): void {
+    let first: Attempt | undefined;
+    for (const attempt of this.#attempts) {
+      if (attempt.reply !== undefined || !attempt.wait?.pids.includes(backend.pid)) continue;
+      const { type } = attempt.wait;
+      attempt.wait = type === "tuple" && first !== undefined ? { type, pids: [pidOf(first)] } : undefined;
+      if (type === "tuple") first ??= attempt;
+    }
+  }
+
+  #waitsForItself(attempt: Attempt): boolean {
+    const pids = new Set(attempt.wait?.pids);
+    for (const pid of pids)
+      for (const next of this.#attempts.find((each) => pidOf(each) === pid)?.wait?.pids ?? []) pids.add(next);
+    return pids.has(pidOf(attempt));
+  }
+}

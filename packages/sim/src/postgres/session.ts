@@ -1,0 +1,227 @@
+/** The server's end of one virtual connection. */
+import { type Cancel, invalidArgument, unreachable } from "@quorate/base";
+import type { Run } from "../runtime/run.ts";
+import { brief } from "../runtime/story.ts";
+import type { Endpoint } from "../sockets/endpoint.ts";
+import { type Engine, failing, type Peer, type Work } from "./engine.ts";
+import type { Statement } from "./sql.ts";
+import { substituteChance } from "./substitutes.ts";
+import { substituteTimeouts, type Timeout, Timeouts, timeoutErrors, withoutTimeouts } from "./timeouts.ts";
+import {
+  type Incoming,
+  isFlushed,
+  message,
+  preparedBy,
+  type Request,
+  sync,
+  typeOf,
+  withSql,
+} from "./wire.ts";
+
+export type Task = Exclude<Incoming, { readonly kind: "cancel" }>;
+
+export interface SessionSetup extends Pick<Peer, "id" | "run" | "isService"> {
+  readonly client: Endpoint;
+  /** Asks for a call of `advance`. */
+  wake(): void;
+}
+
+/** Work is `ready` when it waits only for its turn, and `sent` until the engine finishes it. */
+interface Current {
+  phase: "sleeping" | "ready" | "sent";
+  work: Work;
+  error?: Buffer;
+  /** The session has added a Sync, whose answer the client must not get. */
+  readonly hidesReady: boolean;
+}
+
+const statuses = { I: "idle", T: "transaction", E: "failed" } as const;
+const rolledBack = message("C", "ROLLBACK");
+const sleep =
+  /^select (?:pg_catalog\.)?pg_sleep ?\( ?([\d.]+)(?:::\w+)? ?\)(?!.*\b(?:from|where|pg_sleep)\b)/i;
+
+function refusal({ code, text }: Statement): string | undefined {
+  if (/\bpg_sleep\w* ?\(/.test(code) && !sleep.test(text))
+    return "Virtual time cannot pass inside a statement. Send SELECT pg_sleep(seconds) by itself.";
+  if (
+    /(^|[;$']|\b(begin|then|else|loop)) ?(create|alter|drop) (database|tablespace|system|subscription) /.test(
+      code,
+    )
+  )
+    return "It reaches beyond the database of the run. Leave it out in the test.";
+  if (/\bpg_(cancel|terminate)_backend ?\(/.test(code))
+    return "Signals arrive in real time. Use statement_timeout, or close the connection.";
+  if (/^set (\w+ )?transaction_timeout\b.*[1-9]/i.test(text))
+    return "This timeout would run in real time. Use idle_in_transaction_session_timeout.";
+  return undefined;
+}
+
+function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  const settings = new Map([["timezone", "UTC"]]);
+  const options = parameters.get("options")?.matchAll(/(?:-c\s*|--)([\w.-]+)=((?:\\.|\S)*)/g) ?? [];
+  for (const [, name = "", value = ""] of options)
+    settings.set(name.replaceAll("-", "_").toLowerCase(), value.replace(/\\(.)/g, "$1"));
+  for (const [name, value] of parameters) settings.set(name.toLowerCase(), value);
+  for (const name of ["user", "database", "options", "client_encoding"]) settings.delete(name);
+  return settings;
+}
+
+function substitute(bytes: Buffer): Buffer {
+  return withSql(bytes, (text) => substituteTimeouts(substituteChance(text)));
+}
+
+export class Session implements Peer {
+  readonly id: number;
+  readonly run: Run;
+  readonly isService: boolean;
+  /** As in PostgreSQL, requests that arrived before the connection was lost still take effect. */
+  readonly tasks: Task[] = [];
+  settings: ReadonlyMap<string, string> = new Map();
+  status: Peer["status"] = "idle";
+  hasCommitted = false;
+  isClosed = false;
+  readonly #setup: SessionSetup;
+  readonly #timers: Cancel[] = [];
+  #timeouts = new Timeouts(this.settings);
+  #current: Current | undefined;
+  /** After an error, PostgreSQL ignores all messages until Sync. */
+  #isSkipping = false;
+
+  constructor(setup: SessionSetup) {
+    this.#setup = setup;
+    this.id = setup.id;
+    this.run = setup.run;
+    this.isService = setup.isService;
+  }
+
+  get isBusy(): boolean {
+    return !this.isClosed && (this.#current !== undefined || this.tasks.length > 0);
+  }
+
+  canAdvance(engine: Engine): boolean {
+    const current = this.#current;
+    if (current === undefined) return this.isBusy;
+    return current.phase === "ready" ? engine.admits(this) : current.error !== undefined;
+  }
+
+  async advance(engine: Engine): Promise<void> {
+    const current = this.#current;
+    if (current === undefined) return this.#begin(engine, this.tasks.shift() as Task);
+    if (current.phase === "sent") return engine.interrupt?.(this, current.error as Buffer);
+    current.phase = "sent";
+    await engine.send(this, current.error ? failing(current.work) : current.work);
+    if (this.#current === current) this.#limit("statement_timeout", "lock_timeout");
+  }
+
+  /** Fails the current statement, if there is one. */
+  interrupt(error: Buffer): void {
+    if (this.#current === undefined) return;
+    this.#current.error ??= error;
+    this.#endSleep(this.#current);
+  }
+
+  finish(reply: readonly Buffer[], error: Buffer | undefined = this.#current?.error): void {
+    const last = reply.at(-1);
+    const hasFailed = this.#isSkipping || reply.some((each) => typeOf(each) === "E");
+    const shown = this.#current?.hidesReady ? reply.slice(0, -1) : reply;
+    this.#current = undefined;
+    this.#isSkipping = hasFailed && typeOf(shown.at(-1)) !== "Z";
+    this.status =
+      typeOf(last) === "Z" ? statuses[typeOf(last?.subarray(5)) as keyof typeof statuses] : "partial";
+    this.hasCommitted = !hasFailed && !reply.some((each) => each.equals(rolledBack));
+    if (this.status === "idle") this.#timeouts.endTransaction(this.hasCommitted);
+    this.#limit(this.status === "idle" ? "idle_session_timeout" : "idle_in_transaction_session_timeout");
+    if (shown.length > 0)
+      this.#setup.client.write(Buffer.concat(shown.map((each) => (typeOf(each) === "E" && error) || each)));
+  }
+
+  notify(notification: Buffer): void {
+    this.#setup.client.write(notification);
+  }
+
+  #begin(engine: Engine, task: Task): Promise<void> | void {
+    const { client } = this.#setup;
+    this.#limit();
+    switch (task.kind) {
+      case "tls":
+        return client.write(Buffer.from("S"));
+      case "startup":
+        return this.#greet(engine, settingsOf(task.parameters));
+      case "request":
+        return this.#prepare(engine, task);
+      case "terminate":
+        this.isClosed = true;
+        client.end();
+        return engine.disconnect(this);
+      default:
+        return unreachable(task);
+    }
+  }
+
+  #greet({ version }: Engine, settings: ReadonlyMap<string, string>): void {
+    this.#timeouts = new Timeouts(settings);
+    this.settings = withoutTimeouts(settings);
+    const reported = Object.entries({
+      server_version: version,
+      client_encoding: "UTF8",
+      integer_datetimes: "on",
+      standard_conforming_strings: "on",
+    }).map((entry) => message("S", ...entry));
+    this.finish([message("R", 0), ...reported, message("K", this.id, 0), message("Z", Buffer.from("I"))]);
+  }
+
+  #prepare(engine: Engine, { messages, prepared, statements }: Request): void {
+    if (isFlushed(messages) && (this.#isSkipping || messages.length === 1)) return;
+    let sleepMs = 0;
+    for (const statement of statements) {
+      const reason = refusal(statement) ?? engine.refusal(statement, this);
+      if (reason !== undefined)
+        throw invalidArgument(`Cannot simulate ${brief(statement.text, 100)}. ${reason}`);
+      this.#timeouts.follow(statement);
+      sleepMs += 1_000 * Number(sleep.exec(statement.text)?.[1] ?? 0);
+    }
+    const isWhole = this.status !== "partial";
+    // With a Sync, a request that only describes a statement leaves nothing open in the engine.
+    const hidesReady =
+      isWhole && isFlushed(messages) && messages.every((each) => "PDH".includes(typeOf(each)));
+    const isLost =
+      isWhole && prepared && preparedBy(prepared.parse) === "" && !messages.includes(prepared.parse);
+    const work = {
+      messages: this.#isSkipping ? [sync] : (hidesReady ? messages.with(-1, sync) : messages).map(substitute),
+      statements,
+      preparation: isLost ? [substitute(prepared.parse), sync] : [],
+    };
+    const current: Current = { phase: sleepMs > 0 ? "sleeping" : "ready", work, hidesReady };
+    this.#current = current;
+    if (sleepMs === 0) return;
+    this.#limit("statement_timeout");
+    this.#after(sleepMs, () => this.#endSleep(current));
+  }
+
+  #endSleep(current: Current): void {
+    if (current.phase === "sleeping") current.phase = "ready";
+    this.#limit();
+    this.#setup.wake();
+  }
+
+  /** Replaces the running timers. */
+  #limit(...names: readonly Timeout[]): void {
+    for (const cancel of this.#timers.splice(0)) cancel();
+    for (const name of names) {
+      const ms = this.#timeouts.ms(name);
+      if (ms > 0) this.#after(ms, () => this.#expire(timeoutErrors[name]));
+    }
+  }
+
+  #after(delayMs: number, fn: () => void): void {
+    this.#timers.push(this.run.world.scheduler.schedule(delayMs, undefined, fn));
+  }
+
+  #expire(error: Buffer): void {
+    if (this.#current === undefined) {
+      this.#setup.client.write(error);
+      this.tasks.unshift({ kind: "terminate" });
+      this.#setup.wake();
+    } else this.interrupt(error);
+  }
+}

@@ -1,0 +1,106 @@
+/** Tells the code in SQL text from its literals and comments (PostgreSQL manual §4.1). It does not parse the grammar. */
+
+const comment = String.raw`--[^\n]*|/\*[^]*?\*/`;
+const literal = String.raw`\be'(?:[^'\\]+|\\[^]|'')*(?:'|\\?$)|(?:'[^']*')+|(?<!\w)(?<tag>\$(?:[a-z_]\w*)?\$)[^]*?\k<tag>`;
+const opaque = `(?<comment>${comment})|(?<literal>${literal})|"[^"]*"`;
+/** What precedes a literal that contains code. */
+const beforeBody = /\b(as|do|execute|do\s+language\s+\w+|execute\s+format\s*\()\s*$/i;
+
+type Groups = Readonly<Record<string, string | undefined>>;
+export type Rewrite = (text: string) => string;
+
+/** Returns a function that replaces `pattern` in code, including the bodies of functions and `DO` blocks. */
+export function rewriting(pattern: string, replace: (groups: Groups) => string): Rewrite {
+  const anywhere = new RegExp(pattern, "i");
+  const tokens = new RegExp(`(?<found>${pattern})|${opaque}`, "gi");
+  const rewrite: Rewrite = (text) =>
+    replaceTokens(text, tokens, (token, groups, at) => {
+      if (groups.found !== undefined) return replace(groups);
+      return replaceBody(text, groups, at, rewrite) ?? token;
+    });
+  return (text) => (anywhere.test(text) ? rewrite(text) : text);
+}
+
+function replaceTokens(
+  text: string,
+  tokens: RegExp,
+  replace: (token: string, groups: Groups, at: number) => string,
+): string {
+  return text.replace(tokens, (token, ...rest) => replace(token, rest.at(-1), rest.at(-3)));
+}
+
+function replaceBody(
+  text: string,
+  { literal, tag }: Groups,
+  at: number,
+  rewrite: Rewrite,
+): string | undefined {
+  if (literal === undefined || !beforeBody.test(text.slice(Math.max(0, at - 80), at))) return undefined;
+  if (tag !== undefined) return tag + rewrite(literal.slice(tag.length, -tag.length)) + tag;
+  return literal.startsWith("'") ? quoted(rewrite(unquoted(literal))) : undefined;
+}
+
+export function quoted(value: string): string {
+  return `'${value.replaceAll("'", "''")}'`;
+}
+
+export function unquoted(token: string): string {
+  const [quote = ""] = /^['"]/.exec(token) ?? [];
+  return quote === "" ? token : token.slice(1, -1).replaceAll(quote + quote, quote);
+}
+
+export interface Statement {
+  /** On one line, without comments, and with the values of its parameters. */
+  readonly text: string;
+  /** In lower case, without quotes around names, and with `?` for each value. */
+  readonly code: string;
+}
+
+const layout = new RegExp(String.raw`(?<space>(?:\s|${comment})+)|${opaque}|;`, "gi");
+const parameters = new RegExp(String.raw`${opaque}|\$(?<position>\d+)`, "gi");
+const values = new RegExp(String.raw`${opaque}|\$\d+|-?\b\d[\d.]*`, "gi");
+
+export function statementsOf(sql: string): readonly Statement[] {
+  return replaceTokens(sql, layout, (token, { space }) => (space ? " " : token.replace(/^;/, "\0")))
+    .split("\0")
+    .map((text) => text.trim())
+    .filter((text) => text !== "")
+    .map((text) => ({ text, code: codeOf(text) }));
+}
+
+function codeOf(text: string): string {
+  const code = replaceTokens(text, values, (token, groups, at) => {
+    if (groups.comment !== undefined) return " ";
+    return token.startsWith('"') ? unquoted(token) : (replaceBody(text, groups, at, codeOf) ?? "?");
+  });
+  return code.replace(/\s+/g, " ").toLowerCase();
+}
+
+/** `given` has the literal of each parameter. */
+export function withValues({ text, code }: Statement, given: readonly string[]): Statement {
+  return {
+    text: replaceTokens(text, parameters, (token, { position }) => given[Number(position) - 1] ?? token),
+    code,
+  };
+}
+
+export interface Assignment {
+  readonly name: string;
+  /** Undefined for the default. */
+  readonly value: string | undefined;
+  readonly isLocal: boolean;
+}
+
+/** Returns the settings that a statement changes by name. `RESET ALL` has the name `all`. */
+export function assignmentsOf({ text }: Statement): readonly Assignment[] {
+  const command = /^(?:set|reset|discard) (?:session |(local ))?([\w."]+) ?(?:=|to\b)? ?(?:default$|(.+))?/i;
+  const call = /\bset_config ?\( ?'([\w.]+)'[^,]*, ?('[^']*'|[^,]*)[^,]*, ?('?t)?/gi;
+  const assignment = (name = "", value?: string, local?: string): Assignment => ({
+    name: name.replaceAll('"', "").toLowerCase(),
+    value: value && unquoted(value),
+    isLocal: local !== undefined,
+  });
+  const found = command.exec(text);
+  if (found !== null) return [assignment(found[2], found[3], found[1])];
+  return [...text.matchAll(call)].map(([, name, value, local]) => assignment(name, value, local));
+}

@@ -1,0 +1,79 @@
+/**
+ * Replaces the functions of PostgreSQL that use real time or real chance. The calls are rewritten, because
+ * `CURRENT_TIMESTAMP` is a keyword, and because a service may change its `search_path`.
+ */
+import { type Rewrite, rewriting } from "./sql.ts";
+
+/** The parameters, the result type and the body of each function. */
+type Functions = Readonly<Record<string, readonly [string, string, string]>>;
+
+/** `random()` follows the seed of the session. */
+const randomHex = "md5(random()::text)";
+const uuid = (hex: string, version: number) =>
+  ["", "uuid", `overlay(overlay(${hex} placing '${version}' from 13) placing '8' from 17)::uuid`] as const;
+const timeHex = "lpad(to_hex((extract(epoch from clock_timestamp()) * 1000)::bigint), 12, '0')";
+
+const volatile: Functions = {
+  gen_random_uuid: uuid(randomHex, 4),
+  uuid_generate_v1: uuid(randomHex, 1),
+  uuid_generate_v1mc: uuid(randomHex, 1),
+  uuid_generate_v4: uuid(randomHex, 4),
+  uuidv4: uuid(randomHex, 4),
+  uuidv7: uuid(`overlay(${randomHex} placing ${timeHex} from 1)`, 7),
+  gen_random_bytes: [
+    "int",
+    "bytea",
+    `substr(decode(string_agg(${randomHex}, ''), 'hex'), 1, $1) FROM generate_series(0, $1 / 16)`,
+  ],
+  // The session has waited before the statement.
+  pg_sleep: ["float8", "void", "pg_sleep(0)"],
+};
+
+const reading = (at: number): string =>
+  `to_timestamp((current_setting('quorate.clock')::float8[])[${at}] / 1000)`;
+const rounded = (type: string) =>
+  ["int = 6", type, `pg_catalog.timestamptz(${reading(1)}, $1)::${type}`] as const;
+
+const clocks: Functions = {
+  now: ["", "timestamptz", reading(1)],
+  transaction_timestamp: ["", "timestamptz", reading(1)],
+  statement_timestamp: ["", "timestamptz", reading(2)],
+  clock_timestamp: ["", "timestamptz", reading(2)],
+};
+
+const keywords: Functions = {
+  current_timestamp: rounded("timestamptz"),
+  current_time: rounded("timetz"),
+  current_date: rounded("date"),
+  localtimestamp: rounded("timestamp"),
+  localtime: rounded("time"),
+};
+
+export function setClock(transactionMs: number, statementMs: number): string {
+  return `SET quorate.clock = '{${transactionMs},${statementMs}}'`;
+}
+
+const namesOf = (functions: Functions): string => Object.keys(functions).join("|");
+const callOf = (functions: Functions): string =>
+  String.raw`(?<![\w."$]|\bfunction\s+(?:if exists )?)(?:"?(?:pg_catalog|public|extensions)"?\.)?"?(?<name>${namesOf(functions)})"?(?=\s*\()`;
+
+export const substituteChance: Rewrite = rewriting(callOf(volatile), ({ name }) => `quorate.${name}`);
+
+export const substituteClocks: Rewrite = rewriting(
+  String.raw`${callOf(clocks)}|(?<![\w."$]|\bas\s+)(?<keyword>${namesOf(keywords)})\b(?<open>\s*\()?`,
+  ({ name, keyword, open = "()" }) => `quorate.${name ?? keyword + open}`,
+);
+
+function definitions(functions: Functions, volatility: string): string[] {
+  return Object.entries(functions).map(
+    ([name, [parameters, type, body]]) =>
+      `CREATE FUNCTION quorate.${name}(${parameters}) RETURNS ${type} LANGUAGE sql ${volatility} AS $$SELECT ${body}$$`,
+  );
+}
+
+export const createSubstitutes: string = [
+  "CREATE SCHEMA quorate",
+  "GRANT USAGE ON SCHEMA quorate TO PUBLIC",
+  ...definitions({ ...clocks, ...keywords }, "STABLE"),
+  ...definitions(volatile, "VOLATILE"),
+].join(";");

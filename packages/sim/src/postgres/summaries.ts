@@ -1,0 +1,138 @@
+/** Describes statements and their results for the story. */
+import { brief, briefList, counted } from "../runtime/story.ts";
+import type { ProtocolReader, RequestSummary, ResponseSummary } from "../sockets/endpoint.ts";
+import type { Statement } from "./sql.ts";
+import {
+  errorIn,
+  Fields,
+  Framer,
+  isFlushed,
+  Reply,
+  type Request,
+  RequestDecoder,
+  rowsIn,
+  typeOf,
+} from "./wire.ts";
+
+const maxLength = 90;
+/** Libraries number their savepoints with a counter that outlasts a run. */
+const savepointName = /(?<=^(?:savepoint|(?:release|rollback to)(?: savepoint)?)) \S+$/i;
+
+/** Applied in order until the text fits, so the least informative parts go first. */
+const abbreviations: readonly (readonly [RegExp, string])[] = [
+  [/('[^']*')|\b[a-z_]\w*\.(?=[a-z_*])/gi, "$1"],
+  [/\b(returning) .{12,}$/i, "$1 …"],
+  [/\b(select) (?:(?! from ).){24,} (from)\b/gi, "$1 … $2"],
+  [/^(insert into \S+) ?\([^)]*\)/i, "$1"],
+  [/(?<=[ (,=]')([^' ,):][^']{23})[^']{2,}/g, "$1…"],
+  [/\b(order by) [\w, ]{8,}?(?= limit| for|\)|$)/gi, "$1 …"],
+];
+
+function textOf(statements: readonly Statement[]): string {
+  let text = statements
+    .map((each) => each.text.replace(savepointName, ""))
+    .join("; ")
+    .replace(/('[^']*')|"(\w+)"/g, "$1$2")
+    .replace(/([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g, "$1…")
+    .replace(/\p{Cc}+/gu, " ");
+  for (const [pattern, shorter] of abbreviations)
+    if (text.length > maxLength) text = text.replace(pattern, shorter);
+  return text.length > maxLength ? `${text.slice(0, maxLength - 38)}…${text.slice(-37)}` : text;
+}
+
+function shapeOf({ code }: Statement): string {
+  return code
+    .replace(savepointName, "")
+    .replace(/\b(true|false|null)\b/g, "?")
+    .replace(/\?( ?, ?\?)+/g, "?")
+    .replace(/(\([^()]*\))( ?, ?\1)+/g, "$1");
+}
+
+function nameOf({ code }: Statement): string {
+  const [verb = "SQL"] = /[a-z]+/.exec(code) ?? [];
+  const table = /\b(?:from|into|update|table(?: if(?: not)? exists)?) (?:\w+\.)?(\w+)/.exec(code);
+  const [, subject = ""] = table ?? /^select (\w+)\(/.exec(code) ?? [];
+  return `${verb.toUpperCase()} ${subject}`.trim();
+}
+
+const booleanType = 16;
+const numberTypes = [20, 21, 23, 700, 701, 1700];
+/** The server's own identifiers differ from run to run. */
+const identifierTypes = [26, 28, 3220, 5069];
+const identifierNames = /^(pid|pg_backend_pid|txid_current|current_database|\w+_catalog)$/;
+
+function rowsText(rows: readonly (string | null)[][], description: Buffer): string {
+  const fields = new Fields(description);
+  const columns = fields.list(() => ({ name: fields.string(), type: fields.take(18).readInt32BE(6) }));
+  const rowText = (row: readonly (string | null)[], room: number): string => {
+    const text = briefList([...columns.entries()], room, ([at, { name, type }], left) => {
+      const value = row[at] ?? null;
+      if (identifierTypes.includes(type) || identifierNames.test(name)) return `${name}: …`;
+      if (value === null || numberTypes.includes(type)) return `${name}: ${value}`;
+      return `${name}: ${type === booleanType ? value === "t" : brief(value, left - name.length)}`;
+    });
+    return `{ ${text} }`;
+  };
+  return `${rows.length > 1 ? `${rows.length} rows: ` : ""}${briefList(rows, 44, rowText)}`;
+}
+
+function resultOf(
+  { statements }: Request,
+  messages: readonly Buffer[],
+  description: Buffer | undefined,
+): ResponseSummary {
+  const error = errorIn(messages);
+  if (error !== undefined)
+    return { text: `throws ${error.replace(/(?<=^.{70}).{2,}/s, "…")}`, isFailure: true };
+  const completion = messages.findLast((each) => typeOf(each) === "C");
+  const [verb = "", ...counts] = completion ? new Fields(completion).string().toLowerCase().split(" ") : [];
+  if (verb === "rollback" && statements.at(-1)?.code === "commit")
+    return { text: "rolls back", isFailure: true };
+  const rows = rowsIn(messages.slice(messages.findLastIndex((each) => typeOf(each) === "T") + 1));
+  let text = verb === "select" ? "returns no rows" : "";
+  if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, description)}`;
+  else if (/^(insert|update|delete|merge)$/.test(verb))
+    text = `${verb}s ${counted(Number(counts.at(-1)), "row")}`;
+  return { text, isFailure: false };
+}
+
+export class StatementReader implements ProtocolReader {
+  readonly #decoder = new RequestDecoder();
+  readonly #framer = new Framer();
+  readonly #pending: { readonly request: Request; readonly reply: Reply }[] = [];
+  /** A client may ask only once for the columns of a prepared statement. */
+  readonly #descriptions = new WeakMap<object, Buffer>();
+  #shown: Request | undefined;
+  #previousShape = "";
+
+  request(bytes: Buffer): RequestSummary | undefined {
+    const requests = this.#decoder.push(bytes).filter((each) => each.kind === "request");
+    for (const request of requests) this.#pending.push({ request, reply: new Reply(request.messages) });
+    const statements = requests.flatMap((each) => each.statements);
+    const main = statements.find(({ code }) => !/^(begin|start|set)\b/.test(code)) ?? statements[0];
+    if (main === undefined) return undefined;
+    const own = [...new Set(statements.map(shapeOf))].join("; ");
+    const shape = /^(commit|end|rollback)\b/.test(own) ? `${this.#previousShape}; ${own}` : own;
+    this.#previousShape = own;
+    this.#shown = requests.findLast((each) => each.statements.length > 0);
+    return { name: nameOf(main), shape, text: textOf(statements) };
+  }
+
+  response(bytes: Buffer): ResponseSummary | undefined {
+    const pending = this.#pending;
+    let summary: ResponseSummary | undefined;
+    for (const each of pending.length > 0 ? this.#framer.push(bytes) : []) {
+      // After an error, the server ignores all requests until Sync.
+      while (typeOf(each) === "Z" && isFlushed(pending[0]?.request.messages ?? [])) pending.shift();
+      while (pending[0]?.reply.isComplete) pending.shift();
+      if (pending[0] === undefined) break;
+      const { request, reply } = pending[0];
+      const statement = request.prepared ?? request;
+      if (typeOf(each) === "T") this.#descriptions.set(statement, each);
+      reply.add(each);
+      if (reply.isComplete && request === this.#shown)
+        summary = resultOf(request, reply.messages, this.#descriptions.get(statement));
+    }
+    return summary;
+  }
+}
