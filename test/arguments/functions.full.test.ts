@@ -184,6 +184,7 @@ it("a virtual world fails only with a QuorateError", async () => {
       exitOf: ["n1"],
       clockOf: ["n1"],
       remote: [{}, o],
+      host: ["api.example", () => new Response()],
       failRemote: [{}, "outage", 1],
       stateOf: ["n1"],
       start: [made(stopped)],

@@ -83,8 +83,8 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
   "sim/src":
-    "checker viewer world disk network invariants runtime machine cluster workload faults " +
-    "recording schedule liveness replacement minimize virtual postgres modules property",
+    "checker viewer world disk network invariants runtime sockets machine cluster workload faults " +
+    "recording schedule liveness replacement minimize postgres virtual modules property",
   "sim/src/workload": "raft lease features kv",
   "storage/src": "snapshots log recovery directory",
   "transport/src": "codec links network websocket",

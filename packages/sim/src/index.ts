@@ -35,12 +35,14 @@ export type { ReplayOptions, SimulationOptions, WorldOptions } from "./options.t
 export { type Postgres, postgres } from "./postgres/postgres.ts";
 export { RunRecorder } from "./recording/recorder.ts";
 export type { ProcessExit } from "./runtime/runtime.ts";
+export type { RemoteFault } from "./runtime/service.ts";
 export { readSchedule, writeSchedule } from "./schedule/json.ts";
 export type { Schedule } from "./schedule/schedule.ts";
 export { assertNoViolation, type SimulationResult, simulate } from "./simulate.ts";
+export type { HttpHost } from "./sockets/httpHost.ts";
 export { renderPage } from "./viewer/renderPage.ts";
 export type { ProcessContext } from "./virtual/processes.ts";
-export type { Remote, RemoteFault, RemoteOptions } from "./virtual/remote.ts";
+export type { Remote, RemoteOptions } from "./virtual/remote.ts";
 export { type VirtualClusterOptions, type VirtualRun, virtualCluster } from "./virtual/virtualCluster.ts";
-export type { VirtualWorld } from "./virtual/virtualWorld.ts";
+export type { Host, VirtualWorld } from "./virtual/virtualWorld.ts";
 export { createRandom, type DeterministicRandom } from "./world/random.ts";

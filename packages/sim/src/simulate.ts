@@ -19,6 +19,7 @@ import { checkReplacements } from "./replacement/replacement.ts";
 import { virtualizeGlobals } from "./runtime/globals.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
 import { openSimulation, runFor, type Simulation } from "./simulation.ts";
+import { socketReplacements } from "./sockets/socketReplacements.ts";
 import type { ScheduledOperation } from "./workload/operation.ts";
 import type { OperationStream, WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
 import { createRandom } from "./world/random.ts";
@@ -51,7 +52,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const simulation = openSimulation(settings);
   const { cluster, replicas, world } = simulation;
   if (replicas === undefined) return runPhases(simulation, settings, given);
-  const restoreGlobals = virtualizeGlobals(false);
+  const restoreGlobals = virtualizeGlobals(socketReplacements, false);
   try {
     return await runPhases(simulation, settings, given);
   } finally {

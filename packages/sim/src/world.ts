@@ -70,6 +70,15 @@ export class World {
     return created;
   }
 
+  /** Lets network faults affect `host`. Returns the number of its clients so far. */
+  addClientHost(host: string): number {
+    const count = this.clientHosts.get(host);
+    if (count !== undefined) return count;
+    this.clientHosts.set(host, 0);
+    for (const listener of this.clientListeners) listener(host);
+    return 0;
+  }
+
   /** Runs `work` after all earlier such work, and runs no event meanwhile. If `work` rejects, so does `run`. */
   hold(work: () => Promise<void> | void): void {
     // Later work still runs after a failure, because it may release resources.

@@ -102,7 +102,7 @@ it("leaves the code beside and after a run alone", async () => {
 describe("no silent pass", () => {
   it.each<[string, () => unknown]>([
     ["used a file", () => readFile(import.meta.filename)],
-    ["used the network", () => fetch("http://127.0.0.1:9")],
+    ["connected to the unknown host localhost:9", () => fetch("http://127.0.0.1:9")],
     ["used another process or thread", () => execFile(process.execPath, ["-v"])],
     [
       "started a real timer",

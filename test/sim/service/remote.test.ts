@@ -115,3 +115,32 @@ it("fails the run after an unhandled rejection in a fake", () =>
   expect(
     inProcess(({ remote }) => remote(() => void Promise.reject(new Error("In the fake.")))()),
   ).rejects.toThrow("In the fake."));
+
+it("sends the awaited calls of a remote class's instance, and runs the others at once", () =>
+  inProcess(async ({ remote }, world) => {
+    const stored: number[] = [];
+    class Client extends EventEmitter {
+      constructor() {
+        super();
+        process.nextTick(() => this.emit("ready"));
+      }
+      batch() {
+        const values: number[] = [];
+        const batch = {
+          add(value: number) {
+            values.push(value);
+            return batch;
+          },
+          exec: () => Promise.resolve(stored.push(...values)),
+        };
+        return batch;
+      }
+    }
+    const client = new (remote(Client))().on("ready", () => stored.push(0));
+    world.failRemote(Client, "lostRequest");
+    await expect(async () => client.batch().add(1).exec()).rejects.toThrow("The connection was lost.");
+    const batch = client.batch();
+    batch.add(2);
+    expect(await batch.add(3).exec()).toBe(3);
+    expect(stored).toEqual([0, 2, 3]);
+  }));

@@ -25,9 +25,8 @@ export interface SimulatedClient extends ClientCluster {
 export function connectClient(world: World, process: SimulatedProcess, setup: ClientSetup): SimulatedClient {
   const { name, clock } = process;
   const { host = name, witnesses = [], token, wrap = (network) => network, ...options } = setup;
-  const count = (world.clientHosts.get(host) ?? 0) + 1;
+  const count = world.addClientHost(host) + 1;
   world.clientHosts.set(host, count);
-  if (count === 1) for (const listener of world.clientListeners) listener(host);
   const port = world.network.portOf(process, host);
   const network = wrap({
     dial: (...given) => (token ? onBehalfOf(port, { kind: "token", token: token() }) : port).dial(...given),

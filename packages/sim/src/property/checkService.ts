@@ -5,6 +5,8 @@ import fc from "fast-check";
 import { retireDatabases } from "../postgres/database.ts";
 import { RunRecorder } from "../recording/recorder.ts";
 import { counted, duration, formatSteps } from "../runtime/story.ts";
+import { traceSites } from "../sockets/asyncSites.ts";
+import { networks } from "../sockets/virtualNetwork.ts";
 import { withStory } from "../virtual/failure.ts";
 import { failureOf } from "../virtual/virtualCluster.ts";
 import { draws, FaultPlanner, formatScenario, parseScenario, type Scenario } from "./serviceFaults.ts";
@@ -156,7 +158,8 @@ class Search {
     const scenario = { ...found.scenario, faults: [...found.injected.values()] };
     const replay = formatScenario(scenario);
     const recorder = new RunRecorder({ messages: false });
-    const again = await this.#run(scenario, { recorder });
+    const stopTracing = networks.get(found.run)?.isUsed ? traceSites() : undefined;
+    const again = await this.#run(scenario, { recorder }).finally(stopTracing);
     const isRepeatable = again.failure === found.failure;
     const { run, stage } = isRepeatable ? again : found;
     const error = failureOf(stage, run, {

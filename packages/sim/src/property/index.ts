@@ -18,4 +18,4 @@ export { checkSafety, type SafetyReport } from "./checkSafety.ts";
 export { checkService, type ServiceReport } from "./checkService.ts";
 export { CounterexampleError } from "./counterexample.ts";
 export type { ServiceFaultKind } from "./serviceFaults.ts";
-export type { ReplicaContext, ServiceOptions } from "./serviceOptions.ts";
+export type { LoadContext, ReplicaContext, ServiceOptions } from "./serviceOptions.ts";

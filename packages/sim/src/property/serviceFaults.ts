@@ -90,6 +90,15 @@ export function parseScenario(text: string): Scenario {
 type Variant = `${ServiceFaultKind} ${"long" | "short"}`;
 
 const afterWaiting: readonly Variant[] = ["crash short", "pause long", "pause short"];
+const beforeRequest: readonly Variant[] = [
+  "pause long",
+  "lateRequest long",
+  "lateRequest short",
+  "lostRequest short",
+  "lostResponse short",
+  "outage long",
+];
+const afterResponse: readonly Variant[] = [...afterWaiting, "deploy short", "partition long"];
 
 const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly Variant[]>> = {
   "before call": [
@@ -100,15 +109,12 @@ const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly V
     "leaderCrash short",
   ],
   "after call": [...afterWaiting, "deploy short"],
-  "before remote": [
-    "pause long",
-    "lateRequest long",
-    "lateRequest short",
-    "lostRequest short",
-    "lostResponse short",
-    "outage long",
-  ],
-  "after remote": [...afterWaiting, "deploy short", "partition long"],
+  "before remote": beforeRequest,
+  "after remote": afterResponse,
+  "before outbound": beforeRequest,
+  "after outbound": afterResponse,
+  "before inbound": ["lateRequest short", "lostResponse short"],
+  "after inbound": ["crash short", "deploy short"],
   "before timer": ["deploy short", "partition long"],
   "after timer": afterWaiting,
 };

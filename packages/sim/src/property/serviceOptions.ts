@@ -20,6 +20,7 @@ import { nodeCount, seed } from "../schedule/schedule.ts";
 import { timelineOption } from "../virtual/failure.ts";
 import type { ProcessContext } from "../virtual/processes.ts";
 import type { VirtualClusterOptions } from "../virtual/virtualCluster.ts";
+import type { Host } from "../virtual/virtualWorld.ts";
 import { type ServiceFaultKind, serviceFaultKinds } from "./serviceFaults.ts";
 
 /** The argument of a replica's main function. */
@@ -28,6 +29,19 @@ export interface ReplicaContext<State> extends ProcessContext {
 }
 
 type Variables = Readonly<Record<string, string | undefined>>;
+
+/** The argument of `load`. */
+export interface LoadContext<State> {
+  readonly state: State;
+  /** Sends a URL that starts with `/` to a random replica. It rejects if that replica dies, or if none listens. */
+  readonly fetch: typeof fetch;
+  /** Aborts when the faults have ended. */
+  readonly signal: AbortSignal;
+  /** A client of the test, which is never paused or killed. */
+  readonly cluster: Cluster;
+}
+
+type Hosts = Readonly<Record<string, Host>>;
 
 /** `cluster` is a client of the test, which is never paused or killed. */
 type Hook<State, Result> = (state: State, cluster: Cluster) => Result | Promise<Result>;
@@ -59,6 +73,10 @@ export interface ServiceOptions<State>
    * so a module-level variable can hide a race or survive a crash. With `entry`, they share none.
    */
   readonly replica?: (context: ReplicaContext<State>) => unknown;
+  /** The servers that the replicas can reach, keyed by `name` or `name:port`. Any other host fails the run. */
+  readonly hosts?: Hosts | ((state: State) => Hosts);
+  /** Creates work from outside, once the replicas listen. It must return after `signal` has aborted. */
+  readonly load?: (context: LoadContext<State>) => unknown;
   /** Must return true after every event. These conditions must be synchronous. */
   readonly always?: Readonly<Record<string, (state: State) => boolean>>;
   /** Must all return true within `withinMs` after the faults and the load have ended. An error counts as false. */
@@ -131,6 +149,8 @@ const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet(
   env: satisfying("an object or a function", (value) => isRecord(value) || typeof value === "function"),
   modules: callback,
   replica: callback,
+  hosts: satisfying("an object or a function", (value) => isRecord(value) || typeof value === "function"),
+  load: callback,
   always: conditions(),
   eventually: conditions(),
   sometimes: conditions(),

@@ -11,6 +11,7 @@ import { describeRemoteFault } from "../virtual/remote.ts";
 import { openVirtualStage, play } from "../virtual/virtualCluster.ts";
 import type { VirtualWorld } from "../virtual/virtualWorld.ts";
 import { methodKey, type Scenario, type ServiceFault, siteKey, type Visits } from "./serviceFaults.ts";
+import { addHosts, startLoad, untilListening } from "./serviceLoad.ts";
 import type { ResolvedServiceOptions } from "./serviceOptions.ts";
 
 /** How long a replica that has exited stays down. */
@@ -25,6 +26,10 @@ const testClient = "test";
 
 /** The `sometimes` conditions that have not held yet, and when each of them is checked. */
 export type Unmet = Map<string, "event" | "end">;
+
+function nameOf({ kind, name }: Point): string {
+  return kind === "inbound" || kind === "outbound" ? name : `${name}()`;
+}
 
 export class ServiceRun {
   readonly scenario: Scenario;
@@ -108,25 +113,28 @@ export class ServiceRun {
   }
 
   async #script(world: VirtualWorld): Promise<void> {
-    const { always, endLoad, setup, sometimes } = this.#options;
+    const { always, endLoad, load, setup, sometimes } = this.#options;
     this.#world = world;
     const cluster = world.connect(testClient);
     const state = await this.#hook("state", () => this.#options.state?.());
     this.#created = { state };
+    addHosts(world, this.#options, state);
     if (setup) await this.#hook("setup", () => setup(state, cluster));
     for (const [name, condition] of Object.entries(always)) world.always(name, () => condition(state));
     if (this.#unmet.size > 0)
       world.until(() => this.#checkSometimes(state, cluster)).catch((error) => this.run.fail(error));
     this.#startReplicas(state);
+    if (load) await untilListening(world, this.replicas);
+    const stopLoad = load && startLoad(world, this.#options, { state, cluster });
+    this.#calmAtMs = Math.max(this.#calmAtMs, world.nowMs + this.scenario.durationMs);
     do await world.sleep(Math.max(100, this.#calmAtMs - world.nowMs));
     while (world.nowMs < this.#calmAtMs || this.#deploys > 0);
     const known = new Set(this.visits.keys());
     this.#isCalm = true;
     this.run.onPoint = (point) => known.add(siteKey(point));
-    if (endLoad) {
-      await this.#hook("endLoad", () => endLoad(state, cluster));
-      await world.sleep(aftermathMs);
-    }
+    if (endLoad) await this.#hook("endLoad", () => endLoad(state, cluster));
+    await stopLoad?.();
+    if (endLoad || load) await world.sleep(aftermathMs);
     // A condition may wait for a job that was not due yet.
     this.run.onPoint = (point) => {
       if (point.process === testClient || known.has(siteKey(point))) return;
@@ -203,7 +211,6 @@ export class ServiceRun {
     const { run, scenario } = this;
     const world = this.#world;
     this.#startMs = world.nowMs;
-    this.#calmAtMs = world.nowMs + scenario.durationMs;
     run.onPoint = (point) => point.process === testClient || this.#reach(point);
     run.onGrant = (leftMs) => {
       // The holder of an election gives up after two thirds of the TTL.
@@ -259,7 +266,7 @@ export class ServiceRun {
     const [text, inject] = action;
     const isOwn = !["outage", "leaderCrash", "clusterCrash"].includes(kind) || point !== undefined;
     const when = point?.kind === "timer" ? "during" : point?.phase;
-    const where = point === undefined ? "" : ` ${kind.startsWith("l") ? "at" : when} ${point.name}()`;
+    const where = point === undefined ? "" : ` ${kind.startsWith("l") ? "at" : when} ${nameOf(point)}`;
     const site = point?.kind === "timer" ? point.site.path : point?.site.place;
     const isSpan = ["partition", "lateRequest", "outage"].includes(kind);
     this.injected.set(fault, replayed);

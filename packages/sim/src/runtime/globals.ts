@@ -138,9 +138,12 @@ function wrapPromises(builtIn: PromiseConstructor): void {
   });
 }
 
+/** The HTTP types belong to the parser, which only reads what a socket gives it. */
+const withoutIo = ["PROMISE", "TickObject", "HTTPINCOMINGMESSAGE", "HTTPCLIENTREQUEST"];
+
 const resourceHook = createHook({
   init(_id, type, _trigger, resource) {
-    if (type === "PROMISE" || type === "TickObject" || resource instanceof AsyncResource) return;
+    if (withoutIo.includes(type) || resource instanceof AsyncResource) return;
     contexts.getStore()?.usedResource(type, resource);
   },
 });
@@ -149,11 +152,12 @@ const resourceHook = createHook({
  * Makes all built-in functions follow the current context, until the returned function is called. Promises are wrapped
  * only if `hasProcesses` is true, because only a `Runtime` needs that.
  */
-export function virtualizeGlobals(hasProcesses: boolean = true): Cancel {
+export function virtualizeGlobals(sockets: Replacements, hasProcesses: boolean = true): Cancel {
   if (++runs === 1) {
     // A test framework may have replaced some functions since this module was loaded.
     wrapTimeAndChance();
     replace(processAndIo());
+    replace(sockets);
     // Vitest assigns the original function whenever it reports progress, and may never put the wrapper back.
     const { nextTick } = process;
     redefine(process, "nextTick", { get: () => nextTick, set() {} });

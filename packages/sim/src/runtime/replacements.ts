@@ -6,7 +6,7 @@ import { exited, Runtime } from "./runtime.ts";
 import { type TimerKind, ticks, VirtualTimer, waitFor } from "./timers.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: each replacement gets the arguments of its own built-in function.
-type Arguments = any[];
+export type Arguments = any[];
 
 export interface Invocation {
   readonly context: Context;
@@ -156,7 +156,7 @@ export function timeAndChance(): Replacements {
   ];
 }
 
-function inProcess(
+export function inProcess(
   virtual: (runtime: Runtime, call: Invocation, ...given: Arguments) => unknown,
 ): Replacement {
   return (call, ...given) =>
@@ -241,15 +241,5 @@ export function processAndIo(): Replacements {
     [[fs], { write: (call, fd) => (fd === 1 || fd === 2 ? printing(call) : call.real()) }],
     [[Socket.prototype], { write: sending("SOCKET") }],
     [[Worker.prototype], { postMessage: sending("WORKER") }],
-    [
-      [globalThis],
-      {
-        // The connections and timers of fetch are shared with the code outside the run.
-        fetch({ context, real }) {
-          context.usedResource("SOCKET", {});
-          return context.hasRealTimers ? inRealTime(real) : new Promise(() => {});
-        },
-      },
-    ],
   ];
 }

@@ -7,7 +7,8 @@ import { Story } from "./story.ts";
 /** A moment in the application's code at which a search can inject a fault. */
 export interface Point {
   readonly process: string;
-  readonly kind: "call" | "remote" | "timer";
+  /** `outbound` is a request that the process sends through a socket, and `inbound` one that it gets from the test. */
+  readonly kind: "call" | "remote" | "outbound" | "inbound" | "timer";
   readonly phase: "before" | "after";
   readonly site: CallSite;
   /** The name of the method or timer function. */
@@ -82,8 +83,10 @@ export class Run {
    * hide it. In a search, so does a programming error that occurs before the first fault.
    */
   failIfBug(error: unknown): void {
-    const { name, code } = Object(error);
-    const isMistake = ["TypeError", "ReferenceError"].includes(name) || code === "INVALID_ARGUMENT";
+    const { name, code, cause } = Object(error);
+    // `fetch` reports a failure of the network as a TypeError with a cause.
+    const isMistake =
+      (name === "TypeError" && !cause) || name === "ReferenceError" || code === "INVALID_ARGUMENT";
     if (isAssertion(error) || (isMistake && this.isSearch && this.story.faults === 0)) this.fail(error);
   }
 

@@ -5,7 +5,7 @@ import type { SimulatedProcess } from "../world/process.ts";
 import { type CallSite, callSite, placeOf } from "./callSites.ts";
 import { type Context, contexts, inRealTime, ioRemedy, refuseResource } from "./context.ts";
 import type { Point, Run } from "./run.ts";
-import { brief, type Step } from "./story.ts";
+import { brief, duration, type Step } from "./story.ts";
 
 /** How a simulated process ended. */
 export interface ProcessExit {
@@ -77,6 +77,15 @@ export class Runtime implements Context {
 
   get isRunning(): boolean {
     return this.isAlive && !this.process.isPaused;
+  }
+
+  /** A remark for the story if the process still works under a lease that it has lost. */
+  get staleness(): string {
+    for (const [lease, endMs] of this.grants) {
+      const agoMs = this.run.world.scheduler.nowMs - endMs;
+      if (lease.status !== "released" && agoMs > 0) return `, ${duration(agoMs)} after its lease ended`;
+    }
+    return "";
   }
 
   end(): void {

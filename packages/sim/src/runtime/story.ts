@@ -155,10 +155,14 @@ function shortened(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length - 1)}…` : text;
 }
 
+/** Shortens `text` and the UUIDs in it. */
+export function abridged(text: string, length: number): string {
+  return shortened(text.slice(0, 200).replace(uuid, "$1…"), length);
+}
+
 /** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */
 export function brief(value: unknown, room: number = 48): string {
-  if (typeof value === "string")
-    return JSON.stringify(shortened(value.slice(0, 200).replace(uuid, "$1…"), Math.max(room, 16)));
+  if (typeof value === "string") return JSON.stringify(abridged(value, Math.max(room, 16)));
   if (typeof value === "function") return "…";
   if (typeof value !== "object" || value === null) return String(value);
   if (room <= 0 || types.isProxy(value)) return "…";

@@ -17,6 +17,8 @@ export interface RequestSummary {
   readonly shape: string;
   /** The request with its values, for the story. */
   readonly text: string;
+  /** True if no response is expected. */
+  readonly isOneWay?: boolean;
 }
 
 export interface ResponseSummary {

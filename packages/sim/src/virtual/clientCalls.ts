@@ -8,7 +8,7 @@ import type { Lease } from "@quorate/client";
 import { type CallSite, callerFiles, callSite, originOf, placeOf } from "../runtime/callSites.ts";
 import { beginWaiting, contexts } from "../runtime/context.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import { brief, duration, formatCall, type Step } from "../runtime/story.ts";
+import { brief, formatCall, type Step } from "../runtime/story.ts";
 import { outcomeOf } from "../workload/workload.ts";
 
 type Method = (...given: unknown[]) => unknown;
@@ -37,15 +37,6 @@ export function methodsOf(object: object): readonly (readonly [PropertyKey, Meth
 /** False for primitives, and for built-in containers such as arrays, maps and buffers. */
 export function isOrdinaryObject(value: unknown): value is object {
   return typeof value === "object" && /Object|AsyncGenerator/.test(Object.prototype.toString.call(value));
-}
-
-/** Returns a remark for the story if the process still works under a lease that it has lost. */
-export function staleness({ grants, run }: Runtime): string {
-  for (const [lease, endMs] of grants) {
-    const agoMs = run.world.scheduler.nowMs - endMs;
-    if (lease.status !== "released" && agoMs > 0) return `, ${duration(agoMs)} after its lease ended`;
-  }
-  return "";
 }
 
 export class ClientCalls {
@@ -118,7 +109,7 @@ export class ClientCalls {
     step.outcome = "open";
     const endWaiting = beginWaiting(run, runtime.name, call);
     const end = (outcome: Step["outcome"], text: string): void => {
-      Object.assign(step, { outcome, text: `${call}${text}${staleness(runtime)}` });
+      Object.assign(step, { outcome, text: `${call}${text}${runtime.staleness}` });
       run.story.happen(step);
       run.story.end(step);
       endWaiting();

@@ -95,6 +95,7 @@ export class Processes {
     if (host !== undefined || known?.isAlive) return known as SimulatedProcess;
     const process = this.#cluster.world.process(name);
     this.#cluster.world.trace.note(name, "process starts");
+    this.#cluster.world.addClientHost(name);
     this.clients.set(name, process);
     this.#runMain(process);
     return process;

@@ -2,15 +2,21 @@
 import { types } from "node:util";
 import { deferred, invalidArgument, isPlainObject, showValue } from "@quorate/base";
 import { number, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
-import { callSite } from "../runtime/callSites.ts";
+import { type CallSite, callSite } from "../runtime/callSites.ts";
 import { type Context, contexts, currentContext, follow, inRealTime } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import { exited, Runtime } from "../runtime/runtime.ts";
+import { defaultLatencyMs, type RemoteFault, type Service, travelMs } from "../runtime/service.ts";
 import { brief, duration, formatCall, type Step } from "../runtime/story.ts";
-import { isOrdinaryObject, methodsOf, staleness } from "./clientCalls.ts";
+import { isOrdinaryObject, methodsOf } from "./clientCalls.ts";
+import { RemoteClient } from "./remoteClient.ts";
 
 /** `T`, with methods that return promises. */
-export type Remote<T> = T extends (...given: never[]) => Promise<unknown>
+export type Remote<T> = T extends
+  | ((...given: never[]) => Promise<unknown>)
+  | (new (
+      ...given: never[]
+    ) => object)
   ? T
   : T extends (...given: infer Given) => infer Result
     ? (...given: Given) => Promise<Awaited<Result>>
@@ -25,24 +31,12 @@ export interface RemoteOptions {
   readonly latencyMs?: number;
 }
 
-export const remoteFaults = ["lateRequest", "lostRequest", "lostResponse", "outage"] as const;
-
-/** See `world.failRemote`. */
-export type RemoteFault = (typeof remoteFaults)[number];
-
 const remoteOptions = optionSet<RemoteOptions, "latencyMs">({
   name: text,
-  latencyMs: withDefault(number(1, 1e6), 10),
+  latencyMs: withDefault(number(1, 1e6), defaultLatencyMs),
 });
 
 type Method = (...given: unknown[]) => unknown;
-
-interface Service {
-  readonly object: object;
-  downUntilMs: number;
-  /** The faults of the next requests. */
-  readonly faults: { readonly kind: RemoteFault; readonly forMs: number }[];
-}
 
 interface Link {
   readonly service: Service;
@@ -55,13 +49,6 @@ interface Request extends Link {
   readonly method: Method;
   readonly name: string;
   readonly given: readonly unknown[];
-}
-
-interface Transaction {
-  readonly owner: Context;
-  readonly ended: Promise<void>;
-  end(): void;
-  rollBack(): void;
 }
 
 function connectionError(code: "ECONNRESET" | "ECONNREFUSED"): Error {
@@ -102,7 +89,6 @@ export class Remotes {
   readonly #targets = new WeakMap<object, object>();
   /** The objects with methods that belong to a service, which recognizes them when they are passed back. */
   readonly #served = new WeakSet<object>();
-  readonly #transactions = new Map<object, Transaction>();
   /** A process must be able to remove a listener, so each function has one wrapper. */
   readonly #callbacks = new WeakMap<Context, WeakMap<Method, Method>>();
   /** The callbacks of the request whose method is in its synchronous part. */
@@ -113,7 +99,12 @@ export class Remotes {
   }
 
   connect<T extends object>(object: T, options: RemoteOptions = {}): Remote<T> {
-    const service = this.#serviceOf(object);
+    const service = this.serviceOf(object);
+    if ("execProtocolRaw" in service.object)
+      throw invalidArgument(
+        "remote() cannot take PGlite, because all callers would share its transaction. Add postgres() to the hosts, " +
+          "and connect to it with your driver.",
+      );
     const { name, latencyMs } = parseOptions(remoteOptions, options, "remote()");
     const own = typeof service.object === "function" ? service.object.name || "remote" : "";
     return this.#proxy({ service, latencyMs }, service.object, name ?? own) as Remote<T>;
@@ -121,13 +112,13 @@ export class Remotes {
 
   inject(object: object, kind: RemoteFault, forMs: number): void {
     const { scheduler, trace } = this.#test.run.world;
-    const service = this.#serviceOf(object);
+    const service = this.serviceOf(object);
     trace.fault(kind, describeRemoteFault(kind, forMs));
     if (kind === "outage") service.downUntilMs = Math.max(service.downUntilMs, scheduler.nowMs + forMs);
     else service.faults.push({ kind, forMs });
   }
 
-  #serviceOf(given: object): Service {
+  serviceOf(given: object): Service {
     if (Object(given) !== given || types.isPromise(given))
       throw invalidArgument(`Expected an object or a function, but got ${showValue(given)}.`);
     const object = this.#targets.get(given) ?? given;
@@ -144,10 +135,16 @@ export class Remotes {
     const base = typeof target === "function" || Object.isExtensible(target) ? target : Object.create(target);
     const proxy: object = new Proxy(base, {
       apply: (_base, _self, given) => send(target as Method, path, given),
+      construct: (_base, given, type) =>
+        this.#construct(link, path === Object(target).name ? "" : path, () =>
+          Reflect.construct(target as Method, given, type),
+        ),
       set: (_base, key, value) => Reflect.set(target, key, value),
       get: (_base, key) => {
         const value: unknown = Reflect.get(target, key);
-        if (key in (typeof target === "function" ? Function : Object).prototype) return value;
+        if (key === "prototype" || key in (typeof target === "function" ? Function : Object).prototype)
+          return value;
+        if (value === target) return proxy;
         const name = `${path}${path && "."}${String(key)}`;
         const isLocal = (isResult || typeof key === "symbol") && !types.isAsyncFunction(value);
         if (typeof value === "function")
@@ -169,11 +166,10 @@ export class Remotes {
     });
   }
 
-  #send(request: Request): Promise<unknown> {
+  #send(request: Request, site: CallSite = callSite()): Promise<unknown> {
     const { caller, name, service } = request;
     const { run } = this.#test;
     const runtime = caller instanceof Runtime ? caller : undefined;
-    const site = callSite();
     const call = formatCall(name, request.given);
     const given = request.given.map(
       (each) => this.#targets.get(each as object) ?? copied(each, (same) => same),
@@ -196,30 +192,23 @@ export class Remotes {
 
   /** Continues whatever happens to the caller, as a request in the network does. */
   async #exchange(request: Request, step: Step): Promise<unknown> {
-    const { caller, service, target } = request;
+    const { caller, service } = request;
     const { run } = this.#test;
     const { scheduler, trace } = run.world;
-    const random = run.random(`remote ${caller.name}`);
     const travel = (extraMs: number): Promise<void> =>
       new Promise((resolve) =>
-        scheduler.schedule(extraMs + request.latencyMs * (0.1 + 0.8 * random.fraction()), undefined, resolve),
+        scheduler.schedule(extraMs + travelMs(caller, request.latencyMs), undefined, resolve),
       );
     const fault = service.faults.shift();
     let failure: { readonly error: unknown } | undefined;
     const disconnect = (code: "ECONNRESET" | "ECONNREFUSED"): void => {
       failure = { error: connectionError(code) };
-      const open = this.#transactions.get(target);
-      if (open?.owner === caller) open.rollBack();
     };
     let result: unknown;
-    const sentIn = this.#transactions.get(target);
     await travel(fault?.kind === "lateRequest" ? fault.forMs : 0);
-    while ((this.#transactions.get(target)?.owner ?? caller) !== caller)
-      await this.#transactions.get(target)?.ended;
-    const isRolledBack = sentIn?.owner === caller && sentIn !== this.#transactions.get(target);
     run.story.happen(step);
     if (scheduler.nowMs < service.downUntilMs) disconnect("ECONNREFUSED");
-    else if (fault?.kind === "lostRequest" || isRolledBack || run.isOver) disconnect("ECONNRESET");
+    else if (fault?.kind === "lostRequest" || run.isOver) disconnect("ECONNRESET");
     else
       result = await this.#invoke(request).catch((error: unknown) => {
         run.failIfBug(error);
@@ -232,7 +221,7 @@ export class Remotes {
       step.outcome = "unknown";
       step.text += " takes effect, but throws ECONNRESET";
     } else if (result !== undefined) step.text += ` returns ${brief(result)}`;
-    if (caller instanceof Runtime) step.text += staleness(caller);
+    if (caller instanceof Runtime) step.text += caller.staleness;
     trace.note(step.process, step.text);
     await travel(0);
     run.story.end(step);
@@ -241,10 +230,12 @@ export class Remotes {
   }
 
   async #invoke(request: Request): Promise<unknown> {
-    const { given, method, name, target } = request;
-    // PGlite loads its files in the background, after its constructor has returned.
-    const isLoading = "waitReady" in target && Reflect.get(target, "ready") === false;
-    const external = new ExternalCall(this.#test, `The remote call ${name}()`, isLoading);
+    const external = new ExternalCall(this.#test, `The remote call ${request.name}()`, false);
+    return this.#returned(request, await external.call(() => this.#apply(request)));
+  }
+
+  #apply(request: Request): unknown {
+    const { given, method, target } = request;
     const callbacks: Method[] = [];
     const pass = (value: unknown): unknown => {
       if (typeof value === "function") {
@@ -255,47 +246,32 @@ export class Remotes {
       if (methods.length === 0) return value;
       return { ...Object(value), ...Object.fromEntries(methods.map(([key, each]) => [key, pass(each)])) };
     };
-    const passed = given.map(pass);
-    const afterStatement = this.#followTransaction(request);
+    this.#inline = callbacks;
     try {
-      const result = await external.call(() => {
-        this.#inline = callbacks;
-        try {
-          return Reflect.apply(method, target, passed);
-        } finally {
-          this.#inline = [];
-        }
-      });
-      return this.#returned(request, result);
+      return Reflect.apply(method, target, given.map(pass));
     } finally {
-      afterStatement?.();
+      this.#inline = [];
     }
   }
 
-  /**
-   * An in-process database has one connection for all processes, so the others must wait from BEGIN to COMMIT. Returns
-   * what to do after the statement.
-   */
-  #followTransaction({ caller, given, method, target }: Request): (() => void) | undefined {
-    const statement = typeof given[0] === "string" ? given[0] : "";
-    const open = this.#transactions.get(target);
-    if (/(^|;)\s*(commit|rollback|end)( transaction| work)?\s*;?\s*$/i.test(statement)) return open?.end;
-    const isSql = /^(query|exec|execute|run)$/.test(method.name);
-    if (open || !isSql || !/^\s*(begin|start transaction)(\s|;|$)/i.test(statement)) return undefined;
-    const { promise, resolve } = deferred();
-    const runtime = caller instanceof Runtime ? caller : undefined;
-    const end = (): void => {
-      runtime?.onEnd.delete(rollBack);
-      if (this.#transactions.get(target)?.ended === promise) this.#transactions.delete(target);
-      resolve();
-    };
-    const rollBack = (): void =>
-      void new ExternalCall(this.#test, "ROLLBACK", false)
-        .call(() => method.call(target, "ROLLBACK"))
-        .then(end, (error: unknown) => this.#test.run.fail(error));
-    this.#transactions.set(target, { owner: caller, ended: promise, end, rollBack });
-    runtime?.onEnd.add(rollBack);
-    return runtime?.isAlive === false ? rollBack : undefined;
+  /** The instance lives in the test, so its data and its timers survive the process. */
+  #construct(link: Link, path: string, create: () => object): object {
+    const test = this.#test;
+    const client = new RemoteClient((target, key, given) => {
+      const caller = currentContext() ?? test;
+      const name = `${path}${path && "."}${key}`;
+      const request = { ...link, caller, target, method: Reflect.get(target, key), name, given };
+      const runLocally = (): unknown => {
+        let result: unknown;
+        test.dispatch(() => {
+          result = contexts.run(test, () => this.#apply(request));
+        });
+        return result;
+      };
+      const site = callSite();
+      return { send: () => this.#send(request, site), runLocally };
+    });
+    return client.viewOf(contexts.run(test, create));
   }
 
   /** Wraps a listener, or the body of a transaction, so that it runs in the caller's process. */

@@ -47,6 +47,7 @@ import { partialLink } from "../schedule/json.ts";
 import { nodeCount, seed } from "../schedule/schedule.ts";
 import { violationError } from "../simulate.ts";
 import { runFor } from "../simulation.ts";
+import { socketReplacements } from "../sockets/socketReplacements.ts";
 import { openStage, type Stage } from "../stage.ts";
 import { type FailureReport, reportFailure, timelineOption, withStory } from "./failure.ts";
 import { VirtualWorld } from "./virtualWorld.ts";
@@ -161,7 +162,7 @@ export function play<T>(
   return inRealTime(async () => {
     requireRealTimers();
     let end: { readonly value: T } | undefined;
-    const restoreGlobals = virtualizeGlobals();
+    const restoreGlobals = virtualizeGlobals(socketReplacements);
     try {
       await advance(stage, startWithinMs, isReady);
       if (!isReady() && history.violations.length === 0)
@@ -186,6 +187,7 @@ export function play<T>(
       // The ended processes may still have promise callbacks, which must not get the real functions.
       await new Promise((resolve) => timers.setImmediate(resolve));
       for (const timer of run.realTimers) timers.clearTimeout(timer);
+      virtual.network.close();
       restoreGlobals();
     }
     for (const cleanUp of run.cleanups)

@@ -47,13 +47,19 @@ import {
 import { runOutside } from "../runtime/externalCall.ts";
 import type { Run } from "../runtime/run.ts";
 import type { ProcessExit } from "../runtime/runtime.ts";
+import { type RemoteFault, remoteFaults } from "../runtime/service.ts";
 import { duration } from "../runtime/story.ts";
 import { faultSchema } from "../schedule/json.ts";
+import type { HttpHost } from "../sockets/httpHost.ts";
+import { VirtualNetwork } from "../sockets/virtualNetwork.ts";
 import type { Stage } from "../stage.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import { type ProcessContext, Processes } from "./processes.ts";
-import { type Remote, type RemoteFault, type RemoteOptions, Remotes, remoteFaults } from "./remote.ts";
+import { type Remote, type RemoteOptions, Remotes } from "./remote.ts";
+
+/** A server outside the simulated processes. */
+export type Host = HttpHost;
 
 /**
  * The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. If
@@ -97,6 +103,8 @@ export class VirtualWorld {
   readonly processes: Processes;
   /** @internal */
   readonly remotes: Remotes;
+  /** @internal */
+  readonly network: VirtualNetwork;
   readonly #hostNames: readonly string[];
   readonly #stage: Stage;
   /** The network conditions while the profile's faults are stopped. */
@@ -131,6 +139,9 @@ export class VirtualWorld {
     };
     this.test = testContext(run, this.clock);
     this.remotes = new Remotes(this.test);
+    this.network = new VirtualNetwork(this.test, this.remotes.services, () => [
+      ...this.processes.programs.keys(),
+    ]);
     this.processes = new Processes(run, cluster, this.remotes);
   }
 
@@ -183,7 +194,17 @@ export class VirtualWorld {
   }
 
   /**
-   * Injects a fault into the remote calls of `object`.
+   * Lets sockets and `fetch` reach `host` under `name`, such as `"db"` for all ports, or `"localhost:5432"` for one.
+   * Throws `INVALID_ARGUMENT` if the name or the host is invalid.
+   */
+  host(name: string, host: Host): void {
+    this.#requireOpen();
+    this.network.addHost(parseValue(text, name, "The name"), host);
+    this.remotes.serviceOf(host);
+  }
+
+  /**
+   * Injects a fault into the remote calls of `object`, or into the requests to a host.
    *
    * - `lateRequest` delays the next request by `forMs`.
    * - `lostRequest` makes the next call reject with `ECONNRESET`, without an effect.

@@ -1,0 +1,145 @@
+/**
+ * Implements `fetch` with `node:http`. The built-in function cannot be used, because all code in the thread shares its
+ * connections and its timer.
+ */
+import { request as httpRequest, type IncomingMessage } from "node:http";
+import { request as httpsRequest } from "node:https";
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import { brotliDecompressSync, unzipSync } from "node:zlib";
+import { onAbort } from "@quorate/base";
+
+/** The `headersTimeout` and `bodyTimeout` of the built-in function. */
+const idleTimeoutMs = 300_000;
+/** Fetch Standard §4.4. */
+const maxRedirects = 20;
+const redirectStatuses = [301, 302, 303, 307, 308];
+const emptyStatuses = [204, 205, 304];
+const decoders = new Map([
+  ["gzip", unzipSync],
+  ["deflate", unzipSync],
+  ["br", brotliDecompressSync],
+]);
+
+interface Attempt {
+  readonly url: URL;
+  readonly method: string;
+  readonly headers: Headers;
+  readonly body: Buffer | ReadableStream | undefined;
+}
+
+export function headersOf({ headersDistinct }: IncomingMessage): Headers {
+  const headers = new Headers();
+  for (const [name, values = []] of Object.entries(headersDistinct))
+    for (const value of values) headers.append(name, value);
+  return headers;
+}
+
+export async function virtualFetch(input: URL | Request, init?: RequestInit): Promise<Response> {
+  const request = new Request(input, init);
+  // The signal of a `Request` stops following the caller's when the request is garbage-collected.
+  const signal = init?.signal ?? ("signal" in input ? input.signal : request.signal);
+  try {
+    const isStream = Symbol.asyncIterator in Object(init?.body);
+    const body = request.body && (isStream ? request.body : Buffer.from(await request.arrayBuffer()));
+    const { headers, method, redirect } = request;
+    let attempt: Attempt = { url: new URL(request.url), method, headers, body: body ?? undefined };
+    for (let redirects = 0; redirects <= maxRedirects; redirects += 1) {
+      const incoming = await send(attempt, signal);
+      const next = redirect === "manual" ? undefined : redirected(attempt, incoming);
+      if (next === undefined) return responseOf(attempt, incoming, redirects > 0, signal);
+      incoming.destroy();
+      if (redirect === "error") throw new Error("unexpected redirect");
+      attempt = next;
+    }
+    throw new Error("redirect count exceeded");
+  } catch (cause) {
+    throw signal.aborted ? signal.reason : new TypeError("fetch failed", { cause });
+  }
+}
+
+function send({ body, headers, method, url }: Attempt, signal: AbortSignal): Promise<IncomingMessage> {
+  signal.throwIfAborted();
+  const length = Buffer.isBuffer(body) && { "content-length": body.length };
+  const outgoing = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, {
+    method,
+    headers: {
+      accept: "*/*",
+      "user-agent": "node",
+      ...Object.fromEntries(headers),
+      host: url.host,
+      ...length,
+    },
+    timeout: idleTimeoutMs,
+  });
+  return new Promise((resolve, reject) => {
+    const timedOut = () =>
+      Object.assign(new Error("Headers Timeout Error"), { code: "UND_ERR_HEADERS_TIMEOUT" });
+    outgoing.on("response", resolve).on("error", reject);
+    outgoing.on("timeout", () => outgoing.destroy(timedOut()));
+    outgoing.on(
+      "close",
+      onAbort(signal, () => outgoing.destroy()),
+    );
+    if (body === undefined || Buffer.isBuffer(body)) outgoing.end(body);
+    else pipeline(Readable.from(body), outgoing).catch(reject);
+  });
+}
+
+/** Fetch Standard §4.4. */
+function redirected(
+  attempt: Attempt,
+  { headers: { location }, statusCode = 0 }: IncomingMessage,
+): Attempt | undefined {
+  if (location === undefined || !redirectStatuses.includes(statusCode)) return undefined;
+  const url = new URL(location, attempt.url);
+  const headers = new Headers(attempt.headers);
+  if (url.origin !== attempt.url.origin) for (const name of ["authorization", "cookie"]) headers.delete(name);
+  const becomesGet =
+    statusCode === 303 ? attempt.method !== "HEAD" : statusCode < 303 && attempt.method === "POST";
+  if (!becomesGet) return { ...attempt, url, headers };
+  for (const name of ["content-type", "content-length", "content-encoding"]) headers.delete(name);
+  return { url, headers, method: "GET", body: undefined };
+}
+
+function responseOf(
+  { method, url }: Attempt,
+  incoming: IncomingMessage,
+  isRedirected: boolean,
+  signal: AbortSignal,
+): Response {
+  const { statusCode: status = 0, statusMessage: statusText = "" } = incoming;
+  const body = method === "HEAD" || emptyStatuses.includes(status) ? null : bodyOf(incoming, signal);
+  if (body === null) incoming.resume();
+  const response = new Response(body, { status, statusText, headers: headersOf(incoming) });
+  return Object.defineProperties(response, {
+    url: { value: url.href },
+    redirected: { value: isRedirected },
+    type: { value: "basic" },
+  });
+}
+
+/** Reads ahead, so that a small body frees its connection even if nobody reads it. */
+function bodyOf(incoming: IncomingMessage, signal: AbortSignal): ReadableStream {
+  const decode = decoders.get(incoming.headers["content-encoding"] ?? "");
+  const chunks = (async function* () {
+    try {
+      if (decode === undefined) yield* incoming;
+      else yield decode(await buffer(incoming));
+    } catch (cause) {
+      throw signal.aborted ? signal.reason : new TypeError("terminated", { cause });
+    }
+  })();
+  return new ReadableStream(
+    {
+      async pull(controller) {
+        const { done, value } = await chunks.next();
+        if (done) controller.close();
+        else controller.enqueue(new Uint8Array(value));
+      },
+      cancel: () => void incoming.destroy(),
+    },
+    { highWaterMark: 64 },
+  );
+}

@@ -1,0 +1,72 @@
+/** Serves a function from `Request` to `Response` with the HTTP server of Node.js. */
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { errorCode, invalidArgument, showValue } from "@quorate/base";
+import type { Context } from "../runtime/context.ts";
+import { ExternalCall } from "../runtime/externalCall.ts";
+import { headersOf } from "./fetch.ts";
+
+/**
+ * Answers the HTTP requests to one host. It may use timers and real I/O. `Response.error()` resets the connection, and
+ * an error fails the run.
+ */
+export type HttpHost = (request: Request) => Response | Promise<Response>;
+
+/** The name of the context in which the function of the host `name` runs. */
+export function hostContextName(name: string): string {
+  return `The host "${name}"`;
+}
+
+export function createHostServer(test: Context, name: string, host: HttpHost, isSecure: boolean): Server {
+  const { run } = test;
+  const subject = hostContextName(name);
+  const serve = async (incoming: IncomingMessage, body: Buffer, outgoing: ServerResponse): Promise<void> => {
+    const { method = "GET", url = "/" } = incoming;
+    const origin = url.startsWith("/")
+      ? `${isSecure ? "https" : "http"}://${incoming.headers.host ?? name}`
+      : "";
+    const hasBody = body.length > 0 && method !== "GET" && method !== "HEAD";
+    const headers = headersOf(incoming);
+    for (const header of hopHeaders) headers.delete(header);
+    const response = await host(new Request(origin + url, { method, headers, body: hasBody ? body : null }));
+    if (typeof response?.arrayBuffer !== "function")
+      throw invalidArgument(
+        `${subject} must return a Response for ${method} ${url}, but returned ${showValue(response)}.`,
+      );
+    if (response.type === "error") incoming.socket.resetAndDestroy();
+    else await send(response, outgoing);
+  };
+  const server = createServer({ keepAliveTimeout: 0 }, (incoming, outgoing) => {
+    const chunks: Buffer[] = [];
+    incoming.on("data", (chunk) => chunks.push(chunk));
+    incoming.on("end", () =>
+      new ExternalCall(test, subject, false)
+        .call(() => serve(incoming, Buffer.concat(chunks), outgoing))
+        .catch((error: unknown) => run.fail(error)),
+    );
+  });
+  return server.on("clientError", (error, socket) => {
+    if (errorCode(error) === "HPE_INVALID_METHOD")
+      run.refuse(
+        `${subject} got a request that is not HTTP`,
+        "For PostgreSQL, make the host postgres(). For another protocol, replace its client with the option modules.",
+      );
+    socket.destroy();
+  });
+}
+
+/** These concern one connection, so `fetch` refuses to pass them on (RFC 9110 §7.6.1). */
+const hopHeaders = ["connection", "keep-alive", "transfer-encoding", "expect"];
+
+async function send(response: Response, outgoing: ServerResponse): Promise<void> {
+  // A response with a URL comes from `fetch`, which has decoded its body.
+  const stale = response.url === "" ? [] : [...hopHeaders, "content-encoding", "content-length"];
+  const headers = [...response.headers].filter(([name]) => !stale.includes(name));
+  outgoing.writeHead(response.status, response.statusText || undefined, headers.flat()).flushHeaders();
+  for await (const chunk of response.body ?? []) {
+    if (outgoing.destroyed) return;
+    // After real I/O, virtual time stands still, so nothing would drain.
+    if (!outgoing.write(chunk) && response.url === "") await once(outgoing, "drain");
+  }
+  outgoing.end();
+}

@@ -1,0 +1,184 @@
+/** Lists the built-in functions that lead to the virtual network. */
+import type { Agent } from "node:http";
+import type { Server, Socket } from "node:net";
+import { timers } from "@quorate/base";
+import { type Context, inRealTime } from "../runtime/context.ts";
+import {
+  type Arguments,
+  type Invocation,
+  inProcess,
+  type Replacement,
+  type Replacements,
+  realProcess,
+} from "../runtime/replacements.ts";
+import { Runtime } from "../runtime/runtime.ts";
+import { virtualFetch } from "./fetch.ts";
+import { balancerName, networks, secured, type VirtualNetwork } from "./virtualNetwork.ts";
+import { virtualSockets } from "./virtualSocket.ts";
+
+const dns = realProcess.getBuiltinModule("node:dns");
+const http = realProcess.getBuiltinModule("node:http");
+const https = realProcess.getBuiltinModule("node:https");
+const net = realProcess.getBuiltinModule("node:net");
+const os = realProcess.getBuiltinModule("node:os");
+const tls = realProcess.getBuiltinModule("node:tls");
+
+/** Each process has its own copies of the global agents. */
+const agents = new WeakMap<Context, Map<unknown, Agent>>();
+
+interface Target {
+  readonly host?: string;
+  readonly port?: number | string;
+  readonly path?: string;
+  readonly socket?: Socket;
+  readonly timeout?: number;
+}
+
+/** Reads the arguments of `connect` or `listen`. `net.connect` passes them on in this form. */
+function targetOf(given: Arguments): readonly [Target, (() => void) | null] {
+  return Reflect.get(net, "_normalizeArgs")(Array.isArray(given[0]) ? given[0] : given);
+}
+
+/** Returns undefined if the connection is real. A process is then refused, as for other real I/O. */
+function networkFor(context: Context, { host, path, port }: Target): VirtualNetwork | undefined {
+  const network = path ? undefined : networks.get(context.run);
+  return network?.isVirtual(context, host || "localhost", Number(port)) ? network : undefined;
+}
+
+const connect: Replacement = ({ context, real, self }, ...given) => {
+  const socket = self as Socket;
+  const [target, onConnect] = targetOf(given);
+  const network = networkFor(context, target);
+  if (network === undefined) {
+    real();
+    return socket.timeout ? socket.setTimeout(socket.timeout) : socket;
+  }
+  if (socket.destroyed) Reflect.get(socket, "_undestroy").call(socket);
+  if (onConnect) socket.once("connect", onConnect);
+  network.connect(context, socket, target.host || "localhost", Number(target.port));
+  return socket;
+};
+
+/** A socket without a handle is virtual, or `connect` starts its timer later. */
+const setIdleTimeout: Replacement = ({ real, self }, timeout, onTimeout) => {
+  const socket = self as Socket;
+  if (Reflect.get(socket, "_handle")) return real();
+  if (onTimeout) socket[timeout === 0 ? "off" : "once"]("timeout", onTimeout);
+  virtualSockets.get(Object.assign(socket, { timeout }))?.restartTimeout();
+  return socket;
+};
+
+const connectSecurely: Replacement = ({ context, real }, ...given) => {
+  const [first, onConnect] = targetOf(given);
+  const target: Target = { ...first, ...given.findLast((each) => typeof each === "object") };
+  if (target.socket ? !virtualSockets.has(target.socket) : !networkFor(context, target)) return real();
+  const socket = Object.assign(
+    target.socket ?? net.connect({ ...target, port: Number(target.port) }),
+    secured,
+  );
+  const announce = (): boolean => socket.emit("secureConnect");
+  if (onConnect) socket.once("secureConnect", onConnect);
+  if (socket.connecting) socket.once("connect", announce);
+  else process.nextTick(announce);
+  return socket;
+};
+
+const listen = inProcess((runtime, { real, self }, ...given) => {
+  const server = self as Server;
+  const [{ host, path, port }, onListening] = targetOf(given);
+  const network = networks.get(runtime.run);
+  const number = Number(port ?? 0);
+  // Node.js throws the right error for an invalid call.
+  if (network === undefined || path || server.listening || !(number >= 0 && number < 65_536)) return real();
+  if (onListening) server.once("listening", onListening);
+  const error = network.listen(runtime, server, host ?? "::", number);
+  trackConnections(server);
+  process.nextTick(() =>
+    error ? server.emit("error", error) : server.listening && server.emit("listening"),
+  );
+  return server;
+});
+
+/** An HTTP server needs its list of connections to close them, but must not expire them by the real clock. */
+function trackConnections(server: Server): void {
+  const setUp = server.listeners("listening").find(({ name }) => name === "setupConnectionsTracking");
+  if (setUp === undefined) return;
+  server.off("listening", setUp as () => void);
+  inRealTime(() => setUp.call(server));
+  for (const key of Object.getOwnPropertySymbols(server))
+    if (/connectionsCheckingInterval/i.test(String(key))) timers.clearTimeout(Reflect.get(server, key));
+}
+
+const addRequest: Replacement = ({ context, real, self }, request, options) => {
+  const module = [http, https].find(({ globalAgent }) => globalAgent === self);
+  if (module === undefined || !networkFor(context, { ...options, path: options.socketPath })) return real();
+  const own = agents.get(context) ?? new Map<unknown, Agent>();
+  // The balancer chooses a process for each connection, so the test opens one for each request.
+  request.agent = own.get(self) ?? new module.Agent(context instanceof Runtime ? Object(self).options : {});
+  agents.set(context, own.set(self, request.agent));
+  return request.agent.addRequest(request, options);
+};
+
+/** Node.js takes the `Date` header from the real clock, and caches it with a real timer. */
+const storeHeader: Replacement = ({ real, self }, statusLine, headers) => {
+  const response = Object(self);
+  if (!response.sendDate || /"date"/i.test(JSON.stringify(headers))) return real();
+  response.sendDate = false;
+  return real([`${statusLine}Date: ${new Date().toUTCString()}\r\n`, headers]);
+};
+
+const fetch: Replacement = (call, input, init) => {
+  const { context } = call;
+  const isRequest = typeof input?.url === "string";
+  const text = String(isRequest ? input.url : input);
+  const base = text.startsWith("/") && !(context instanceof Runtime) ? `http://${balancerName}` : undefined;
+  const url = URL.canParse(text, base) ? new URL(text, base) : undefined;
+  if (url === undefined || !/^https?:$/.test(url.protocol)) return inRealTime(call.real);
+  const port = url.port || (url.protocol === "https:" ? 443 : 80);
+  if (networkFor(context, { host: url.hostname, port })) return virtualFetch(isRequest ? input : url, init);
+  context.usedResource("SOCKET", {});
+  // The connections and timers of the built-in function are shared with the code outside the run.
+  return context.hasRealTimers ? inRealTime(call.real) : new Promise(() => {});
+};
+
+function addressOf({ context }: Invocation, host: string): string | undefined {
+  return net.isIP(host) ? undefined : networkFor(context, { host })?.addressOf(host);
+}
+
+const lookup: Replacement = (call, host, ...rest) => {
+  const address = addressOf(call, host);
+  if (address === undefined) return call.real();
+  return process.nextTick(rest.at(-1), null, ...(rest[0]?.all ? [[{ address, family: 4 }]] : [address, 4]));
+};
+
+const lookupAsPromise: Replacement = async (call, host, options) => {
+  const address = addressOf(call, host);
+  if (address === undefined) return call.real();
+  return options?.all ? [{ address, family: 4 }] : { address, family: 4 };
+};
+
+const networkInterfaces = inProcess(({ name }, call) => {
+  const of = (address: string | undefined, internal: boolean) => [
+    {
+      address,
+      internal,
+      family: "IPv4",
+      netmask: "255.255.0.0",
+      mac: "00:00:00:00:00:00",
+      cidr: `${address}/16`,
+    },
+  ];
+  return { lo: of("127.0.0.1", true), eth0: of(addressOf(call, name), false) };
+});
+
+export const socketReplacements: Replacements = [
+  [[net.Socket.prototype], { connect, setTimeout: setIdleTimeout }],
+  [[net.Server.prototype], { listen }],
+  [[tls], { connect: connectSecurely }],
+  [[http.Agent.prototype], { addRequest }],
+  [[http.ServerResponse.prototype], { _storeHeader: storeHeader }],
+  [[globalThis], { fetch }],
+  [[dns], { lookup }],
+  [[dns.promises], { lookup: lookupAsPromise }],
+  [[os], { hostname: inProcess(({ name }) => name), networkInterfaces }],
+];
