@@ -114,16 +114,18 @@ describe("modules", () => {
       {
         "a.mjs":
           esm(`import fs from "node:fs"; import { readFile } from "node:fs/promises"; import { promisify } from "node:util";
-          import { gzip, gunzip } from "node:zlib"; import { scrypt } from "node:crypto";
+          import { createBrotliCompress, createBrotliDecompress, gzip, gunzip } from "node:zlib"; import { scrypt } from "node:crypto";
           const [url, startMs] = [new URL("b.txt", import.meta.url), Date.now()];
           scrypt("a", "b", 4, () => report("slow"));
           report(String(await promisify(gunzip)(await promisify(gzip)(await readFile(url)))));
-          for await (const chunk of fs.createReadStream(url, "utf8")) report(chunk);
+          await promisify(gunzip)("damaged").catch(({ code }) => report(code));
+          for await (const chunk of fs.createReadStream(url).pipe(createBrotliCompress()).pipe(createBrotliDecompress()))
+            report(String(chunk));
           report((await crypto.subtle.digest("SHA-1", Buffer.alloc(1))).byteLength);
           fs.stat("absent", ({ code }) => report(code, Date.now() - startMs));`),
         "b.txt": "text",
       },
-      ["slow", "text", "text", 20, "ENOENT", 0],
+      ["slow", "text", "Z_DATA_ERROR", "text", 20, "ENOENT", 0],
     ],
   ])("runs %s", async (_title, files, expected) => expect(await reported(files)).toEqual(expected));
 
@@ -171,15 +173,18 @@ describe("isolation", () => {
 
   it("shares no package, global, variable or patch between starts, or with the test", async () => {
     const { readFile } = fs;
+    vi.stubGlobal("pool", { count: 0 });
+    onTestFinished(() => void vi.unstubAllGlobals());
     const files = {
       "a.cjs": cjs(`const fs = require("fs"); const key = Symbol.for("count");
-        globalThis.count ??= 0; global[key] ??= 0; process.env.COUNT ??= 0; Reflect.count ??= 0; fs.count ??= 0;
-        report([++require("p").count, ++count, ++global[key], ++process.env.COUNT, ++Reflect.count, ++fs.count].join(""), process.pid);
+        globalThis.count ??= 0; globalThis.pool ??= { count: 0 };
+        global[key] ??= 0; process.env.COUNT ??= 0; Reflect.count ??= 0; fs.count ??= 0;
+        report([++require("p").count, ++count, ++pool.count, ++global[key], ++process.env.COUNT, ++Reflect.count, ++fs.count].join(""), process.pid);
         setTimeout(() => process.exit(), 500);`),
       "node_modules/p/index.js": "exports.count = 0;",
     };
     const values = await reported(files, { replicas: 2 });
-    expect(values.filter((value) => value === "111111")).toHaveLength(4);
+    expect(values.filter((value) => value === "1111111")).toHaveLength(4);
     expect(new Set(values).size).toBe(5);
     expect(["count" in globalThis, "count" in fs, process.env.COUNT, fs.readFile]).toEqual([
       false,
@@ -259,7 +264,7 @@ describe("failures", () => {
     ],
     [
       "the output before an exit",
-      { "a.js": `console.error("No URL"); process.exit(2);` },
+      { "a.js": `console.log("No URL"); process.exit(2);` },
       /code 2.*cannot start.*No URL/s,
     ],
     [
@@ -274,11 +279,17 @@ describe("failures", () => {
     ],
     [
       "a write",
-      { "a.js": `require("fs").promises.mkdir(__dirname, { recursive: true });` },
+      { "a.js": `require("fs").promises.mkdir(".", { recursive: true });` },
       /used a file at a\.js:1/,
     ],
     ["an unused replacement", { "a.js": "" }, /never imported "redis"/, { modules: () => ({ redis: {} }) }],
     ["another time zone", { "a.js": "" }, /Run the test with TZ/, { env: { TZ: "Pacific/Chatham" } }],
+    [
+      "an error that the service only prints",
+      { "a.js": `Promise.reject("No URL").catch(console.error);` },
+      /No call.*printed:\nNo URL/s,
+      { sometimes: {} },
+    ],
     ["two programs", { "a.js": "" }, /either entry.* or replica/, { replica() {} }],
     ["a missing entry", { "a.js": "" }, /absent\.js, which does not exist/, { entry: "absent.js" }],
     ["nodes without peers", joining(`{ id: "a" }`), /join\(\) without peers at a\.cjs:1/],

@@ -221,17 +221,17 @@ const running = (main: () => unknown) =>
 
 it.each([
   ["pbkdf2", () => pbkdf2("a", "b", 1, 8, "sha1", () => {})],
-  ["gzip", () => gzip("a", () => {})],
   ["subtle.digest", () => crypto.subtle.digest("SHA-256", Buffer.from("a"))],
   ["subtle.generateKey", () => crypto.subtle.generateKey("Ed25519", false, ["sign"])],
 ])("reports the call site of %s", (_, main) =>
   expect(running(main)).rejects.toThrow(/used the thread pool at processes.test.ts:\d+/),
 );
 
-it("allows synchronous hashing and compression, and printing to a file descriptor", () =>
+it("allows synchronous hashing, compression, and printing to a file descriptor", () =>
   running(() => [
     pbkdf2Sync("a", "b", 1, 8, "sha1"),
     crypto.getRandomValues(new Uint8Array(8)),
     gzipSync("a"),
+    gzip("a", () => {}),
     write(1, "", () => {}),
   ]));

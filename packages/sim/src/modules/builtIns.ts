@@ -3,6 +3,7 @@ import { Console } from "node:console";
 import { Writable } from "node:stream";
 import { runInThisContext } from "node:vm";
 import { inRealTime } from "../runtime/context.ts";
+import { afterRuns } from "../runtime/globals.ts";
 import { realProcess } from "../runtime/replacements.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { nativeRequire } from "./compiler.ts";
@@ -17,13 +18,14 @@ export interface Identity {
   readonly entry: string;
   readonly env: Readonly<Record<string, string>>;
   readonly pid: number;
-  print(text: string): void;
+  print(text: string, fd: number): void;
   createRequire(from: string | URL): unknown;
 }
 
 const fs = realProcess.getBuiltinModule("node:fs");
 const { writeSync } = fs;
 const virtualGlobals = /^((set|clear)(Timeout|Interval|Immediate)|queueMicrotask|Date|fetch)$/;
+const enumerableGlobals = /^(atob|btoa|crypto|navigator|performance|structuredClone)$/;
 const sharedClasses = [
   "Error",
   "TypeError",
@@ -47,6 +49,13 @@ const threadRemedy =
   "A thread cannot be simulated. If it is a transport of pino, turn the transport off through env. " +
   "Otherwise, replace the module that starts it through modules.";
 
+/** The test may have loaded modules that keep a singleton in a global. Most globals of Node.js are not enumerable. */
+function isOfTest(key: PropertyKey): boolean {
+  if (typeof key !== "string") return key !== Symbol.toStringTag;
+  const isEnumerable = Object.prototype.propertyIsEnumerable.call(realGlobal, key);
+  return isEnumerable && !virtualGlobals.test(key) && !enumerableGlobals.test(key);
+}
+
 export class BuiltIns {
   readonly global: typeof globalThis;
   readonly #overlay: Overlay;
@@ -55,8 +64,7 @@ export class BuiltIns {
   constructor(runtime: Runtime, identity: Identity) {
     const overlay = new Overlay(runtime);
     this.#overlay = overlay;
-    // Packages keep their singletons under symbols, and the test may have loaded the same packages.
-    this.global = overlay.viewOf(realGlobal, (key) => typeof key === "symbol" && key !== Symbol.toStringTag);
+    this.global = overlay.viewOf(realGlobal, isOfTest);
     const names = Object.getOwnPropertyNames(realGlobal.Reflect);
     Object.assign(overlay.layerOf(realGlobal), {
       global: this.global,
@@ -107,6 +115,11 @@ export class BuiltIns {
     Object.assign(this.#overlay.layerOf(realProcess), channel, {
       argv: [process.execPath, entry],
       execArgv: [],
+      chdir(directory: string) {
+        const before = realProcess.cwd();
+        realProcess.chdir(directory);
+        afterRuns(() => realProcess.chdir(before));
+      },
       getBuiltinModule: (id: string) =>
         realProcess.getBuiltinModule(id) && this.module(id.replace(/^(node:)?/, "node:")),
       loadEnvFile(path = ".env") {
@@ -129,7 +142,7 @@ export class BuiltIns {
   #captureOutput({ print }: Identity): void {
     const [stdout, stderr] = [1, 2].map((fd) => {
       const write = (chunk: unknown, _encoding: string, done: () => void): void => {
-        print(String(chunk));
+        print(String(chunk), fd);
         done();
       };
       return Object.assign(new Writable({ write, decodeStrings: false }), { fd });
@@ -139,17 +152,17 @@ export class BuiltIns {
     Object.assign(this.#overlay.layerOf(realGlobal), { console });
     this.#modules.set("node:console", console);
     // Loggers such as pino print through the file descriptors.
-    const printed = (data: string): number => {
-      print(String(data));
+    const printed = (data: string, fd: number): number => {
+      print(String(data), fd);
       return Buffer.byteLength(data);
     };
     const { write } = fs;
     Object.assign(this.#overlay.layerOf(fs), {
       writeSync: (fd: number, data: string, ...rest: []) =>
-        fd === 1 || fd === 2 ? printed(data) : writeSync(fd, data, ...rest),
+        fd === 1 || fd === 2 ? printed(data, fd) : writeSync(fd, data, ...rest),
       write: (fd: number, data: string, ...rest: [() => void]) =>
         fd === 1 || fd === 2
-          ? process.nextTick(rest.at(-1) as () => void, null, printed(data))
+          ? process.nextTick(rest.at(-1) as () => void, null, printed(data, fd))
           : write(fd, data, ...rest),
     });
   }

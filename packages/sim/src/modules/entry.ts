@@ -13,7 +13,7 @@ import type { Runtime } from "../runtime/runtime.ts";
 import { withStory } from "../virtual/failure.ts";
 import type { ProcessContext, Program } from "../virtual/processes.ts";
 import type { VirtualWorld } from "../virtual/virtualWorld.ts";
-import { BuiltIns, realGlobal } from "./builtIns.ts";
+import { BuiltIns, type Identity, realGlobal } from "./builtIns.ts";
 import { type ClusterAccess, type NodeSettings, quorateModule } from "./quorate.ts";
 import { Registry } from "./registry.ts";
 import { Sources } from "./sources.ts";
@@ -59,6 +59,8 @@ export class Entry {
   readonly #nodes = new Map<string, NodeSettings>();
   /** For each key of `modules`, whether a module has imported it. */
   readonly #imported = new Map<string, boolean>();
+  /** What a replica has written to stderr while it started, or all its output if it could not start. */
+  #startUpOutput = "";
 
   constructor(options: EntryOptions) {
     const given = String(options.entry);
@@ -75,6 +77,13 @@ export class Entry {
     const keys = [...this.#imported].flatMap(([key, isImported]) => (isImported ? [] : JSON.stringify(key)));
     if (keys.length === 0) return undefined;
     return `The service never imported ${keys.join(" or ")}. A key of modules must be the exact name in an import, or a path from the entry file.`;
+  }
+
+  /** Adds the signs of a wrong setup to the error of a search. */
+  withHints(error: unknown): unknown {
+    const output = stripVTControlCharacters(this.#startUpOutput).trim();
+    const hints = [output && `While it started, a replica printed:\n${output}`, this.unusedModules];
+    return hints.reduce((result, hint) => (hint ? withStory(result, hint) : result), error);
   }
 
   /** Applies the options that the service passes to `join()`. */
@@ -203,26 +212,29 @@ export class Entry {
    * Fails the run if the process cannot start without faults. It has a second attempt, because replicas may collide in
    * a migration. Returns the function that takes its output.
    */
-  #watch(runtime: Runtime, failedStarts: Set<string>, prints: boolean): (text: string) => void {
+  #watch(runtime: Runtime, failedStarts: Set<string>, prints: boolean): Identity["print"] {
     const { name, run } = runtime;
     const { scheduler } = run.world;
     const untilMs = scheduler.nowMs + startUpMs;
-    let output = "";
+    const isStarting = (): boolean => !run.failure && run.story.faults === 0 && scheduler.nowMs <= untilMs;
+    let [output, errors] = ["", ""];
     runtime.process.onExit(() => {
       const { code, error } = runtime.exit;
-      if (!code || run.failure || run.story.faults > 0 || scheduler.nowMs > untilMs) return;
+      if (!code || !isStarting()) return;
       if (!failedStarts.has(name)) return void failedStarts.add(name);
       const reason = error === undefined ? `${name} exits with code ${code}.` : errorText(error);
-      const printed = output && ` Its output ends with:\n${stripVTControlCharacters(output).trimEnd()}`;
-      run.fail(
-        withStory(isError(error) ? error : invalidArgument(reason), `${name} cannot start.${printed}`),
-      );
+      this.#startUpOutput = output;
+      run.fail(withStory(isError(error) ? error : invalidArgument(reason), `${name} cannot start.`));
     });
-    return (text) => {
+    return (text, fd) => {
       if (!runtime.isAlive) return;
-      if (scheduler.nowMs <= untilMs) output = (output + text).slice(-keptOutputLength);
       // biome-ignore lint/suspicious/noConsole: a test runner shows this output with the test.
       if (prints) console.log(text.trimEnd().replace(/^/gm, `${name} | `));
+      if (!isStarting()) return;
+      output = (output + text).slice(-keptOutputLength);
+      if (fd !== 2) return;
+      errors = (errors + text).slice(-keptOutputLength);
+      this.#startUpOutput = errors;
     };
   }
 

@@ -60,6 +60,7 @@ export class Registry {
   readonly #host: RegistryHost;
   /** This is `require.cache`. */
   readonly #files: Record<string, Module> = Object.create(null);
+  readonly #extensions = { ...nativeRequire.extensions };
   readonly #provided = new Map<string, Module>();
 
   constructor(host: RegistryHost) {
@@ -107,7 +108,7 @@ export class Registry {
       resolve,
       main,
       cache: this.#files,
-      extensions: { ...nativeRequire.extensions },
+      extensions: this.#extensions,
     });
   }
 

@@ -23,7 +23,10 @@ const pathOf = (text: string): string => (text.startsWith("file:") ? fileURLToPa
 
 export class Sources {
   readonly #resolvers = new Map<string, Oxc.ResolverFactory>();
-  readonly #resolved = new Map<string, Oxc.ResolveResult>();
+  readonly #resolved: Record<Condition, Map<string, Map<string, Oxc.ResolveResult>>> = {
+    import: new Map(),
+    require: new Map(),
+  };
   readonly #declaredModules = new Set<string>();
   readonly #compiled = new Map<string, Compiled>();
   readonly #maps = new Map<string, readonly SourceMap[]>();
@@ -32,8 +35,8 @@ export class Sources {
   resolve(specifier: string, from: string, condition: Condition): string {
     if (nodeModule.isBuiltin(specifier)) return specifier.replace(/^(node:)?/, "node:");
     const { builtin, error, moduleType, path } = cached(
-      this.#resolved,
-      `${condition} ${from}\0${specifier}`,
+      cached(this.#resolved[condition], from, () => new Map<string, Oxc.ResolveResult>()),
+      specifier,
       () => {
         // Compiled TypeScript imports these functions, which the service has not installed.
         if (isTypeScript(from) && specifier.startsWith("@oxc-project/runtime/"))

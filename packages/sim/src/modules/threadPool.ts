@@ -1,4 +1,4 @@
-/** Lets an entry file read files, compress and hash asynchronously. Virtual time stops until each result is ready. */
+/** Lets an entry file read files and use `node:crypto` asynchronously. Virtual time stops until each result is ready. */
 import { runOutside } from "../runtime/externalCall.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { nativeRequire } from "./compiler.ts";
@@ -12,10 +12,6 @@ const crypto = nativeRequire("node:crypto");
 
 const withCallback: readonly (readonly [object, string])[] = [
   [nativeRequire("node:fs"), `${reads} close exists fstat open read`],
-  [
-    nativeRequire("node:zlib"),
-    "brotliCompress brotliDecompress deflate deflateRaw gunzip gzip inflate inflateRaw unzip",
-  ],
   [crypto, "hkdf pbkdf2 scrypt sign verify"],
 ];
 const withPromise: readonly (readonly [object, string])[] = [

@@ -57,7 +57,7 @@ export async function checkService<State = undefined>(
   } catch (error) {
     // If the server is gone, the first error says more.
     await Promise.allSettled([retireDatabases(false)]);
-    throw service?.unusedModules ? withStory(error, service.unusedModules) : error;
+    throw service?.withHints(error) ?? error;
   }
   await retireDatabases(true);
   if (replay === undefined && service?.unusedModules) throw invalidArgument(service.unusedModules);

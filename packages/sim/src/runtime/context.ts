@@ -44,20 +44,19 @@ const ioTypes: readonly (readonly [RegExp, string])[] = [
 
 export const ioRemedy: string =
   "Virtual time does not wait for real I/O. Put it behind remote(object) or inside world.outside(fn), and load " +
-  "modules before the run.";
+  "modules before the run. With an entry file, replace the module that does it through modules.";
 
 /** Fails the run if the resource would call back in real time. */
 export function refuseResource({ name, run }: Context, type: string, resource: object): void {
   const what = ioTypes.find(([pattern]) => pattern.test(type))?.[1];
   if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
-  else if (/^ZLIB$|REQUEST$/.test(type)) {
-    // The synchronous functions of `node:zlib` and `node:crypto` create the same resources, but set no callback.
+  else if (type.endsWith("REQUEST")) {
+    // The synchronous functions of `node:crypto` create the same resources, but set no callback.
     // In Node.js 26, the Web Crypto API sets none either, although it is always asynchronous.
     const isWebCrypto = callerFiles(refuseResource).includes("node:internal/crypto/webcrypto");
     const site = callSite(100);
     const check = (): void => {
-      if (isWebCrypto || (Object(resource).ondone ?? Object(resource).cb))
-        run.refuse(`${name} used the thread pool`, ioRemedy, site);
+      if (isWebCrypto || Object(resource).ondone) run.refuse(`${name} used the thread pool`, ioRemedy, site);
     };
     inRealTime(() => queueMicrotask(check));
   } else if (type === "Timeout" || type === "Immediate")

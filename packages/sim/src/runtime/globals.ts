@@ -8,6 +8,7 @@ import { AsyncResource, createHook } from "node:async_hooks";
 import { runInThisContext } from "node:vm";
 import type { Cancel } from "@quorate/base";
 import { callerFiles } from "./callSites.ts";
+import { compression } from "./compression.ts";
 import { contexts, currentContext } from "./context.ts";
 import {
   processAndIo,
@@ -161,6 +162,7 @@ export function virtualizeGlobals(sockets: Replacements, hasProcesses: boolean =
     // Vitest assigns the original function whenever it reports progress, and may never put the wrapper back.
     const { nextTick } = process;
     redefine(process, "nextTick", { get: () => nextTick, set() {} });
+    replace(compression);
     wrapDate();
     syncBuiltinESMExports();
     resourceHook.enable();
