@@ -135,9 +135,9 @@ export class ServiceRun {
     if (endLoad) await this.#hook("endLoad", () => endLoad(state, cluster));
     await stopLoad?.();
     if (endLoad || load) await world.sleep(aftermathMs);
-    // A condition may wait for a job that was not due yet.
+    // A condition may wait for a job that was not due yet. A timer alone, such as that of an idle pool, is no job.
     this.run.onPoint = (point) => {
-      if (point.process === testClient || known.has(siteKey(point))) return;
+      if (point.process === testClient || point.kind === "timer" || known.has(siteKey(point))) return;
       known.add(siteKey(point));
       this.lastNewMs = world.nowMs - this.#startMs;
     };

@@ -35,6 +35,7 @@ import {
 } from "../faults/fault.ts";
 import type { LinkProfile } from "../network/paths.ts";
 import { positive } from "../options.ts";
+import type { Postgres } from "../postgres/postgres.ts";
 import { callSite } from "../runtime/callSites.ts";
 import {
   type Context,
@@ -59,7 +60,7 @@ import { type ProcessContext, Processes } from "./processes.ts";
 import { type Remote, type RemoteOptions, Remotes } from "./remote.ts";
 
 /** A server outside the simulated processes. */
-export type Host = HttpHost;
+export type Host = HttpHost | Postgres;
 
 /**
  * The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. If
