@@ -147,7 +147,7 @@ describe("the run viewer", () => {
     const titles = new Set<string>();
     // In the whole run, 30 s is at this x coordinate.
     const x = 584;
-    for (let y = 200; y < 700; y += 20) {
+    for (let y = 180; y < 700; y += 20) {
       await page.mouse.click(x, y);
       await open.arrows();
       for (const title of await page.locator("#event h3").allTextContents()) titles.add(title);
@@ -157,6 +157,36 @@ describe("the run viewer", () => {
     await page.keyboard.press("ArrowLeft");
     await open.arrows();
     expect(await open.text("#event")).toMatch(/billing\.ts:14.*30,000 ms.*after 5 ms/);
+    expect(open.consoleOutput).toEqual([]);
+  });
+
+  it("opens on the story, with idle time collapsed and the replicas above the nodes", async ({ skip }) => {
+    const missing = missingRequirement(["chromium"], false);
+    if (missing !== undefined) skip(missing);
+    const recorder = new RunRecorder();
+    await simulate({ seed: 3, nodes: 3, durationMs: 200, recorder });
+    const call = { process: "a", kind: "remote", site: "relay.ts:7", outcome: "ok" } as const;
+    const steps = [1_000, 1_010, 50_000].map((startMs, at) => ({
+      ...call,
+      startMs,
+      endMs: startMs + 10,
+      text: `<b>${at}`,
+    }));
+    const story = steps.map(({ startMs }, row) => ({ row, atMs: startMs }));
+    await using open = await OpenPage.of({ ...recorder.recording(), endMs: 120_000, steps, story }, "light");
+    const { page } = open;
+    const selected = async (): Promise<string> => {
+      await open.arrows();
+      return (await page.locator("#story [aria-current=true] span").allTextContents()).join();
+    };
+    const clickAt = (x: number) => page.click("#timeline", { position: { x, y: 100 } }).then(selected);
+    for (const [at, x] of [250, 440, 690].entries()) expect(await clickAt(x)).toBe(`<b>${at} relay.ts:7`);
+    await page.click("#whole");
+    expect(await clickAt(250)).toBe("");
+    await page.click("#to-story");
+    expect(await clickAt(250)).toBe("<b>0 relay.ts:7");
+    await page.click("#story button:last-child");
+    expect([await selected(), await open.text("#cursor-time")]).toEqual(["<b>2 relay.ts:7", "50,000 ms"]);
     expect(open.consoleOutput).toEqual([]);
   });
 

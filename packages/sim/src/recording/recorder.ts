@@ -52,6 +52,8 @@ type StateRow = Record<StateColumn, number>;
 export class RunRecorder {
   /** The steps of the application, if the run has one. @internal */
   steps: readonly RecordedStep[] | undefined;
+  /** @internal */
+  story: RunRecording["story"];
   private readonly maxEvents: number;
   private readonly hasMessages: boolean;
   private run: Recordable | undefined;
@@ -191,13 +193,14 @@ export class RunRecorder {
       endMs: this.nowMs,
       events: run.world.events,
       spares: this.spares,
-      nodes: this.nodes,
+      nodes: this.steps && run.cluster.hosts.every(({ starts }) => starts === 0) ? [] : this.nodes,
       strings: [...this.strings.values],
       states: this.statesSinceCut(),
       messages: this.messages.table(),
       intervals: this.intervals.table(),
       operations: this.operations.table(),
       ...(this.steps && { steps: [...this.steps] }),
+      ...(this.story && { story: this.story }),
       faults: this.faults.filter(({ atMs }) => atMs >= (this.cutBeforeMs ?? 0)).slice(-this.maxEvents),
       violations: run.history.violations
         .slice(0, this.maxEvents)

@@ -21,6 +21,7 @@ const scriptFiles = [
   "overview",
   "panel",
   "pageState",
+  "story",
   "inputs",
   "main",
 ] as const;
@@ -94,7 +95,8 @@ export function bodyOf(recording: RunRecording): string {
 ${toolsOf(recording, hasSteps)}
 <main id="stage"><canvas id="timeline" tabindex="0" role="img" aria-label="The nodes over time, with the messages between them. The state at the cursor is in the table beside this timeline."></canvas></main>
 <aside>
-<section aria-live="polite"><h2>State at <span id="cursor-time"></span></h2>
+${recording.story?.length ? '<section id="story"><h2>Story</h2></section>' : ""}
+<section aria-live="polite"${recording.nodes.length === 0 ? " hidden" : ""}><h2>State at <span id="cursor-time"></span></h2>
 <table><thead><tr><th></th><th>role</th><th>term</th><th>vote</th><th>commit</th><th>applied</th><th>last</th></tr></thead>
 <tbody id="state"></tbody></table></section>
 <section><h2>Selection <span id="event-place"></span></h2><div id="event"></div></section>
@@ -120,14 +122,14 @@ function headerOf(recording: RunRecording): string {
       ? ""
       : `<p class="notice">The run exceeded the size limit. Events before ${number(cutBeforeMs)} ms are omitted.</p>`;
   return `<header><h1>Run of seed ${number(seed).replaceAll(",", "")}</h1>
-<span class="fact">${count(nodes.length - spares, "node")}${spares > 0 ? ` + ${count(spares, "spare")}` : ""}</span>
+<span class="fact"${nodes.length === 0 ? " hidden" : ""}>${count(nodes.length - spares, "node")}${spares > 0 ? ` + ${count(spares, "spare")}` : ""}</span>
 <span class="fact"><b>${number(endMs / 1_000)} s</b> of virtual time</span>
 <span class="fact">${count(events, "event")}</span>
 <span class="fact">${count(faults.filter(({ isEnd }) => !isEnd).length, "fault")}</span>
 ${verdict}</header>${notice}`;
 }
 
-function toolsOf({ violations, messages }: RunRecording, hasSteps: boolean): string {
+function toolsOf({ violations, messages, story }: RunRecording, hasSteps: boolean): string {
   const chip = (shows: string, color: string, text: string, isOn = true): string =>
     `<button type="button" data-shows="${shows}" aria-pressed="${isOn}" style="--mark: var(--${color})">${text}</button>`;
   const button = (id: string, text: string, label: string, isHidden = false): string =>
@@ -151,6 +153,12 @@ function toolsOf({ violations, messages }: RunRecording, hasSteps: boolean): str
     gap,
     button("nearer", "+", "Zoom in"),
     button("farther", "−", "Zoom out"),
+    button(
+      "to-story",
+      "Story",
+      "Show the story, and collapse the time between its steps (S)",
+      !story?.length,
+    ),
     button("whole", "Whole run", "Show the whole run"),
     button("violation", "Go to violation", "Go to the violation", violations.length === 0),
   ].join("\n")}</nav>`;

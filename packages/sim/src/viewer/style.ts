@@ -57,6 +57,14 @@ h2 { display: flex; justify-content: space-between; font-size: 12px; font-weight
   margin: 0 0 8px; }
 h2 span { color: var(--text); }
 h3 { font-size: 15px; font-weight: 600; margin: 0 0 6px; overflow-wrap: anywhere; }
+#story button { display: grid; grid-template-columns: 18px 48px auto 1fr; gap: 8px; align-items: baseline; width: 100%;
+  padding: 2px 4px; border-color: transparent; font-size: 12.5px; line-height: 1.35; text-align: right; }
+#story button:hover, #story [aria-current="true"] { background: var(--line); }
+#story i { font-style: normal; font-weight: 600; }
+#story small { font-size: 11px; font-weight: 400; color: var(--quiet); white-space: nowrap; }
+#story span { text-align: left; overflow-wrap: anywhere; }
+#story .fault span { font-weight: 650; }
+#story .failed span, #story .unknown span { color: var(--failed); }
 table { width: 100%; border-collapse: collapse; font-size: 13px; }
 thead th { font-size: 11px; font-weight: 500; color: var(--quiet); padding-bottom: 4px; }
 th, td { text-align: right; padding: 3px 0 3px 6px; font-weight: 400; }
@@ -87,6 +95,7 @@ footer { grid-column: 1 / -1; padding: 10px 20px 14px; border-top: 1px solid var
   border-radius: 8px; font-size: 12.5px; background: var(--text); color: var(--ground); box-shadow: 0 4px 18px #0003; }
 #tip::first-line { font-weight: 600; }
 .notice { grid-column: 1 / -1; margin: 0; padding: 6px 20px; font-size: 13px; background: var(--side-2); }
+@media (min-width: 901px) { body:has(#story) { grid-template-columns: 1fr 38%; } }
 @media (max-width: 900px) {
   body { grid-template: auto auto minmax(420px, 60vh) auto auto / 1fr; height: auto; }
   aside { grid-row: 5; border-left: 0; border-top: 1px solid var(--line); }

@@ -2,7 +2,6 @@
 import type { PageState } from "./pageState.ts";
 import { element } from "./panel.ts";
 import type { MessageGroup } from "./runIndex.ts";
-import { msOf } from "./timeScale.ts";
 
 export interface TimelineInputs {
   readonly state: PageState;
@@ -25,7 +24,7 @@ export function listenToTimeline({ state, canvas, clicked, hovered, left }: Time
     }
     pressed.isDrag ||= Math.abs(event.offsetX - pressed.x) > 3;
     if (!pressed.isDrag) return;
-    state.pan(msOf(state.scale, pressed.lastX) - msOf(state.scale, event.offsetX));
+    state.pan(pressed.lastX - event.offsetX);
     pressed.lastX = event.offsetX;
     canvas.classList.add("dragged");
   });
@@ -44,8 +43,7 @@ export function listenToTimeline({ state, canvas, clicked, hovered, left }: Time
       const unit = event.deltaMode === 1 ? 16 : 1;
       const sideways = event.shiftKey ? event.deltaY : event.deltaX;
       if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) {
-        const perPixel = msOf(state.scale, 1) - msOf(state.scale, 0);
-        state.pan(sideways * unit * perPixel);
+        state.pan(sideways * unit);
       } else state.zoom(event.offsetX, 1.0016 ** (event.deltaY * unit));
     },
     { passive: false },
@@ -56,10 +54,7 @@ export function listenToTimeline({ state, canvas, clicked, hovered, left }: Time
 export function listenToOverview(state: PageState, canvas: HTMLCanvasElement): void {
   const go = (event: PointerEvent): void => {
     if (event.buttons === 0) return;
-    const middle = (event.offsetX / canvas.clientWidth) * state.endMs;
-    const half = (state.scale.toMs - state.scale.fromMs) / 2;
-    state.show(middle - half, middle + half);
-    state.moveCursor(middle);
+    jump(state, (event.offsetX / canvas.clientWidth) * state.endMs);
   };
   canvas.addEventListener("pointerdown", (event) => {
     canvas.setPointerCapture(event.pointerId);
@@ -75,7 +70,8 @@ export function listenToKeys(state: PageState): void {
     "+": () => state.zoomAtCursor(0.6),
     "=": () => state.zoomAtCursor(0.6),
     "-": () => state.zoomAtCursor(1 / 0.6),
-    "0": () => state.show(0, state.endMs),
+    "0": () => state.showWhole(),
+    s: () => state.showStory(),
     Home: () => jump(state, 0),
     End: () => jump(state, state.endMs),
     v: () => state.toViolation(),
@@ -96,7 +92,8 @@ export function listenToButtons(state: PageState): void {
     "next-turn": () => state.step(1, true),
     nearer: () => state.zoomAtCursor(0.6),
     farther: () => state.zoomAtCursor(1 / 0.6),
-    whole: () => state.show(0, state.endMs),
+    whole: () => state.showWhole(),
+    "to-story": () => state.showStory(),
     violation: () => state.toViolation(),
   };
   for (const [id, click] of Object.entries(clicks)) element(id).addEventListener("click", click);
@@ -109,7 +106,6 @@ export function listenToButtons(state: PageState): void {
 }
 
 function jump(state: PageState, ms: number): void {
-  const span = state.scale.toMs - state.scale.fromMs;
-  state.show(ms - span / 2, ms + span / 2);
+  state.centre(ms);
   state.moveCursor(ms);
 }

@@ -38,7 +38,7 @@ export function drawGutter(scene: Scene): void {
   context.fillStyle = palette.ground;
   context.fillRect(0, 0, geometry.gutter, geometry.height);
   context.fillStyle = palette.line;
-  context.fillRect(geometry.gutter - 1, geometry.lanesTop, 1, geometry.axisTop - geometry.lanesTop);
+  context.fillRect(geometry.gutter - 1, geometry.replicasTop, 1, geometry.axisTop - geometry.replicasTop);
   context.textBaseline = "middle";
   index.recording.nodes.forEach((name, node) => {
     const middle = bandTop(geometry, node) + geometry.bandHeight / 2;
@@ -58,7 +58,9 @@ export function drawGutter(scene: Scene): void {
       middle + 0.5,
     );
   });
-  context.fillText("faults", 14, geometry.lanesTop / 2);
+  context.font = `11px ${palette.font}`;
+  context.fillStyle = palette.quiet;
+  context.fillText("faults", 14, geometry.replicasTop / 2);
   if (scene.shown.areClientsShown && index.lineCount > 0) {
     context.fillText("clients", 14, geometry.clientsTop + geometry.lineHeight / 2);
   }
@@ -66,7 +68,7 @@ export function drawGutter(scene: Scene): void {
   for (const replica of index.replicas) {
     const { top, height } = replicaBox(geometry, replica);
     context.fillStyle = palette.roles.follower;
-    context.fillRect(0, Math.round(top), geometry.width, 1);
+    context.fillRect(0, Math.round(top + height), geometry.width, 1);
     context.fillStyle = palette.text;
     context.fillText(shortened(context, replica.name, geometry.gutter - 20), 14, top + height / 2);
   }

@@ -14,6 +14,7 @@ import type { RunRecording } from "./recording.ts";
 import { drawReplicas, stepAt } from "./replicas.ts";
 import { type RunEvent, RunIndex } from "./runIndex.ts";
 import { geometryOf, type Palette, readPalette, type Scene } from "./scene.ts";
+import { drawGaps, listStory, markStory } from "./story.ts";
 import { msOf, xOf } from "./timeScale.ts";
 
 class Page {
@@ -41,6 +42,7 @@ class Page {
       left: () => showTip(undefined, 0, 0),
     });
     listenToOverview(this.state, this.overview);
+    listStory(this.state);
     listenToKeys(this.state);
     listenToButtons(this.state);
     this.resized();
@@ -73,6 +75,7 @@ class Page {
     const { context, geometry } = scene;
     context.clearRect(0, 0, geometry.width, geometry.height);
     drawBackgrounds(scene);
+    drawGaps(scene);
     drawTicks(scene);
     drawLanes(scene);
     const messages = drawMessages(scene);
@@ -86,6 +89,7 @@ class Page {
     strip.clearRect(0, 0, this.overview.clientWidth, this.overview.clientHeight);
     strip.drawImage(this.strip, 0, 0, this.overview.clientWidth, this.overview.clientHeight);
     drawWindow(this.stripOf(strip), this.state.scale, this.state.cursorMs);
+    markStory(scene);
     showState(this.index, this.state.cursorMs);
     showEvent(this.index, this.state.selected, this.state.place());
     this.timeline.dataset.messages = String(messages);
@@ -137,7 +141,7 @@ class Page {
     const scene = this.scene();
     const { events, recording } = this.index;
     const fault = recording.faults.findIndex(
-      ({ atMs }) => y < scene.geometry.lanesTop && Math.abs(xOf(scene.scale, atMs) - x) < 6,
+      ({ atMs }) => y < scene.geometry.replicasTop && Math.abs(xOf(scene.scale, atMs) - x) < 6,
     );
     if (fault >= 0) return events.find((event) => event.kind === "fault" && event.row === fault);
     const step = stepAt(scene, x, y);

@@ -33,9 +33,9 @@ function drawFaultLabels({ context, index, geometry, palette, scale }: Scene): v
     const x = xOf(scale, atMs);
     if (x < geometry.gutter || x > geometry.width) continue;
     const row = rowEnds.findIndex((end) => end <= x);
-    const top = row < 0 ? geometry.lanesTop - 5 : geometry.faultsTop + 25 + row * 14;
+    const top = row < 0 ? geometry.replicasTop - 5 : geometry.faultsTop + 25 + row * 14;
     context.fillStyle = palette.impairment;
-    context.fillRect(x - 0.5, top, 1, geometry.lanesTop - top);
+    context.fillRect(x - 0.5, top, 1, geometry.replicasTop - top);
     if (row < 0) continue;
     context.fillStyle = palette.text;
     context.fillText(label, x + 4, top + 6);
@@ -51,7 +51,7 @@ export function drawTicks({ context, geometry, palette, scale }: Scene): void {
   for (const ms of atMs) {
     const x = Math.round(xOf(scale, ms)) + 0.5;
     context.fillStyle = palette.line;
-    context.fillRect(x - 0.5, geometry.lanesTop, 1, geometry.axisTop - geometry.lanesTop);
+    context.fillRect(x - 0.5, geometry.replicasTop, 1, geometry.axisTop - geometry.replicasTop);
     context.fillStyle = palette.quiet;
     if (x > geometry.gutter + 20 && x < geometry.width - 24)
       context.fillText(formatTick(ms, stepMs), x, geometry.axisTop + 14);
@@ -65,7 +65,7 @@ export function drawViolations({ context, index, geometry, palette, scale }: Sce
     const x = xOf(scale, violation.atMs);
     if (x < geometry.gutter - 1 || x > geometry.width + 1) continue;
     context.fillStyle = palette.violation;
-    context.fillRect(x - 1, geometry.lanesTop - 6, 2, geometry.axisTop - geometry.lanesTop + 6);
+    context.fillRect(x - 1, geometry.replicasTop - 6, 2, geometry.axisTop - geometry.replicasTop + 6);
     const name = shortened(context, violationName(violation), geometry.width - geometry.gutter - 24);
     const width = context.measureText(name).width + 24;
     const left = Math.min(Math.max(x - 1, geometry.gutter), geometry.width - width);
@@ -81,7 +81,12 @@ export function drawCursor({ context, geometry, palette, scale, cursorMs }: Scen
   const x = xOf(scale, cursorMs);
   if (x < geometry.gutter || x > geometry.width) return;
   context.fillStyle = palette.cursor;
-  context.fillRect(Math.round(x) - 0.5, geometry.lanesTop - 4, 1.5, geometry.axisTop - geometry.lanesTop + 4);
+  context.fillRect(
+    Math.round(x) - 0.5,
+    geometry.replicasTop - 4,
+    1.5,
+    geometry.axisTop - geometry.replicasTop + 4,
+  );
   const label = formatMs(cursorMs);
   context.font = `600 11px ${palette.font}`;
   const width = context.measureText(label).width + 14;

@@ -39,6 +39,8 @@ export function drawOverview({ context, width, height, index, palette }: Strip):
       context.fillRect(x(startMs), top, Math.max(1, x(endMs) - x(startMs)), each);
     }
   });
+  context.fillStyle = palette.text;
+  for (const { atMs } of index.story) context.fillRect(x(atMs), height / 4, 2, height / 2);
   context.fillStyle = palette.violation;
   for (const { atMs } of recording.violations) context.fillRect(x(atMs) - 1, 0, 3, height);
 }

@@ -1,5 +1,5 @@
 import { groupOfKind, type MessageGroup, type RunEvent, type RunIndex } from "./runIndex.ts";
-import { panned, type TimeScale, within, zoomed } from "./timeScale.ts";
+import { gapsBetween, panned, type TimeScale, within, xOf, zoomed } from "./timeScale.ts";
 
 /** The viewer's state, independent of the DOM. After each change, it calls `changed`, which schedules a redraw. */
 export class PageState {
@@ -22,6 +22,7 @@ export class PageState {
       toMs: Math.max(1, Math.min(endMs, cutBeforeMs + 4_000)),
       left: 0,
       right: 1,
+      gaps: [],
     };
     this.cursorMs = cutBeforeMs;
     this.filter();
@@ -30,7 +31,8 @@ export class PageState {
       const first = index.events.find(({ kind, row }) => kind === "state" && index.roleAt(row) === "leader");
       if (first !== undefined) this.moveCursor(first.atMs, first);
     }
-    if (index.replicas.length > 0) this.show(0, this.endMs);
+    if (index.replicas.length > 0) this.showWhole();
+    this.showStory();
   }
 
   /** The end of the timeline. It includes a margin, so that the last event is not at the edge. */
@@ -55,14 +57,34 @@ export class PageState {
   }
 
   zoomAtCursor(factor: number): void {
-    const { fromMs, toMs, left, right } = this.scale;
-    const share = (this.cursorMs - fromMs) / (toMs - fromMs);
-    this.zoom(left + (share > 0 && share < 1 ? share : 0.5) * (right - left), factor);
+    const { left, right } = this.scale;
+    const x = xOf(this.scale, this.cursorMs);
+    this.zoom(x > left && x < right ? x : (left + right) / 2, factor);
   }
 
-  pan(byMs: number): void {
-    this.scale = panned(this.scale, byMs, this.endMs);
+  pan(pixels: number): void {
+    this.scale = panned(this.scale, pixels, this.endMs);
     this.changed();
+  }
+
+  centre(ms: number): void {
+    this.pan(xOf(this.scale, ms) - (this.scale.left + this.scale.right) / 2);
+  }
+
+  showWhole(): void {
+    this.scale = { ...this.scale, gaps: [] };
+    this.show(0, this.endMs);
+  }
+
+  /** Shows the steps of the story, if there is one, and collapses the time between them. */
+  showStory(): void {
+    const { recording, story } = this.index;
+    if (story.length === 0) return;
+    const timesMs = story.flatMap(({ atMs, endMs, outcome, startMs }) =>
+      outcome ? [startMs, atMs, endMs] : [atMs],
+    );
+    this.scale = { ...this.scale, gaps: gapsBetween([...timesMs, recording.endMs], this.endMs) };
+    this.show(0, this.endMs);
   }
 
   show(fromMs: number, toMs: number): void {
@@ -92,9 +114,15 @@ export class PageState {
     const backwards = (): number => events.findLastIndex(({ atMs }) => atMs < this.cursorMs);
     const at = current >= 0 ? current + direction : direction > 0 ? forwards() : backwards();
     const event = events[at];
-    if (event === undefined) return;
-    this.keepInView(event.atMs);
-    this.moveCursor(event.atMs, event);
+    if (event !== undefined) this.goTo(event.atMs, event);
+  }
+
+  /** Moves the cursor, and keeps it in view. */
+  goTo(ms: number, selected: RunEvent | undefined): void {
+    const { left, right } = this.scale;
+    const share = (xOf(this.scale, ms) - left) / (right - left);
+    if (share < 0.02 || share > 0.98) this.centre(ms);
+    this.moveCursor(ms, selected);
   }
 
   toViolation(): void {
@@ -130,12 +158,6 @@ export class PageState {
       }
       return this.areClientsShown || (event.kind !== "called" && event.kind !== "returned");
     });
-  }
-
-  private keepInView(ms: number): void {
-    const { fromMs, toMs } = this.scale;
-    const span = toMs - fromMs;
-    if (ms < fromMs + span * 0.02 || ms > toMs - span * 0.02) this.show(ms - span / 2, ms + span / 2);
   }
 }
 

@@ -123,6 +123,8 @@ export interface RunRecording {
   readonly operations: Table<OperationColumn>;
   /** Ordered by `startMs`. Only a run of an application has steps. */
   readonly steps?: readonly RecordedStep[];
+  /** The steps that explain a failure, as indexes into `steps`, in the order and with the times of their effects. */
+  readonly story?: readonly { readonly row: number; readonly atMs: number }[];
   readonly faults: readonly RecordedFault[];
   readonly violations: readonly RecordedViolation[];
   /** Set if the run exceeded the size limit. Events before this time were dropped. */

@@ -2,11 +2,13 @@
 
 import { drawHatched } from "./lanes.ts";
 import type { PlacedStep, Replica } from "./runIndex.ts";
-import { replicaBox, type Scene, shortened } from "./scene.ts";
+import { replicaBox, type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
 interface StepBar {
   readonly step: PlacedStep;
+  /** The position in the story, from 1, or 0 if the story omits the step. */
+  readonly number: number;
   readonly color: string;
   readonly x: number;
   readonly width: number;
@@ -30,12 +32,17 @@ export function drawReplicas(scene: Scene): void {
     replica.lines.forEach((steps, line) => {
       const top = lineTop(scene, replica, line);
       const bars = stepBarsOf(scene, steps);
-      for (const { color, x, width } of inDrawingOrder(bars)) {
-        context.fillStyle = color;
-        context.fillRect(x, top, Math.max(2, width - 1), height);
+      const isFaint = ({ number, step }: StepBar): boolean =>
+        scene.scale.gaps.length > 0 && number === 0 && step.kind !== "paused" && step.kind !== "down";
+      for (const bar of inDrawingOrder(bars)) {
+        context.fillStyle = bar.color;
+        withAlpha(context, isFaint(bar) ? 0.2 : 1, () =>
+          context.fillRect(bar.x, top, Math.max(2, bar.width - 1), height),
+        );
       }
-      for (const [at, bar] of bars.entries()) {
-        writeStep(scene, bar, top + height / 2 + 0.5, bars[at + 1]?.x ?? geometry.width);
+      const labelled = bars.filter((bar) => !isFaint(bar));
+      for (const [at, bar] of labelled.entries()) {
+        writeStep(scene, bar, top + height / 2 + 0.5, labelled[at + 1]?.x ?? geometry.width);
       }
       const chosen = steps.filter(({ row }) => selected?.kind === "step" && selected.row === row);
       context.strokeStyle = palette.cursor;
@@ -62,7 +69,7 @@ function lineTop({ geometry }: Scene, replica: Replica, line: number): number {
   return replicaBox(geometry, replica).top + (line + 0.25) * geometry.stepHeight + 1;
 }
 
-function stepBarsOf({ geometry, palette, scale }: Scene, steps: readonly PlacedStep[]): StepBar[] {
+function stepBarsOf({ geometry, index, palette, scale }: Scene, steps: readonly PlacedStep[]): StepBar[] {
   const bars: StepBar[] = [];
   for (const step of steps) {
     if (step.endMs < scale.fromMs || step.startMs > scale.toMs) continue;
@@ -70,8 +77,9 @@ function stepBarsOf({ geometry, palette, scale }: Scene, steps: readonly PlacedS
     const width = Math.max(2, Math.min(geometry.width, Math.round(xOf(scale, step.endMs))) - x);
     const color = palette.steps[step.kind] ?? palette.outcomes[step.outcome ?? "open"];
     const last = bars.at(-1);
-    if (last?.color === color && x + width <= last.x + last.width) last.covered += 1;
-    else bars.push({ step, color, x, width, covered: 0 });
+    const number = index.story.findIndex(({ row }) => row === step.row) + 1;
+    if (number === 0 && last?.color === color && x + width <= last.x + last.width) last.covered += 1;
+    else bars.push({ step, number, color, x, width, covered: 0 });
   }
   return bars;
 }
@@ -85,11 +93,15 @@ function inDrawingOrder(bars: readonly StepBar[]): StepBar[] {
 
 /** Writes a step's text in its bar. If the bar is too short and there is more room after it, the text goes there. */
 function writeStep({ context, palette }: Scene, bar: StepBar, y: number, nextX: number): void {
-  const { step, x, width, covered } = bar;
+  const { step, number, x, width, covered } = bar;
   const [inside, after] = [Math.min(width, nextX - x) - 10, nextX - x - width - 10];
-  if (Math.max(inside, after) < minLabelWidth) return;
-  const text = covered === 0 ? step.text : `${step.text} (+${covered} more)`;
+  const room = Math.max(inside, after);
+  if (room < minLabelWidth && number === 0) return;
+  const prefix = number === 0 ? "" : `${number} · `;
+  const text = `${prefix}${step.text}${covered === 0 || number > 0 ? "" : ` (+${covered} more)`}`;
   const isInside = inside >= Math.min(after, context.measureText(text).width);
+  const left = x + (isInside ? 5 : width + 3);
   context.fillStyle = isInside ? palette.onBand : palette.text;
-  context.fillText(shortened(context, text, isInside ? inside : after), x + (isInside ? 5 : width + 3), y);
+  if (room >= minLabelWidth) context.fillText(shortened(context, text, room), left, y);
+  else writeFitting(context, [`${prefix}${step.text.split(/[ (]/)[0]}`, `${number}`], left - 2, y, room + 7);
 }

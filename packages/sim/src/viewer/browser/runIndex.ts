@@ -79,6 +79,8 @@ export class RunIndex {
   readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
   readonly replicas: readonly Replica[];
+  /** The steps that explain the failure, each with the time of its effect. */
+  readonly story: readonly (PlacedStep & { readonly atMs: number })[];
   /** For each client operation, the line on which the timeline draws it. */
   readonly operationLines: readonly number[];
   readonly lineCount: number;
@@ -100,6 +102,7 @@ export class RunIndex {
     this.impairments = recording.nodes.map((_, node) => impairmentsOf(recording, node));
     this.partitions = partitionsOf(recording);
     this.replicas = replicasOf(recording);
+    this.story = (recording.story ?? []).map(({ atMs, row }) => ({ ...placed(recording, row), atMs }));
     const lines = linesOf(recording);
     this.operationLines = lines.lineOf;
     this.lineCount = lines.count;
@@ -284,11 +287,16 @@ const longCallMs = 1_000;
 /** If more steps of a section overlap, they share its last line. */
 const maxSectionLines = 3;
 
-function replicasOf({ steps = [], endMs }: RunRecording): Replica[] {
+function placed({ steps, endMs }: RunRecording, row: number): PlacedStep {
+  const step = steps?.[row] as RecordedStep;
+  return { ...step, row, endMs: step.endMs < 0 ? endMs : step.endMs };
+}
+
+function replicasOf(recording: RunRecording): Replica[] {
   const sectionsOf = new Map<string, PlacedStep[][][]>();
-  steps.forEach((recorded, row) => {
+  recording.steps?.forEach((recorded, row) => {
     if (recorded.process === "") return;
-    const step = { ...recorded, row, endMs: recorded.endMs < 0 ? endMs : recorded.endMs };
+    const step = placed(recording, row);
     const isLongCall = step.outcome !== undefined && step.endMs - step.startMs >= longCallMs;
     const section = isLongCall ? longCallSection : sectionOfKind[step.kind];
     const sections = sectionsOf.get(step.process) ?? [];

@@ -2,10 +2,10 @@
  * The layout, filters and colours that the drawing functions use for one frame.
  *
  *   faults     ▼ partition n1 ∣ n2 n3
+ *   replicas   one lane each, if the run has steps
  *   node a     role band, commit index below   ┐
  *   …          arrows between the bands        │ lanes
  *   node e                                     ┘
- *   replicas   one lane each, if the run has steps
  *   clients    one line per operation in flight
  *   time       ticks
  */
@@ -58,15 +58,15 @@ export function geometryOf(
   const names = [...recording.nodes, ...replicas.map(({ name }) => name)];
   const axisHeight = 26;
   const faultsTop = 4;
-  const lanesTop = 76;
+  const replicasTop = 76;
   const lineHeight = 11;
   const clients = lines === 0 ? 0 : Math.min(lines, 10) * lineHeight + 20;
-  const room = height - lanesTop - axisHeight - clients;
+  const room = height - replicasTop - axisHeight - clients;
   const stepLines = replicas.reduce((sum, { size }) => sum + size, 0);
   const laneHeight = stepLines > 0 ? 32 : Math.max(56, room / Math.max(1, nodes));
-  const replicasTop = lanesTop + laneHeight * nodes;
   const stepHeight = Math.min(36, (room - laneHeight * nodes) / Math.max(1, stepLines));
-  const clientsTop = replicasTop + stepHeight * stepLines + 12;
+  const lanesTop = replicasTop + stepHeight * stepLines;
+  const clientsTop = lanesTop + laneHeight * nodes + 12;
   return {
     width,
     height,
@@ -77,7 +77,7 @@ export function geometryOf(
     bandHeight: 18,
     replicasTop,
     stepHeight,
-    minHeight: stepLines > 0 ? replicasTop + 14 * stepLines + clients + axisHeight : 0,
+    minHeight: stepLines > 0 ? replicasTop + 14 * stepLines + laneHeight * nodes + clients + axisHeight : 0,
     clientsTop,
     lineHeight,
     axisTop: height - axisHeight,
