@@ -226,7 +226,14 @@ export class FaultPlanner {
     const { durationMs, faults: kinds, maxFaults, replicas } = this.#options;
     const faults: ServiceFault[] = [];
     const timed = timedKinds.filter((kind) => this.#canAffect(kind));
+    // A fault that recurs uses up retries, and passes a role on until it returns to a former holder.
+    const recurs = drawn.length === maxFaults && seed % 2 === 0;
     for (const draw of drawn) {
+      const previous = faults.at(-1);
+      if (recurs && previous !== undefined && !replicas.includes(previous.target)) {
+        faults.push({ ...previous, at: previous.at + 1 + Math.floor(3 * draw.at ** 2) });
+        continue;
+      }
       const isTimed = draw.placement < timedShare && timed.length > 0;
       const aim = isTimed ? undefined : this.#leastTried(draw, faults.length === 0);
       if (aim === undefined) {
