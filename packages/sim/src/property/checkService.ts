@@ -30,6 +30,8 @@ export interface ServiceReport {
 const surveyMs = 70_000;
 const minDurationMs = 10_000;
 const maxShrinkRuns = 60;
+/** Shrinking does not try to save less time than this. */
+const precisionMs = 300;
 
 const causes =
   "The code keeps something from one run to the next, such as a module-level variable or a database sequence, or " +
@@ -65,8 +67,8 @@ export async function checkService<State = undefined>(
 }
 
 /** Yields scenarios that are simpler than `scenario`, the simplest first. */
-function* simpler(scenario: Scenario, isSudden: boolean): Generator<Scenario> {
-  const { faults, durationMs } = scenario;
+function* simpler(scenario: Scenario): Generator<Scenario> {
+  const { faults } = scenario;
   if (faults.length > 2) for (const fault of faults) yield { ...scenario, faults: [fault] };
   for (const at of faults.keys()) yield { ...scenario, faults: faults.toSpliced(at, 1) };
   // Two faults may merely have added up to a longer one.
@@ -78,10 +80,10 @@ function* simpler(scenario: Scenario, isSudden: boolean): Generator<Scenario> {
       if (at < fault.at) yield { ...scenario, faults: faults.with(index, { ...fault, at }) };
     }
   }
-  // Without a fault to point to, the story shows the last calls, so the load should end right after the bug.
-  if (isSudden || faults.length > 0 || durationMs < 500) return;
-  for (const share of [0.1, 0.5, 0.75, 0.9, 0.97])
-    yield { ...scenario, durationMs: Math.floor(share * durationMs) };
+  // Less happens during a shorter fault.
+  for (const [index, fault] of faults.entries())
+    if (["pause", "lateRequest"].includes(fault.kind) && fault.forMs > precisionMs)
+      yield { ...scenario, faults: faults.with(index, { ...fault, forMs: fault.forMs >> 2 }) };
 }
 
 class Search {
@@ -123,7 +125,7 @@ class Search {
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
     if (names === "") return undefined;
     const remedy = "The test does not reach what it should check. Add load, or raise durationMs or runs.";
-    const story = baseline.run.story.summary(true).join("\n");
+    const story = baseline.run.story.summary().join("\n");
     throw new QuorateError(
       "INVARIANT_VIOLATED",
       `${names} never held in ${counted(runs, "run")} (seed ${seed}). ${remedy}\n\n${story}`,
@@ -139,17 +141,32 @@ class Search {
 
   /** Shrinking is limited by runs instead of time, so that a seed gives the same result on every computer. */
   async shrink(found: ServiceRun, tried: Set<string> = new Set()): Promise<ServiceRun> {
-    for (const scenario of simpler(
-      found.effective,
-      found.stage.history.violations[0]?.invariant !== "eventually",
-    )) {
+    for (const scenario of simpler(found.effective)) {
       if (tried.size >= maxShrinkRuns || this.#options.signal?.aborted) break;
       if (tried.has(formatScenario(scenario))) continue;
       tried.add(formatScenario(scenario));
       const result = await this.#run(scenario);
       if (result.failure === found.failure) return this.shrink(result, tried);
     }
-    return found;
+    return found.stage.history.violations[0]?.invariant === "eventually" ? this.#shrinkLoad(found) : found;
+  }
+
+  /** `eventually` fails long after the bug. The shortest load with which it still fails shows when the bug occurs. */
+  async #shrinkLoad(found: ServiceRun): Promise<ServiceRun> {
+    let shortest = found;
+    let passingMs = Math.floor(found.faultsEndMs);
+    // The load lasts as long as the faults, which is usually enough.
+    let durationMs = passingMs || found.scenario.durationMs >> 1;
+    while (shortest.scenario.durationMs - passingMs > precisionMs && !this.#options.signal?.aborted) {
+      const result = await this.#run({ ...found.effective, durationMs });
+      if (result.failure === found.failure) shortest = result;
+      else passingMs = durationMs;
+      durationMs = (passingMs + shortest.scenario.durationMs) >> 1;
+    }
+    if (shortest === found || found.injected.size === 0) return shortest;
+    // A condition such as "100 orders are stored" also fails if the load is merely too short.
+    const { failure } = await this.#run({ ...shortest.scenario, faults: [] });
+    return failure === undefined ? shortest : found;
   }
 
   /** Replays the failure with a recorder, and returns its error. */
@@ -235,5 +252,5 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
   const message =
     `${problem} in ${duration(scenario.durationMs)} without faults. Add load, or set startsAt to a minute before ` +
     "the job is due. If this is intended, state in a sometimes condition what must happen.";
-  throw invalidArgument([message, ...run.story.summary(true)].join("\n"));
+  throw invalidArgument([message, ...run.story.summary()].join("\n"));
 }

@@ -40,6 +40,8 @@ export class ServiceRun {
   readonly visits: Map<string, Visits> = new Map();
   /** When the replicas last reached a new call site, in ms since their start. */
   lastNewMs = 0;
+  /** When the effects of the faults have ended, in ms since the start of the replicas. */
+  faultsEndMs = 0;
   /** The longest TTL of the session and the leases. */
   ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
@@ -54,7 +56,6 @@ export class ServiceRun {
   #world!: VirtualWorld;
   #created: { readonly state: unknown } | undefined;
   #startMs = 0;
-  #calmAtMs = 0;
   #deploys = 0;
   #isCalm = false;
 
@@ -196,6 +197,9 @@ export class ServiceRun {
       return undefined;
     };
     const random = this.run.random("eventually");
+    this.run.story.pin();
+    if (this.scenario.durationMs > this.faultsEndMs)
+      this.run.story.boundariesMs.push(this.#calmAtMs, world.nowMs);
     for (let found = await firstFalse(); found !== undefined; found = await firstFalse()) {
       if (world.nowMs >= endMs) {
         this.run.story.note("", `the condition has not become true in ${duration(this.#options.withinMs)}`);
@@ -277,7 +281,11 @@ export class ServiceRun {
   }
 
   #extendBy(ms: number): void {
-    this.#calmAtMs = Math.max(this.#calmAtMs, this.#world.nowMs + ms + aftermathMs);
+    this.faultsEndMs = Math.max(this.faultsEndMs, this.#world.nowMs - this.#startMs + ms + aftermathMs);
+  }
+
+  get #calmAtMs(): number {
+    return this.#startMs + Math.max(this.scenario.durationMs, this.faultsEndMs);
   }
 
   #actionOf(

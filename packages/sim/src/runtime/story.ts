@@ -1,28 +1,24 @@
-/** Records what the application does in a run, and chooses the steps that explain a failure. */
+/** Records what the application does in a run, and formats it. */
 import { types } from "node:util";
 import { errorCode, isError } from "@quorate/base";
-import type { RecordedStep } from "../viewer/browser/recording.ts";
 import type { World } from "../world.ts";
+import { relevantSteps, type Step } from "./relevance.ts";
 
-export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } & {
-  /** When the step took effect, as far as that is known. */
-  atMs: number;
-  /** Orders the steps by the time of their effect. */
-  order: number;
-  /** The text of a call without its result. */
-  call?: string;
-};
+export type { Step };
 
 const maxSteps = 20_000;
-const maxLines = 30;
 
 export class Story {
   /** Ordered by `startMs`. Beyond `maxSteps`, the older half is dropped, except for faults. */
   readonly steps: Step[] = [];
+  /** The times that shrinking moves as close to the bug as it can, such as the end of the load. */
+  readonly boundariesMs: number[] = [];
   faults = 0;
   /** A process whose steps are not recorded. */
   hidden: string | undefined;
   readonly #world: World;
+  /** The number of steps at the start that are never dropped. */
+  #pinned = 0;
   #order = 0;
   #isInjecting = false;
 
@@ -33,9 +29,11 @@ export class Story {
 
   begin(process: string, kind: Step["kind"], text: string, site: string = ""): Step {
     const { steps } = this;
-    if (steps.length >= maxSteps) {
-      const kept = steps.splice(0, maxSteps / 2).filter(({ kind, endMs }) => kind === "fault" || endMs < 0);
-      steps.unshift(...kept.slice(-maxSteps / 10));
+    if (steps.length >= this.#pinned + maxSteps) {
+      const kept = steps
+        .splice(this.#pinned, maxSteps / 2)
+        .filter(({ kind, endMs }) => kind === "fault" || endMs < 0);
+      steps.splice(this.#pinned, 0, ...kept.slice(-maxSteps / 10));
     }
     const atMs = this.#world.scheduler.nowMs;
     const step = { process, kind, text, site, startMs: atMs, endMs: -1, atMs, order: ++this.#order };
@@ -55,6 +53,11 @@ export class Story {
 
   note(process: string, text: string, site: string = ""): void {
     this.end(this.begin(process, "note", text, site));
+  }
+
+  /** Keeps the steps so far, so that a long wait for a condition cannot displace the cause of its failure. */
+  pin(): void {
+    this.#pinned = this.steps.length;
   }
 
   /** Records everything that `inject` does as one fault. */
@@ -79,59 +82,16 @@ export class Story {
     return told.sort((one, other) => one.order - other.order);
   }
 
-  /** Formats the steps that matter most. `isSudden` means that the last steps caused the failure. */
-  summary(isSudden: boolean): readonly string[] {
-    const told = this.told();
-    const chosen = new Set([...new Set(byRelevance(told, isSudden))].slice(0, maxLines));
-    const lines = formatSteps(told.filter((step) => chosen.has(step)));
-    const omitted = told.length - chosen.size;
+  /** Returns the steps that matter most. `isSudden` means that the last steps caused the failure. */
+  relevant(isSudden: boolean): readonly Step[] {
+    return relevantSteps(this.told(), isSudden, this.boundariesMs);
+  }
+
+  summary(chosen: readonly Step[] = this.relevant(true)): readonly string[] {
+    const lines = formatSteps(chosen);
+    const omitted = this.told().length - chosen.length;
     return omitted === 0 ? lines : [...lines, `${"".padEnd(13)}(${counted(omitted, "other step")} omitted)`];
   }
-}
-
-function isCall({ kind, outcome }: Step): boolean {
-  return kind === "remote" || (kind === "call" && outcome !== "open");
-}
-
-/** Yields the faults, and then the steps around them. A step can be yielded more than once. */
-function* byRelevance(told: readonly Step[], isSudden: boolean): Generator<Step> {
-  const faults = told.filter(({ kind }) => kind === "fault").slice(-10);
-  const calls = told.filter(isCall);
-  const last = calls.at(-1);
-  yield* faults;
-  if (faults.length === 0) yield* calls.slice(-8);
-  else if (isSudden) yield* calls.filter(({ atMs }) => atMs > Number(last?.atMs) - 100).slice(-3);
-  // An effect that happened twice is the most common failure.
-  const same = calls.filter(({ call, process }) => call === last?.call && process !== last?.process);
-  if (isSudden) yield* same.slice(-1);
-  for (const fault of faults.toReversed().slice(0, 3)) yield* stepsAround(told, fault);
-  yield* told.filter(({ kind }) => kind === "note").slice(-3);
-  yield* told.filter(({ kind }) => kind === "lease").slice(-2);
-}
-
-function* stepsAround(told: readonly Step[], fault: Step): Generator<Step> {
-  const at = told.indexOf(fault);
-  const [before, after] = [told.slice(0, at), told.slice(at + 1)];
-  const isOwn = ({ process }: Step): boolean => fault.process === "" || process === fault.process;
-  const own = after.filter(isOwn);
-  yield* before.filter((step) => isOwn(step) && step.kind === "lease").slice(-1);
-  const interrupted = before.filter((step) => isOwn(step) && isCall(step)).slice(-2);
-  yield* interrupted;
-  // The repetition of interrupted work can come much later.
-  for (const done of [...interrupted, ...own.filter(isCall).slice(0, 1)])
-    yield* after.filter(({ call, order }) => call === done.call && order > done.order).slice(0, 1);
-  yield* own.filter(({ outcome }) => outcome === "failed" || outcome === "unknown").slice(0, 1);
-  yield* own.filter(({ kind }) => kind === "note").slice(0, 1);
-  yield* own.filter(isCall).slice(0, 2);
-  yield* own.filter((step) => isCall(step) && step.startMs <= fault.startMs).slice(-1);
-  yield* after.filter(({ kind }) => kind === "lease").slice(0, 1);
-  // What the other processes did before this one continued, once for each line of code.
-  const untilOrder = own.find(isCall)?.order ?? Infinity;
-  const others = after.filter(
-    (step) => isCall(step) && step.startMs > fault.startMs && step.order < untilOrder,
-  );
-  const sites = [...new Set(others.map(({ site }) => site))].slice(0, 3);
-  yield* sites.flatMap((site) => others.find((step) => step.site === site) ?? []);
 }
 
 export function formatSteps(steps: readonly Step[]): readonly string[] {

@@ -30,7 +30,9 @@ export function reportFailure(run: Run, report: FailureReport): string {
   const { story, world } = run;
   const { timeline = join("node_modules", ".cache", "quorate", `${world.trace.hashText()}.html`) } = report;
   const faults = story.faults === 0 ? "without any fault" : `with ${counted(story.faults, "fault")}`;
-  const lines = story.summary(report.isSudden);
+  const chosen = story.relevant(report.isSudden);
+  const lines = story.summary(chosen);
+  report.recorder.story = chosen.map((step) => ({ row: story.steps.indexOf(step), atMs: step.atMs }));
   return [
     `${report.subject} fails ${faults} (${report.origin}).`,
     ...(lines.length > 0 ? ["", ...lines] : []),

@@ -1,0 +1,289 @@
+/**
+ * Chooses the steps that explain a failure. A condition does not say which calls have broken it, so the choice rests on
+ * what coordination bugs have in common: work is interrupted, is done twice, overlaps other work, or takes a new path.
+ */
+import type { RecordedStep } from "../viewer/browser/recording.ts";
+
+export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } & {
+  /** When the step took effect, as far as that is known. */
+  atMs: number;
+  /** Orders the steps by the time of their effect. */
+  order: number;
+  /** The text of a call without its result. */
+  call?: string;
+};
+
+/** Calls of one process that follow each other closely, such as those of one request or of one round of a loop. */
+interface Activity {
+  readonly process: string;
+  readonly calls: readonly Step[];
+  readonly first: Step;
+  readonly last: Step;
+  /** The calls and their results, without dates. */
+  readonly text: string;
+  /** The same for all activities that take one path through the code. */
+  readonly path: string;
+}
+
+const maxChosen = 30;
+/** How many activities around a moment are searched for a race. */
+const maxCandidates = 12;
+const maxGapMs = 100;
+const maxActivityCalls = 10;
+/** What happens more often than this with the same values is routine, such as an idle poll. */
+const maxRepeats = 5;
+
+const dates = /\d{4}-\d\d-\d\d[T ][\d:.]*|\b1\d{12}\b/g;
+/** Numbers and ids, but not a result that looks like an HTTP status or like "nothing". */
+const values = /(?<![\w-])(?!(?<=(?:returns|with) )(?:0|[2-5][0-2]\d)\b)(?:[\w-]*\d[\w-]*|[\w-]{20,})/g;
+
+/** Removes the values, and the elements of lists. */
+function shapeOf(text: string): string {
+  return text.replace(values, "#").replace(/\[[^\]]+?(\]|…(?= |$))/g, "[#]");
+}
+
+function lineOf({ call = "", site }: Step): string {
+  return `${site} ${shapeOf(call)}`;
+}
+
+function isCall({ kind, outcome }: Step): boolean {
+  return kind === "remote" || (kind === "call" && outcome !== "open");
+}
+
+function grouped<T>(
+  items: readonly T[],
+  keyOf: (item: T) => string,
+): ReadonlyMap<string, readonly [T, ...T[]]> {
+  const groups = new Map<string, [T, ...T[]]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (groups.has(key)) groups.get(key)?.push(item);
+    else groups.set(key, [item]);
+  }
+  return groups;
+}
+
+function firstOfEach<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
+  return [...grouped(items, keyOf).values()].map(([first]) => first);
+}
+
+function activitiesOf(told: readonly Step[]): readonly Activity[] {
+  const lists: Map<string, Step>[] = [];
+  const open = new Map<string, { readonly calls: Map<string, Step>; readonly endMs: number }>();
+  for (const step of told.filter(isCall)) {
+    const line = lineOf(step);
+    let { calls, endMs = 0 } = open.get(step.process) ?? {};
+    if (!calls || step.startMs > endMs + maxGapMs || calls.has(line) || calls.size >= maxActivityCalls) {
+      calls = new Map();
+      lists.push(calls);
+    }
+    open.set(step.process, { calls: calls.set(line, step), endMs: Math.max(step.atMs, step.endMs) });
+  }
+  return lists.map((list) => {
+    const calls = [...list.values()];
+    const [first, last] = [calls[0], calls.at(-1)] as [Step, Step];
+    const texts = calls.map((step) => step.text.replace(dates, ""));
+    return {
+      process: first.process,
+      calls,
+      first,
+      last,
+      text: texts.join(),
+      path: texts.map(shapeOf).join(),
+    };
+  });
+}
+
+function nearest(activities: readonly Activity[], atMs: number): readonly Activity[] {
+  const distance = ({ first, last }: Activity): number => Math.max(0, first.startMs - atMs, atMs - last.atMs);
+  return activities.toSorted((one, other) => distance(one) - distance(other));
+}
+
+/** Returns the most relevant steps, in the order of `told`. `isSudden` means that the last steps caused the failure. */
+export function relevantSteps(
+  told: readonly Step[],
+  isSudden: boolean,
+  boundariesMs: readonly number[],
+): readonly Step[] {
+  const chosen = new Set<Step>();
+  for (const group of new Relevance(told).groups(isSudden, boundariesMs)) {
+    const added = group.filter((step) => !chosen.has(step));
+    if (chosen.size + added.length <= maxChosen) for (const step of added) chosen.add(step);
+  }
+  return told.filter((step) => chosen.has(step));
+}
+
+class Relevance {
+  readonly #told: readonly Step[];
+  readonly #all: readonly Activity[];
+  /** The activities that are not routine. */
+  readonly #work: readonly Activity[];
+  /** The activities that take a path for the first time. */
+  readonly #novel: readonly Activity[];
+  /** The activities that share a call with its values. The more varied the values of its line, the earlier a group is. */
+  readonly #duplicates: readonly (readonly Activity[])[];
+  /** For each path that one process at a time keeps taking, the activities before and after a change of that process. */
+  readonly #handovers: readonly (readonly Activity[])[];
+
+  constructor(told: readonly Step[]) {
+    this.#told = told;
+    this.#all = activitiesOf(told);
+    const byText = grouped(this.#all, ({ text }) => text);
+    const limit = Math.max(maxRepeats, new Set(this.#all.map(({ process }) => process)).size);
+    const work = this.#all.filter(({ text }) => Number(byText.get(text)?.length) <= limit);
+    this.#work = work.length > 0 ? work : firstOfEach(this.#all, ({ text }) => text);
+    this.#novel = firstOfEach(this.#all, ({ path }) => path);
+    this.#handovers = [...grouped(this.#all, ({ path }) => path).values()].flatMap((same) => {
+      const changes = same.flatMap((each, at) =>
+        at > 0 && each.process !== same[at - 1]?.process ? [same.slice(at - 1, at + 1)] : [],
+      );
+      return changes.length * maxRepeats < same.length ? changes : [];
+    });
+    const calls = this.#all.flatMap((activity) => activity.calls.map((step) => ({ activity, step })));
+    this.#duplicates = [...grouped(calls, ({ step }) => lineOf(step)).values()]
+      .map((line) => ({
+        line,
+        same: [...grouped(line, ({ step }) => String(step.call).replace(dates, "")).values()],
+      }))
+      .sort((one, other) => other.same.length / other.line.length - one.same.length / one.line.length)
+      .flatMap(({ same }) => same.filter(({ length }) => length > 1 && length <= limit))
+      .map((same) => same.map(({ activity }) => activity));
+  }
+
+  /** Yields groups of steps, the most relevant first. A group is told completely or not at all. */
+  *groups(isSudden: boolean, boundariesMs: readonly number[]): Generator<readonly Step[]> {
+    const told = this.#told;
+    const faults = told.filter(({ kind }) => kind === "fault").slice(-10);
+    const notes = told.filter(({ kind }) => kind === "note");
+    const recent = faults.slice(-3);
+    yield faults;
+    yield notes.slice(-1);
+    for (const fault of recent) {
+      const end = notes.filter(({ order, process }) => process === fault.process && order > fault.order);
+      yield [...this.#leaseBefore(fault), ...end.slice(0, 1)];
+    }
+    const activities = [
+      ...(isSudden ? this.#atEnd(faults.length === 0) : this.#atBoundaries(boundariesMs)),
+      ...recent.flatMap((fault) => this.#interruptedBy(fault)),
+    ];
+    const stepsOf = ({ calls, first }: Activity): readonly Step[] => [...this.#leaseBefore(first), ...calls];
+    yield* activities.map(stepsOf);
+    yield* this.#beforeExits();
+    yield* recent.flatMap((fault) => this.#changedBy(fault, activities)).map(stepsOf);
+    // A service that is stuck ends with the call that it keeps repeating.
+    yield* this.#all
+      .slice(-1)
+      .filter((last) => last.calls.length === 1 && !this.#work.includes(last))
+      .map(stepsOf);
+    yield firstOfEach(notes.toReversed(), ({ text }) => shapeOf(text))
+      .filter(({ site }) => site !== "")
+      .slice(0, 3);
+    yield told.filter(({ kind, order }) => kind === "lease" && order > (recent[0]?.order ?? 0)).slice(0, 1);
+  }
+
+  #leaseBefore({ order, process }: Step): readonly Step[] {
+    return this.#told
+      .filter((step) => step.kind === "lease" && step.process === process && step.order < order)
+      .slice(-1);
+  }
+
+  /** Returns another activity that has made one of the same calls, if there is one. */
+  #twinOf(activity: Activity): readonly Activity[] {
+    const others = this.#duplicates
+      .find((group) => group.includes(activity))
+      ?.filter((each) => each !== activity);
+    return nearest(others ?? [], activity.first.atMs).slice(0, 1);
+  }
+
+  #overlapping(activity: Activity): readonly Activity[] {
+    const { first, last } = activity;
+    return this.#work.filter(
+      (each) => each !== activity && each.first.startMs < last.atMs && each.last.atMs > first.startMs,
+    );
+  }
+
+  /** Returns `activity`, and the work that it may have conflicted with. */
+  #withRivals(activity: Activity): readonly Activity[] {
+    const twin = this.#twinOf(activity);
+    const overlapping = this.#overlapping(activity);
+    return [
+      activity,
+      ...twin,
+      ...(twin.some((each) => overlapping.includes(each)) ? [] : overlapping.slice(-1)),
+    ];
+  }
+
+  #atEnd(isOnlyClue: boolean): readonly Activity[] {
+    const byEnd = this.#all.toSorted((one, other) => other.last.order - one.last.order);
+    const [last] = byEnd;
+    if (last === undefined) return [];
+    const rivals = this.#withRivals(last);
+    if (rivals.length > 1 && !isOnlyClue) return rivals;
+    const other = byEnd.filter(({ process }) => process !== last.process).slice(0, 1);
+    return [...rivals, ...other, ...(isOnlyClue ? byEnd.slice(0, 3) : [])];
+  }
+
+  /** The bug is most likely a race in the last work that the failure needs. */
+  #atBoundaries(boundariesMs: readonly number[]): readonly Activity[] {
+    return boundariesMs.toReversed().flatMap((atMs) => {
+      const near = nearest(this.#work, atMs).slice(0, maxCandidates);
+      const races = near.filter((each) => this.#overlapping(each).length > 0);
+      const doubled = races.filter((each) => this.#twinOf(each).length > 0);
+      const [race = races[0]] = doubled.sort((one, other) => other.calls.length - one.calls.length);
+      if (race !== undefined) return [race, ...near.slice(0, 1)].flatMap((each) => this.#withRivals(each));
+      return [...near.slice(0, 2).flatMap((each) => this.#withRivals(each)), ...this.#novel.slice(-2)];
+    });
+  }
+
+  /** Returns what the process was doing, how it went on, who repeated that work, and what others did meanwhile. */
+  #interruptedBy({ order, process, startMs }: Step): readonly Activity[] {
+    const own = this.#all.filter((each) => process === "" || each.process === process);
+    const before = own.findLast(({ first }) => first.order < order);
+    const after = own.find(({ last }) => last.order > order);
+    // A late request takes effect after later ones.
+    const late = own.findLast(({ calls }) =>
+      calls.some((step) => step.startMs <= startMs && step.order > order),
+    );
+    const hit = [late, before, after].filter((each) => each !== undefined);
+    const twins = hit.flatMap((each) => this.#twinOf(each));
+    const failed = after?.calls.find(({ outcome }) => outcome !== "ok");
+    const isRetry = (step: Step): boolean =>
+      step.call === failed?.call && step.outcome === "ok" && step.order > order;
+    const retry = twins.length > 0 ? [] : own.filter(({ calls }) => calls.some(isRetry)).slice(0, 1);
+    const untilOrder = (late ?? after)?.last.order ?? Infinity;
+    const meanwhile = this.#work.filter(({ last }) => last.order > order && last.order < untilOrder);
+    return [
+      ...hit,
+      ...twins,
+      ...retry,
+      ...(twins.some((each) => meanwhile.includes(each)) ? [] : meanwhile.slice(0, 1)),
+    ];
+  }
+
+  /** Returns the first duplicate, the first handover and the first new paths after a fault. */
+  #changedBy({ order }: Step, known: readonly Activity[]): readonly Activity[] {
+    const isLater = ({ last }: Activity): boolean => last.order > order;
+    const pairs = [this.#duplicates, this.#handovers].flatMap(
+      (groups) => groups.find((group) => group.some(isLater))?.slice(-2) ?? [],
+    );
+    const shown = new Set(
+      [...known, ...pairs].flatMap(({ calls }) => calls.map(({ text }) => shapeOf(text))),
+    );
+    const novel = this.#novel.filter(
+      (each) => isLater(each) && each.calls.some(({ text }) => !shown.has(shapeOf(text))),
+    );
+    return [...pairs, ...novel.slice(0, 2)];
+  }
+
+  /** A process loses what it has only in memory, which came from its last work. */
+  *#beforeExits(): Generator<readonly Step[]> {
+    for (const exit of this.#told
+      .filter(({ kind, text }) => kind === "note" && /^(exits|dies) /.test(text))
+      .slice(0, 3)) {
+      const last = this.#all.findLast(
+        ({ first, process }) => process === exit.process && first.order < exit.order,
+      );
+      yield [...(last?.calls ?? []), exit];
+    }
+  }
+}
