@@ -40,8 +40,6 @@ export class ServiceRun {
   readonly visits: Map<string, Visits> = new Map();
   /** When the replicas last reached a new call site, in ms since their start. */
   lastNewMs = 0;
-  /** When the effects of the faults have ended, in ms since the start of the replicas. */
-  faultsEndMs = 0;
   /** The longest TTL of the session and the leases. */
   ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
@@ -56,6 +54,8 @@ export class ServiceRun {
   #world!: VirtualWorld;
   #created: { readonly state: unknown } | undefined;
   #startMs = 0;
+  #loadStartMs = 0;
+  #recoveredAtMs = 0;
   #deploys = 0;
   #isCalm = false;
 
@@ -127,7 +127,7 @@ export class ServiceRun {
     this.#startReplicas(state);
     if (load) await untilListening(world, this.replicas);
     const stopLoad = load && startLoad(world, this.#options, { state, cluster });
-    this.#calmAtMs = Math.max(this.#calmAtMs, world.nowMs + this.scenario.durationMs);
+    this.#loadStartMs = world.nowMs;
     do await world.sleep(Math.max(100, this.#calmAtMs - world.nowMs));
     while (world.nowMs < this.#calmAtMs || this.#deploys > 0);
     const known = new Set(this.visits.keys());
@@ -281,11 +281,16 @@ export class ServiceRun {
   }
 
   #extendBy(ms: number): void {
-    this.faultsEndMs = Math.max(this.faultsEndMs, this.#world.nowMs - this.#startMs + ms + aftermathMs);
+    this.#recoveredAtMs = Math.max(this.#recoveredAtMs, this.#world.nowMs + ms + aftermathMs);
+  }
+
+  /** When the effects of the faults have ended, in ms since the start of the load. */
+  get faultsEndMs(): number {
+    return Math.max(0, this.#recoveredAtMs - this.#loadStartMs);
   }
 
   get #calmAtMs(): number {
-    return this.#startMs + Math.max(this.scenario.durationMs, this.faultsEndMs);
+    return this.#loadStartMs + Math.max(this.scenario.durationMs, this.faultsEndMs);
   }
 
   #actionOf(
