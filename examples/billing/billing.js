@@ -1,25 +1,27 @@
 /** The leader charges each customer once. Without a fence, a leader that was paused can charge one again. */
 import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
+import { connect } from "quorate";
 import { sqlFence } from "quorate/fencing/sql";
 
-export const fence = sqlFence("postgresql");
-export const customers = 5;
+const fence = sqlFence("postgresql");
+const cluster = await connect();
+// If the connection is lost, the process exits and is restarted.
+const db = new pg.Client(process.env.DATABASE_URL);
+await db.connect();
 
-export function runBilling(cluster, db, { isFenced }) {
-  return cluster.election("billing").lead(async (lease) => {
-    const operation = { resource: "billing", term: lease.term };
-    while (!lease.signal.aborted) {
-      await (isFenced
-        ? fence.transaction(db, operation, () => chargeNext(db, lease))
-        : chargeNext(db, lease));
-      await sleep(2_000);
-    }
-  });
-}
+await cluster.election("billing").lead(async (lease) => {
+  const operation = { resource: "billing", term: lease.term };
+  while (!lease.signal.aborted) {
+    await (process.env.FENCED === "true"
+      ? fence.transaction(db, operation, () => chargeNext(lease))
+      : chargeNext(lease));
+    await sleep(2_000);
+  }
+});
 
-async function chargeNext(db, lease) {
-  const { rows } = await db.query("SELECT max(customer) FROM charges");
-  const customer = (rows[0].max ?? 0) + 1;
+async function chargeNext(lease) {
+  const { rows } = await db.query("SELECT id FROM customers EXCEPT SELECT customer FROM charges ORDER BY id LIMIT 1");
   lease.check();
-  if (customer <= customers) await db.query("INSERT INTO charges VALUES ($1)", [customer]);
+  if (rows.length > 0) await db.query("INSERT INTO charges VALUES ($1)", [rows[0].id]);
 }

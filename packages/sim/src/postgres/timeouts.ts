@@ -16,7 +16,7 @@ export const timeoutErrors: Readonly<Record<Timeout, Buffer>> = {
 };
 
 const names = Object.keys(timeoutErrors);
-const afterCommand = String.raw`(?<=(?:^|;|\*/|--.*\n)\s*(?:set(?:\s+local|\s+session)?|reset|show)\s+)`;
+const afterCommand = String.raw`(?<=(?:^|;)(?:\s|--.*\n|/\*[^*]*\*/)*(?:set(?:\s+local|\s+session)?|reset|show)\s+)`;
 const afterCall = String.raw`(?<=(?:set_config|current_setting)\s*\(\s*)`;
 
 export const substituteTimeouts: Rewrite = rewriting(

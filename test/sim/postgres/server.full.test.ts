@@ -1,0 +1,139 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { postgres } from "@quorate/sim";
+import { checkService } from "@quorate/sim/property";
+import type { Client } from "pg";
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import type { OpenConnection } from "../../client/fencing/sqlWorld.ts";
+import { startPostgresql } from "../../harness/real/databaseServers.ts";
+import { postgresqlIsMissing } from "../../harness/real/requirements.ts";
+import { codeOf, column, connect, inDatabase, itQueries, itSeparatesSessions, itSeparatesTransactions } from "./engineCases.ts";
+
+describe("postgres(url)", () => {
+  let url: string;
+  let admin: OpenConnection;
+  const create = () => postgres(url);
+
+  beforeEach(({ skip }) => skip(postgresqlIsMissing !== undefined, postgresqlIsMissing));
+  beforeAll(async () => {
+    if (postgresqlIsMissing !== undefined) return;
+    const server = await startPostgresql();
+    admin = await server.connect();
+    await admin.query("CREATE USER tester CREATEDB PASSWORD 'secret'; CREATE TABLE t AS SELECT 7 AS n");
+    url = server.url.replace("postgres@", "tester:secret@");
+    return () => admin.close().then(() => server[Symbol.asyncDispose]());
+  });
+
+  afterEach(async () => {
+    if (postgresqlIsMissing !== undefined) return;
+    expect(await admin.rows("SELECT datname FROM pg_database WHERE NOT datistemplate")).toEqual([{ datname: "postgres" }]);
+    expect(await admin.rows("TABLE t")).toEqual([{ n: 7 }]);
+  });
+
+  itQueries(create);
+  itSeparatesTransactions(create);
+  itSeparatesSessions(create);
+
+  it("reports a wrong password without showing it", () =>
+    expect(inDatabase(postgres(url.replace("secret", "hunter2")), async () => {})).rejects.toThrow(
+      /^(?!.*hunter2)Cannot connect.*password authentication failed/s,
+    ));
+
+  it.each(["ALTER USER tester PASSWORD 'other'", "SELECT 'now'::timestamptz"])("refuses %s", (text) =>
+    expect(inDatabase(create(), ({ a }) => a.query(text))).rejects.toThrow("Cannot simulate"));
+
+  it("fails the statement that completes a deadlock", () =>
+    inDatabase(create(), async ({ a, b }) => {
+      await a.query("BEGIN; DELETE FROM t WHERE id = 1");
+      await b.query("BEGIN; DELETE FROM t WHERE id = 2");
+      const queries = [a.query("DELETE FROM t"), sleep(100).then(() => b.query("DELETE FROM t"))];
+      expect(await Promise.all(queries.map(codeOf))).toEqual(["ok", "40P01"]);
+    }));
+
+  it("holds an advisory lock until its connection ends", () =>
+    inDatabase(create(), async ({ a, b }) => {
+      await a.query("SELECT pg_advisory_lock(1)");
+      expect(await column(b, "SELECT pg_try_advisory_lock(1)")).toEqual([false]);
+      await b.query("SET lock_timeout = '30s'");
+      expect(await codeOf(b.query("SELECT pg_advisory_lock(1)"))).toBe("55P03");
+      await Promise.all([b.query("SELECT pg_advisory_lock(1)"), sleep(29_000).then(() => a.end())]);
+    }));
+
+  it("skips locked rows, and detects write skew", () =>
+    inDatabase(create(), async ({ a, b }) => {
+      const claim = "UPDATE t SET n = 1 WHERE id = (SELECT id FROM t LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id";
+      for (const client of [a, b]) await client.query("BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t");
+      expect([await column(a, claim), await column(b, claim)]).toEqual([[1], [2]]);
+      expect([await codeOf(a.query("COMMIT")), await codeOf(b.query("COMMIT"))]).toEqual(["ok", "40001"]);
+    }));
+
+  it("lets a waiting statement keep its snapshot, so that two workers claim one job", () =>
+    inDatabase(create(), async ({ a, b }) => {
+      const claim = "UPDATE t SET n = 1 WHERE id = (SELECT min(id) FROM t WHERE n = 0) RETURNING id";
+      await a.query(`BEGIN; ${claim}`);
+      const [claimed] = await Promise.all([column(b, claim), sleep(100).then(() => a.query("COMMIT"))]);
+      expect(claimed).toEqual([1]);
+    }));
+
+  it.each([1, 2, 3])("repeats a run in which eight connections compete for locks (seed %i)", async (seed) => {
+    const texts = [
+      "UPDATE t SET n = n + 1 WHERE id = $1 RETURNING n",
+      "INSERT INTO t VALUES ($1 + 2, 1) ON CONFLICT (id) DO UPDATE SET n = t.n + 1 RETURNING n",
+      "SELECT 0 FROM t WHERE id = $1 FOR SHARE",
+      "SELECT pg_advisory_xact_lock($1)",
+    ];
+    const below = (limit: number) => Math.floor(limit * Math.random());
+    const compete = () =>
+      inDatabase(create(), async ({ db, world }) => {
+        const log: string[] = [];
+        let sum = 0;
+        const transact = async (client: Client, picks: readonly number[]) => {
+          if (picks.length > 1) await client.query("BEGIN");
+          for (const pick of picks) {
+            const { rows } = await client.query({ name: `s${pick}`, text: String(texts[pick]), values: [1 + below(2)] });
+            log.push(`${world.nowMs} ${rows[0].n}`);
+          }
+          if (picks.length > 1 && below(4) === 0) return;
+          await client.query("COMMIT");
+          sum += picks.filter((pick) => pick < 2).length;
+        };
+        const work = async () => {
+          const client = await connect();
+          for (let round = 0; round < 15; round += 1) {
+            log.push(await codeOf(transact(client, Array.from({ length: 1 + below(3) }, () => below(4)))));
+            await client.query("ROLLBACK");
+          }
+        };
+        await Promise.all(Array.from({ length: 8 }, work));
+        expect(await column(db, "SELECT sum(n)::int FROM t")).toEqual([sum]);
+        return log;
+      }, seed);
+    const first = await compete();
+    expect(new Set(first.filter((line) => !line.includes(" ")))).toEqual(new Set(["ok", "40P01"]));
+    for (const _again of [1, 2]) expect(await compete()).toEqual(first);
+  });
+
+  it("finds a lost update, and passes with a row lock", async () => {
+    const db = create();
+    const check = (lock: string) =>
+      checkService({
+        runs: 20,
+        timeline: false,
+        hosts: { db },
+        setup: () => db.query("CREATE TABLE wallet AS SELECT 0 AS balance; CREATE TABLE entries ()"),
+        async replica() {
+          for (const client = await connect(); ; await sleep(5_000 * Math.random())) {
+            await client.query("BEGIN");
+            const [balance] = await column(client, `SELECT balance FROM wallet ${lock}`);
+            await client.query("UPDATE wallet SET balance = $1", [Number(balance) + 1]);
+            await client.query("INSERT INTO entries DEFAULT VALUES; COMMIT");
+          }
+        },
+        eventually: {
+          "each entry counts": async () =>
+            (await db.query("SELECT FROM wallet WHERE balance = (SELECT count(*) FROM entries)")).rowCount === 1,
+        },
+      });
+    await expect(check("")).rejects.toThrow(/"each entry counts" fails.*SET balance = \d+ updates 1 row/s);
+    await check("FOR UPDATE");
+  });
+});
