@@ -5,7 +5,7 @@ import { connect } from "quorate";
 import { sqlFence } from "quorate/fencing/sql";
 
 const fence = sqlFence("postgresql");
-const cluster = await connect();
+const cluster = await connect({ env: process.env });
 // If the connection is lost, the process exits and is restarted.
 const db = new pg.Client(process.env.DATABASE_URL);
 await db.connect();

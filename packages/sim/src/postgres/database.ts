@@ -15,7 +15,7 @@ const cancelled = errorMessage("57014", "canceling statement due to user request
 const idle = new Map<Engine, string | undefined>();
 
 async function acquire(url: string | undefined): Promise<Engine> {
-  const [engine] = [...idle].find(([, each]) => each === url) ?? [];
+  const [engine] = [...idle].findLast(([, each]) => each === url) ?? [];
   if (engine === undefined) return url === undefined ? PgliteEngine.start() : ServerEngine.start(url);
   idle.delete(engine);
   return engine;

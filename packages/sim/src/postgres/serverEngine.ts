@@ -98,7 +98,6 @@ export class ServerEngine implements Engine {
     session.isListening ||= work.statements.some(({ code }) => /\blisten\b/.test(code));
     session.hasCreatedTable ||= work.statements.some(({ code }) => /\bcreate (unlogged )?table\b/.test(code));
     this.#attempts.push({ session, arrivalMs, work, reply: undefined, undo: undefined, wait: undefined });
-    await this.#start(this.#attempts.at(-1) as Attempt);
     await this.#proceed();
   }
 
@@ -143,15 +142,20 @@ export class ServerEngine implements Engine {
     return session;
   }
 
-  /** Sends withdrawn work whose blockers have moved, resolves deadlocks, and delivers notifications. */
+  /** Prevents races, sends the work that is due, and resolves deadlocks. */
   async #proceed(): Promise<void> {
     for (;;) {
+      const racing = this.#attempts.findLast((each) => this.#mustWithdraw(each));
       const due = this.#attempts.find(({ wait }) => wait === undefined);
-      const victim = due ? undefined : this.#attempts.findLast((each) => this.#waitsForItself(each));
-      if (due !== undefined) await this.#start(due);
+      const victim = this.#attempts.findLast((each) => this.#waitsForItself(each));
+      if (racing !== undefined) await this.#withdraw(racing);
+      else if (due !== undefined) await this.#start(due);
       else if (victim !== undefined) await this.#fail(victim, deadlock);
-      else break;
+      else return this.#afterTransactions();
     }
+  }
+
+  async #afterTransactions(): Promise<void> {
     const sessions = [...this.#sessions.values()];
     for (const session of sessions) {
       const { backend, peer } = session;
@@ -181,21 +185,23 @@ export class ServerEngine implements Engine {
     );
     await settlesWithin(backend.answered(), 2);
     await this.#settle();
-    if (attempt.undo === undefined || !this.#hasRival(attempt)) return;
-    await this.#database.cancel(backend);
-    const closes = work.messages
-      .flatMap((each) => preparedBy(each) ?? [])
-      .map((name) => message("C", `S${name}`));
-    await backend.query(attempt.undo, [...closes, sync]);
-    attempt.reply = undefined;
   }
 
-  #hasRival(attempt: Attempt): boolean {
-    const isRival = (other: Attempt): boolean =>
-      other !== attempt &&
-      mayRace(other) &&
-      [pidOf(other), ...(other.wait?.pids ?? [])].some((pid) => attempt.wait?.pids.includes(pid));
-    return this.#attempts.includes(attempt) && mayRace(attempt) && this.#attempts.some(isRival);
+  /** A statement that waits for a `tuple` lock is behind another that waits for the same row. */
+  #mustWithdraw(attempt: Attempt): boolean {
+    const { undo, wait } = attempt;
+    const isRival = (other: Attempt) =>
+      other !== attempt && mayRace(other) && other.wait?.pids.some((pid) => wait?.pids.includes(pid));
+    return undo !== undefined && mayRace(attempt) && (wait?.type === "tuple" || this.#attempts.some(isRival));
+  }
+
+  async #withdraw(attempt: Attempt): Promise<void> {
+    const { backend } = attempt.session;
+    const names = attempt.work.messages.flatMap((each) => preparedBy(each) ?? []);
+    await this.#database.cancel(backend);
+    await backend.query(String(attempt.undo), [...names.map((name) => message("C", `S${name}`)), sync]);
+    attempt.reply = undefined;
+    await this.#settle();
   }
 
   async #fail(attempt: Attempt, error: Buffer): Promise<void> {
