@@ -5,7 +5,7 @@ import { connect } from "quorate";
 import { sqlFence } from "quorate/fencing/sql";
 
 const fence = sqlFence("postgresql");
-const cluster = await connect({ env: process.env });
+const cluster = connect({ env: process.env });
 // If the connection is lost, the process exits and is restarted.
 const db = new pg.Client(process.env.DATABASE_URL);
 await db.connect();
@@ -21,7 +21,9 @@ await cluster.election("billing").lead(async (lease) => {
 });
 
 async function chargeNext(lease) {
-  const { rows } = await db.query("SELECT id FROM customers EXCEPT SELECT customer FROM charges ORDER BY id LIMIT 1");
+  const { rows } = await db.query(
+    "SELECT id FROM customers EXCEPT SELECT customer FROM charges ORDER BY id LIMIT 1",
+  );
   lease.check();
   if (rows.length > 0) await db.query("INSERT INTO charges VALUES ($1)", [rows[0].id]);
 }

@@ -18,7 +18,10 @@ export async function column(client: Client | Postgres, text: string): Promise<u
 }
 
 export function codeOf(query: Promise<unknown>): Promise<string> {
-  return query.then(() => "ok", ({ code }) => code);
+  return query.then(
+    () => "ok",
+    ({ code }) => code,
+  );
 }
 
 interface Scene {
@@ -56,14 +59,18 @@ export function itQueries(create: () => Postgres): void {
       await a.query(`CREATE EXTENSION pgcrypto; CREATE EXTENSION "uuid-ossp"; CREATE SCHEMA s;
         CREATE TABLE s.u (a uuid DEFAULT gen_random_uuid(), b uuid DEFAULT public.uuid_generate_v4())`);
       await a.query("BEGIN");
-      const { rows } = await a.query("INSERT INTO s.u DEFAULT VALUES RETURNING *, random(), gen_random_bytes(20)");
+      const { rows } = await a.query(
+        "INSERT INTO s.u DEFAULT VALUES RETURNING *, random(), gen_random_bytes(20)",
+      );
       return Object.values(rows[0]);
     };
     const first = await inDatabase(db, script);
     expect(await inDatabase(db, script)).toEqual(first);
     for (const value of await inDatabase(db, script, 2)) expect(first).not.toContainEqual(value);
   });
+}
 
+export function itSubstitutesFunctions(create: () => Postgres): void {
   it("reads the virtual clock, which stands still for now() in a transaction", () =>
     inDatabase(create(), async ({ a }) => {
       await a.query(`ALTER TABLE t ADD at timestamptz DEFAULT CURRENT_TIMESTAMP(3);
@@ -72,10 +79,25 @@ export function itQueries(create: () => Postgres): void {
       await a.query("BEGIN");
       const startMs = Date.now();
       await a.query("SELECT pg_sleep($1)", [60]);
-      const { rows } = await a.query("INSERT INTO t DEFAULT VALUES RETURNING at, f(), current_timestamp, clock_timestamp()");
-      const seconds = Object.entries(rows[0]).map(([name, at]) => `${name} ${Math.round((Number(at) - startMs) / 1_000)}`);
+      const { rows } = await a.query(
+        "INSERT INTO t DEFAULT VALUES RETURNING at, f(), current_timestamp, clock_timestamp()",
+      );
+      const seconds = Object.entries(rows[0]).map(
+        ([name, at]) => `${name} ${Math.round((Number(at) - startMs) / 1_000)}`,
+      );
       expect(seconds).toEqual(["at 0", "f 0", "current_timestamp 0", "clock_timestamp 60"]);
-      expect(await column(a, "SELECT 'now() ' || current_date AS current_time")).toEqual(["now() 2030-01-01"]);
+      expect(await column(a, "SELECT 'now() ' || current_date AS current_time")).toEqual([
+        "now() 2030-01-01",
+      ]);
+    }));
+
+  it("shows the defaults of columns as they were written", () =>
+    inDatabase(create(), async ({ db }) => {
+      const defaults = ["now()", "CURRENT_TIMESTAMP", "gen_random_uuid()"];
+      await db.query(`CREATE TABLE u (${defaults.map((each, at) => `c${at} text DEFAULT ${each}`)})`);
+      const text =
+        "SELECT column_default FROM information_schema.columns WHERE table_name = 'u' ORDER BY column_name";
+      expect(await column(db, text)).toEqual(defaults);
     }));
 
   it.each([
@@ -84,14 +106,16 @@ export function itQueries(create: () => Postgres): void {
     ["SELECT pg_terminate_backend(1)", "Signals arrive in real time"],
     ["BEGIN", "left a transaction open"],
   ])("fails the run at %s, even if the error is caught", (text, problem) =>
-    expect(inDatabase(create(), ({ db }) => codeOf(db.query(text)))).rejects.toThrow(problem));
+    expect(inDatabase(create(), ({ db }) => codeOf(db.query(text)))).rejects.toThrow(problem),
+  );
 }
 
 export function itSeparatesTransactions(create: () => Postgres): void {
   it("keeps two transactions of one process and the test's queries apart", () =>
     inDatabase(create(), async ({ a, b, db }) => {
       const transact = async (client: Client, id: number, end: string) => {
-        for (const text of ["BEGIN", `INSERT INTO t VALUES (${id})`, end]) await client.query(text).then(() => sleep(100));
+        for (const text of ["BEGIN", `INSERT INTO t VALUES (${id})`, end])
+          await client.query(text).then(() => sleep(100));
       };
       const seen = sleep(170).then(() => column(db, "SELECT id FROM t"));
       await Promise.all([transact(a, 3, "ROLLBACK"), sleep(30).then(() => transact(b, 4, "COMMIT"))]);
@@ -99,7 +123,10 @@ export function itSeparatesTransactions(create: () => Postgres): void {
       expect(await column(db, "SELECT id FROM t")).toEqual([1, 2, 4]);
     }));
 
-  it.each([["pause", 11], ["crash", 10]])("waits for the transaction of a process after its %s", (fault, n) =>
+  it.each([
+    ["pause", 11],
+    ["crash", 10],
+  ])("waits for the transaction of a process after its %s", (fault, n) =>
     inDatabase(create(), async ({ db, world }) => {
       world.process("p", async () => {
         const client = await connect();
@@ -112,7 +139,8 @@ export function itSeparatesTransactions(create: () => Postgres): void {
       if (fault === "pause") world.pause("p", 60_000);
       else world.crash("p");
       expect(await updated).toEqual([n, n]);
-    }));
+    }),
+  );
 
   it("applies timeouts in virtual time", () =>
     inDatabase(create(), async ({ a, db }) => {
@@ -136,11 +164,16 @@ export function itSeparatesSessions(create: () => Postgres): void {
       const c = await connect({ options: "-c search_path=c", ssl: true });
       await a.query("SET search_path = a; SET TIME ZONE 'Asia/Tokyo'");
       await b.query("SELECT set_config($1, $2, false)", ["app.tenant", "b"]);
-      const settings = "current_setting('search_path'), current_setting('timezone'), current_setting('app.tenant', true)";
+      const settings =
+        "current_setting('search_path'), current_setting('timezone'), current_setting('app.tenant', true)";
       const read = async (client: Client, at: number) =>
         (await client.query({ name: "read", text: `SELECT concat(${at}, ${settings})` })).rows[0].concat;
       for (const _round of [1, 2])
-        expect(await Promise.all([a, b, c].map(read))).toEqual(["0aAsia/Tokyo", expect.stringMatching(/^1.*publicUTCb$/), "2cUTC"]);
+        expect(await Promise.all([a, b, c].map(read))).toEqual([
+          "0aAsia/Tokyo",
+          expect.stringMatching(/^1.*publicUTCb$/),
+          "2cUTC",
+        ]);
     }));
 
   it("delivers committed notifications to the connections that listen", () =>

@@ -4,9 +4,18 @@ import { promisify } from "node:util";
 import { postgres } from "@quorate/sim";
 import { checkService } from "@quorate/sim/property";
 import { expect, it, vi } from "vitest";
-import { codeOf, connect, inDatabase, itQueries, itSeparatesSessions, itSeparatesTransactions } from "./engineCases.ts";
+import {
+  codeOf,
+  connect,
+  inDatabase,
+  itQueries,
+  itSeparatesSessions,
+  itSeparatesTransactions,
+  itSubstitutesFunctions,
+} from "./engineCases.ts";
 
 itQueries(postgres);
+itSubstitutesFunctions(postgres);
 itSeparatesTransactions(postgres);
 itSeparatesSessions(postgres);
 
@@ -18,14 +27,18 @@ it.each([
   "SELECT lastval()",
   "COPY t FROM STDIN",
 ])("refuses %s, which needs a server", (text) =>
-  expect(inDatabase(postgres(), ({ a }) => codeOf(a.query(text)))).rejects.toThrow("Use postgres(url)"));
+  expect(inDatabase(postgres(), ({ a }) => codeOf(a.query(text)))).rejects.toThrow("Use postgres(url)"),
+);
 
 it("refuses a transaction that waits for another connection", () =>
-  expect(inDatabase(postgres(), ({ a, b }) => a.query("BEGIN").then(() => b.query("SELECT 1")))).rejects.toThrow(
-    /one transaction at a time.*after "BEGIN".*postgres\(url\)/,
-  ));
+  expect(
+    inDatabase(postgres(), ({ a, b }) => a.query("BEGIN").then(() => b.query("SELECT 1"))),
+  ).rejects.toThrow(/one transaction at a time.*after "BEGIN".*postgres\(url\)/));
 
-it.each([[1, 0], [2, 1]])("a search with the transactions of %i replicas passes with %i warnings", async (replicas, warnings) => {
+it.each([
+  [1, 0],
+  [2, 1],
+])("a search with the transactions of %i replicas passes with %i warnings", async (replicas, warnings) => {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await checkService({
     replicas,
@@ -36,7 +49,11 @@ it.each([[1, 0], [2, 1]])("a search with the transactions of %i replicas passes 
     setup: (db) => db.query("CREATE TABLE t ()"),
     async replica() {
       const client = await connect();
-      for (;;) await client.query("BEGIN").then(() => sleep(1_000)).then(() => client.query("COMMIT"));
+      for (;;)
+        await client
+          .query("BEGIN")
+          .then(() => sleep(1_000))
+          .then(() => client.query("COMMIT"));
     },
     eventually: { "the database answers": async (db) => (await db.query("TABLE t")).rowCount === 0 },
   });

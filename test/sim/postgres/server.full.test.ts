@@ -6,7 +6,16 @@ import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { OpenConnection } from "../../client/fencing/sqlWorld.ts";
 import { startPostgresql } from "../../harness/real/databaseServers.ts";
 import { postgresqlIsMissing } from "../../harness/real/requirements.ts";
-import { codeOf, column, connect, inDatabase, itQueries, itSeparatesSessions, itSeparatesTransactions } from "./engineCases.ts";
+import {
+  codeOf,
+  column,
+  connect,
+  inDatabase,
+  itQueries,
+  itSeparatesSessions,
+  itSeparatesTransactions,
+  itSubstitutesFunctions,
+} from "./engineCases.ts";
 
 describe("postgres(url)", () => {
   let url: string;
@@ -25,11 +34,14 @@ describe("postgres(url)", () => {
 
   afterEach(async () => {
     if (postgresqlIsMissing !== undefined) return;
-    expect(await admin.rows("SELECT datname FROM pg_database WHERE NOT datistemplate")).toEqual([{ datname: "postgres" }]);
+    expect(await admin.rows("SELECT datname FROM pg_database WHERE NOT datistemplate")).toEqual([
+      { datname: "postgres" },
+    ]);
     expect(await admin.rows("TABLE t")).toEqual([{ n: 7 }]);
   });
 
   itQueries(create);
+  itSubstitutesFunctions(create);
   itSeparatesTransactions(create);
   itSeparatesSessions(create);
 
@@ -39,7 +51,8 @@ describe("postgres(url)", () => {
     ));
 
   it.each(["ALTER USER tester PASSWORD 'other'", "SELECT 'now'::timestamptz"])("refuses %s", (text) =>
-    expect(inDatabase(create(), ({ a }) => a.query(text))).rejects.toThrow("Cannot simulate"));
+    expect(inDatabase(create(), ({ a }) => a.query(text))).rejects.toThrow("Cannot simulate"),
+  );
 
   it("fails the statement that completes a deadlock", () =>
     inDatabase(create(), async ({ a, b }) => {
@@ -60,7 +73,8 @@ describe("postgres(url)", () => {
 
   it("skips locked rows, and detects write skew", () =>
     inDatabase(create(), async ({ a, b }) => {
-      const claim = "UPDATE t SET n = 1 WHERE id = (SELECT id FROM t LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id";
+      const claim =
+        "UPDATE t SET n = 1 WHERE id = (SELECT id FROM t LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id";
       for (const client of [a, b]) await client.query("BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t");
       expect([await column(a, claim), await column(b, claim)]).toEqual([[1], [2]]);
       expect([await codeOf(a.query("COMMIT")), await codeOf(b.query("COMMIT"))]).toEqual(["ok", "40001"]);
@@ -83,30 +97,45 @@ describe("postgres(url)", () => {
     ];
     const below = (limit: number) => Math.floor(limit * Math.random());
     const compete = () =>
-      inDatabase(create(), async ({ db, world }) => {
-        const log: string[] = [];
-        let sum = 0;
-        const transact = async (client: Client, picks: readonly number[]) => {
-          if (picks.length > 1) await client.query("BEGIN");
-          for (const pick of picks) {
-            const { rows } = await client.query({ name: `s${pick}`, text: String(texts[pick]), values: [1 + below(2)] });
-            log.push(`${world.nowMs} ${rows[0].n}`);
-          }
-          if (picks.length > 1 && below(4) === 0) return;
-          await client.query("COMMIT");
-          sum += picks.filter((pick) => pick < 2).length;
-        };
-        const work = async () => {
-          const client = await connect();
-          for (let round = 0; round < 15; round += 1) {
-            log.push(await codeOf(transact(client, Array.from({ length: 1 + below(3) }, () => below(4)))));
-            await client.query("ROLLBACK");
-          }
-        };
-        await Promise.all(Array.from({ length: 8 }, work));
-        expect(await column(db, "SELECT sum(n)::int FROM t")).toEqual([sum]);
-        return log;
-      }, seed);
+      inDatabase(
+        create(),
+        async ({ db, world }) => {
+          const log: string[] = [];
+          let sum = 0;
+          const transact = async (client: Client, picks: readonly number[]) => {
+            if (picks.length > 1) await client.query("BEGIN");
+            for (const pick of picks) {
+              const { rows } = await client.query({
+                name: `s${pick}`,
+                text: String(texts[pick]),
+                values: [1 + below(2)],
+              });
+              log.push(`${world.nowMs} ${rows[0].n}`);
+            }
+            if (picks.length > 1 && below(4) === 0) return;
+            await client.query("COMMIT");
+            sum += picks.filter((pick) => pick < 2).length;
+          };
+          const work = async () => {
+            const client = await connect();
+            for (let round = 0; round < 15; round += 1) {
+              log.push(
+                await codeOf(
+                  transact(
+                    client,
+                    Array.from({ length: 1 + below(3) }, () => below(4)),
+                  ),
+                ),
+              );
+              await client.query("ROLLBACK");
+            }
+          };
+          await Promise.all(Array.from({ length: 8 }, work));
+          expect(await column(db, "SELECT sum(n)::int FROM t")).toEqual([sum]);
+          return log;
+        },
+        seed,
+      );
     const first = await compete();
     expect(new Set(first.filter((line) => !line.includes(" ")))).toEqual(new Set(["ok", "40P01"]));
     for (const _again of [1, 2]) expect(await compete()).toEqual(first);
@@ -130,7 +159,8 @@ describe("postgres(url)", () => {
         },
         eventually: {
           "each entry counts": async () =>
-            (await db.query("SELECT FROM wallet WHERE balance = (SELECT count(*) FROM entries)")).rowCount === 1,
+            (await db.query("SELECT FROM wallet WHERE balance = (SELECT count(*) FROM entries)")).rowCount ===
+            1,
         },
       });
     await expect(check("")).rejects.toThrow(/"each entry counts" fails.*SET balance = \d+ updates 1 row/s);

@@ -9,7 +9,8 @@ it("does not take a missing URL for PGlite", () => {
   expect(() => postgres(undefined)).toThrow("The URL of postgres(url) is missing");
 });
 
-it("rejects a query outside a run", () => expect(postgres().query("SELECT 1")).rejects.toThrow("only during a run"));
+it("rejects a query outside a run", () =>
+  expect(postgres().query("SELECT 1")).rejects.toThrow("only during a run"));
 
 it.each([
   ['SELECT pg_catalog.now(), "gen_random_uuid"()', "SELECT quorate.now(), quorate.gen_random_uuid()"],

@@ -184,7 +184,7 @@ export class ServerEngine implements Engine {
       ),
     );
     await settlesWithin(backend.answered(), 2);
-    await this.#settle();
+    await this.#settle(attempt);
   }
 
   /** A statement that waits for a `tuple` lock is behind another that waits for the same row. */
@@ -211,14 +211,15 @@ export class ServerEngine implements Engine {
       return this.#start(attempt);
     }
     await this.#database.cancel(attempt.session.backend);
-    return this.#settle();
+    return this.#settle(attempt);
   }
 
-  /** Finishes all work in the server that does not wait for a lock, in an order that does not depend on real time. */
-  async #settle(): Promise<void> {
+  /** Finishes all work in the server that does not wait for a lock: `cause` first, and the rest in their order. */
+  async #settle(cause?: Attempt): Promise<void> {
     await this.#untilQuiet();
     for (;;) {
-      const attempt = this.#attempts.find(({ reply }) => reply?.isComplete);
+      const answered = this.#attempts.filter(({ reply }) => reply?.isComplete);
+      const attempt = answered.find((each) => each === cause) ?? answered[0];
       if (attempt?.reply === undefined) return;
       const { session, reply, undo, error } = attempt;
       this.#attempts = this.#attempts.filter((each) => each !== attempt);

@@ -5,7 +5,7 @@ import { brief } from "../runtime/story.ts";
 import type { Endpoint } from "../sockets/endpoint.ts";
 import { type Engine, failing, type Peer, type Work } from "./engine.ts";
 import type { Statement } from "./sql.ts";
-import { substituteChance } from "./substitutes.ts";
+import { hideSubstitutes, substituteChance } from "./substitutes.ts";
 import { substituteTimeouts, type Timeout, Timeouts, timeoutErrors, withoutTimeouts } from "./timeouts.ts";
 import {
   type Incoming,
@@ -132,7 +132,9 @@ export class Session implements Peer {
     if (this.status === "idle") this.#timeouts.endTransaction(this.hasCommitted);
     this.#limit(this.status === "idle" ? "idle_session_timeout" : "idle_in_transaction_session_timeout");
     if (shown.length > 0)
-      this.#setup.client.write(Buffer.concat(shown.map((each) => (typeOf(each) === "E" && error) || each)));
+      this.#setup.client.write(
+        Buffer.concat(shown.map((each) => (typeOf(each) === "E" && error) || hideSubstitutes(each))),
+      );
   }
 
   notify(notification: Buffer): void {

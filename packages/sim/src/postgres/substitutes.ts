@@ -3,6 +3,7 @@
  * `CURRENT_TIMESTAMP` is a keyword, and because a service may change its `search_path`.
  */
 import { type Rewrite, rewriting } from "./sql.ts";
+import { Fields, message, typeOf } from "./wire.ts";
 
 /** The parameters, the result type and the body of each function. */
 type Functions = Readonly<Record<string, readonly [string, string, string]>>;
@@ -55,14 +56,29 @@ export function setClock(transactionMs: number, statementMs: number): string {
 
 const namesOf = (functions: Functions): string => Object.keys(functions).join("|");
 const callOf = (functions: Functions): string =>
-  String.raw`(?<![\w."$]|\bfunction\s+(?:if exists )?)(?:"?(?:pg_catalog|public|extensions)"?\.)?"?(?<name>${namesOf(functions)})"?(?=\s*\()`;
+  String.raw`(?=\S)(?<![\w."$]|\bfunction\s+(?:if exists )?)(?:"?(?:pg_catalog|public|extensions)"?\.)?"?(?<name>${namesOf(functions)})"?(?=\s*\()`;
 
 export const substituteChance: Rewrite = rewriting(callOf(volatile), ({ name }) => `quorate.${name}`);
 
 export const substituteClocks: Rewrite = rewriting(
-  String.raw`${callOf(clocks)}|(?<![\w."$]|\bas\s+)(?<keyword>${namesOf(keywords)})\b(?<open>\s*\()?`,
+  String.raw`${callOf(clocks)}|\b(?<![\w."$]|\bas\s+)(?<keyword>${namesOf(keywords)})\b(?<open>\s*\()?`,
   ({ name, keyword, open = "()" }) => `quorate.${name ?? keyword + open}`,
 );
+
+const substituted = new RegExp(
+  String.raw`\bquorate\.(?:(${namesOf({ ...volatile, ...clocks })})(?=\()|"(${namesOf(keywords)})"(?:\(\))?)`,
+  "g",
+);
+
+/** Restores the original names in a row, because an ORM changes a column if its default seems to be wrong. */
+export function hideSubstitutes(bytes: Buffer): Buffer {
+  if (typeOf(bytes) !== "D" || !bytes.includes("quorate.")) return bytes;
+  const fields = new Fields(bytes).values("latin1").flatMap((value) => {
+    const original = value?.replace(substituted, (_, name, keyword) => name ?? keyword.toUpperCase());
+    return original === undefined ? [-1] : [original.length, Buffer.from(original, "latin1")];
+  });
+  return message("D", bytes.subarray(5, 7), ...fields);
+}
 
 function definitions(functions: Functions, volatility: string): string[] {
   return Object.entries(functions).map(

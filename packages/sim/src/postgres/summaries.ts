@@ -15,6 +15,7 @@ import {
 } from "./wire.ts";
 
 const maxLength = 90;
+const maxReadLength = 10_000;
 /** Libraries number their savepoints with a counter that outlasts a run. */
 const savepointName = /(?<=^(?:savepoint|(?:release|rollback to)(?: savepoint)?)) \S+$/i;
 
@@ -32,6 +33,7 @@ function textOf(statements: readonly Statement[]): string {
   let text = statements
     .map((each) => each.text.replace(savepointName, ""))
     .join("; ")
+    .slice(0, maxReadLength)
     .replace(/('[^']*')|"(\w+)"/g, "$1$2")
     .replace(/([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g, "$1…")
     .replace(/\p{Cc}+/gu, " ");
@@ -42,6 +44,7 @@ function textOf(statements: readonly Statement[]): string {
 
 function shapeOf({ code }: Statement): string {
   return code
+    .slice(0, maxReadLength)
     .replace(savepointName, "")
     .replace(/\b(true|false|null)\b/g, "?")
     .replace(/\?( ?, ?\?)+/g, "?")

@@ -43,10 +43,10 @@ export class Fields {
   }
 
   /** Reads the values of a row, or the parameters of a statement. */
-  values(): (string | null)[] {
+  values(encoding: BufferEncoding = "utf8"): (string | null)[] {
     return this.list(() => {
       const length = this.take(4).readInt32BE();
-      return length < 0 ? null : this.take(length).toString();
+      return length < 0 ? null : this.take(length).toString(encoding);
     });
   }
 }
