@@ -7,7 +7,6 @@ import { errorText, invalidArgument, isError, isRecord, isThenable, showValue } 
 import type { SimulatedHost } from "../cluster/host.ts";
 import { addressOf } from "../network/network.ts";
 import { contexts, currentContext, inRealTime } from "../runtime/context.ts";
-import { redefine } from "../runtime/globals.ts";
 import type { Run } from "../runtime/run.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { withStory } from "../virtual/failure.ts";
@@ -95,11 +94,7 @@ export class Entry {
   /** Returns the program of the replicas in one run, which must be in progress. */
   program(current: EntryRun): Program {
     const { run, state, world } = current;
-    for (const type of new Set([Error, realGlobal.Error]))
-      redefine(type, "prepareStackTrace", {
-        value: this.#sources.stackFormat(type.prepareStackTrace),
-        writable: true,
-      });
+    this.#sources.mapStacks([Error, realGlobal.Error]);
     const failedStarts = new Set<string>();
     let pid = firstPid;
     return ({ name, remote }) => {

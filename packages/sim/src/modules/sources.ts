@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import type * as Oxc from "oxc-resolver";
 import { originOf } from "../runtime/callSites.ts";
 import { inRealTime } from "../runtime/context.ts";
+import { afterRuns, redefine } from "../runtime/globals.ts";
 import { realProcess } from "../runtime/replacements.ts";
 import { type Compiled, compile, isTypeScript, nativeRequire } from "./compiler.ts";
 
@@ -30,6 +31,7 @@ export class Sources {
   readonly #declaredModules = new Set<string>();
   readonly #compiled = new Map<string, Compiled>();
   readonly #maps = new Map<string, readonly SourceMap[]>();
+  #isMapping = false;
 
   /** Returns a real path, or the name of a built-in module with `node:`. Throws with the code that Node.js uses. */
   resolve(specifier: string, from: string, condition: Condition): string {
@@ -64,8 +66,22 @@ export class Sources {
     );
   }
 
+  /** Maps the stack traces of these classes until no run is in progress. */
+  mapStacks(types: readonly ErrorConstructor[]): void {
+    if (this.#isMapping) return;
+    this.#isMapping = true;
+    afterRuns(() => {
+      this.#isMapping = false;
+    });
+    for (const type of new Set(types))
+      redefine(type, "prepareStackTrace", {
+        value: this.#stackFormat(type.prepareStackTrace),
+        writable: true,
+      });
+  }
+
   /** Returns a `prepareStackTrace` that maps the frames of these files, and leaves the others to `outer`. */
-  stackFormat(outer: typeof Error.prepareStackTrace | undefined): typeof Error.prepareStackTrace {
+  #stackFormat(outer: typeof Error.prepareStackTrace | undefined): typeof Error.prepareStackTrace {
     return (error, frames) => {
       const own = frames.map((frame) => this.#describe(frame));
       const others = frames.filter((_, at) => own[at] === undefined);
