@@ -1,18 +1,17 @@
 /**
- * Measures how `checkService`, with default options, finds the bug of each application in test/sim/service/apps.
+ * Measures how `checkService`, with default options, finds the bug of each service in test/sim/service/entries.
  *
  *   pnpm bench service [seeds] [app]...
  *
- * The default is 10 search seeds. An application is named by the start of its file name. Each search runs in its own
- * process, as a single test would, and its CPU time includes compilation, shrinking and writing the timeline.
+ * The default is 10 search seeds. A service is named by the start of its file name. Each search runs in its own
+ * process, as a single test would, and its CPU time includes loading, shrinking and writing the timeline. The service
+ * that needs a PostgreSQL server runs only if POSTGRES_URL is set, and the server's time is not counted.
  */
-import { fork } from "node:child_process";
-import { once } from "node:events";
-import { readdirSync } from "node:fs";
-import { checkService } from "@quorate/sim/property";
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
 import { median } from "./compare/results.ts";
 
-const apps = new URL("../../test/sim/service/apps/", import.meta.url);
+const entries = new URL("../../test/sim/service/entries/", import.meta.url);
 const targetCpuS = 10;
 
 interface Search {
@@ -21,40 +20,14 @@ interface Search {
   readonly bug: { readonly faults: number; readonly runs: number } | undefined;
 }
 
-async function search(file: string, seed: number): Promise<Search> {
-  const app = await import(new URL(file, apps).href);
-  const start = process.cpuUsage();
-  const bug = await checkService<{ isOpen: boolean }>({
-    seed,
-    state: app.createState,
-    replica: ({ cluster, state, name }) => app.buggy(cluster, state, name),
-    endLoad(state) {
-      state.isOpen = false;
-    },
-    [app.always ? "always" : "eventually"]: { [app.invariant]: app.always ?? app.eventually },
-  }).then(
-    () => undefined,
-    (error) => {
-      if (!error.message.startsWith(`"${app.invariant}" fails`)) throw error;
-      return {
-        faults: error.replay.split("/").length - 2,
-        runs: Number(/, run (\d+)\)/.exec(error.message)?.[1]),
-      };
-    },
-  );
-  const { user, system } = process.cpuUsage(start);
-  return { cpuS: (user + system) / 1e6, bug };
-}
-
-async function measure(file: string, seeds: number): Promise<readonly Search[]> {
-  const searches: Search[] = [];
-  for (let seed = 1; seed <= seeds; seed += 1) {
-    const child = fork(import.meta.filename, ["--search", file, String(seed)]);
-    child.on("message", (result) => searches.push(result as Search));
-    await once(child, "close");
-    if (searches.length < seed) throw new Error(`The search of ${file} with seed ${seed} has failed.`);
-  }
-  return searches;
+function search(file: string, seed: number): Search {
+  const given = ["search.js", file, "buggy", String(seed)];
+  const output = execFileSync(process.execPath, given, { cwd: entries, encoding: "utf8" });
+  const [, faults = 0, runs] = /" fails with(?: (\d+))?.*, run (\d+)\)/.exec(output) ?? [];
+  return {
+    cpuS: Number(/^CPU: (\S+)/m.exec(output)?.[1]),
+    bug: runs === undefined ? undefined : { faults: Number(faults), runs: Number(runs) },
+  };
 }
 
 function summary(searches: readonly Search[]): string {
@@ -71,20 +44,23 @@ function summary(searches: readonly Search[]): string {
   });
 }
 
-const [first = "10", ...rest] = process.argv.slice(2);
-if (first === "--search") {
-  const result = await search(String(rest[0]), Number(rest[1]));
-  process.send?.(result);
-} else {
-  const known = readdirSync(apps).filter((file) => /^\d/.test(file));
-  const files = known.filter((file) => rest.length === 0 || rest.some((name) => file.startsWith(name)));
-  if (!/^[1-9]\d*$/.test(first) || files.length === 0)
-    throw new Error(`Expected a number of seeds, followed by any of ${known.join(", ")}.`);
-  const all: Search[] = [];
-  for (const file of files) {
-    const searches = await measure(file, Number(first));
-    console.log(`${file}: ${summary(searches)}`);
-    all.push(...searches);
+const [seeds = "10", ...names] = process.argv.slice(2);
+const known = readdirSync(new URL("checks", entries));
+const files = known.filter((file) => names.length === 0 || names.some((name) => file.startsWith(name)));
+if (!/^[1-9]\d*$/.test(seeds) || files.length === 0)
+  throw new Error(`Expected a number of seeds, followed by any of ${known.join(", ")}.`);
+execFileSync("npm", ["install", "--no-package-lock", "--ignore-scripts", "--no-audit"], { cwd: entries });
+const all: Search[] = [];
+for (const file of files) {
+  if (
+    !process.env.POSTGRES_URL &&
+    readFileSync(new URL(`checks/${file}`, entries)).includes("POSTGRES_URL")
+  ) {
+    console.log(`${file}: skipped, because POSTGRES_URL is not set`);
+    continue;
   }
-  console.log(`all: ${summary(all)} (target: a median of at most ${targetCpuS} CPU seconds)`);
+  const searches = Array.from({ length: Number(seeds) }, (_, at) => search(file, at + 1));
+  console.log(`${file}: ${summary(searches)}`);
+  all.push(...searches);
 }
+console.log(`all: ${summary(all)} (target: a median of at most ${targetCpuS} CPU seconds)`);

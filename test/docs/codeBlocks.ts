@@ -6,6 +6,7 @@
  *   ```js run    run as it is, as an .mjs file
  *
  * A `run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
+ * A `js file=NAME` block is a file beside the blocks that run.
  * A `text output` block is what the block before it prints.
  * The `typescript` blocks of the NestJS pages are files of the project in test/packaging/nestProject.ts.
  */
@@ -21,6 +22,7 @@ export interface CodeBlock {
   readonly endsBy: "itself" | "SIGTERM";
   readonly text: string;
   readonly isOutput?: true;
+  readonly file?: string | undefined;
 }
 
 export function codeBlocksOf(path: string, markdown: string): CodeBlock[] {
@@ -39,6 +41,7 @@ export function codeBlocksOf(path: string, markdown: string): CodeBlock[] {
         run: words.includes("run"),
         endsBy: words.includes("SIGTERM") ? "SIGTERM" : "itself",
         text,
+        file: /\bfile=(\S+)/.exec(open.info)?.[1],
         ...(words.includes("output") && { isOutput: true }),
       });
       open = undefined;

@@ -246,6 +246,11 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
     steps.filter(({ process, text }) => process === name && text.startsWith("dies of")).length > 1;
   let problem = idleJob && `The callback of ${idleJob} never ran, or always threw,`;
   if (replicas.every(keepsDying)) problem ??= "Every replica died again and again";
+  if (
+    networks.get(run)?.hasLoad &&
+    !steps.some(({ outcome, text }) => outcome === "ok" && text.startsWith("answers "))
+  )
+    problem ??= "No request of the load succeeded";
   if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok"))
     problem ??= "No call of a replica succeeded";
   if (problem === undefined) return;

@@ -46,6 +46,8 @@ function normalized(host: string): string {
 export class VirtualNetwork {
   /** True once any code has listened or tried to connect. */
   isUsed = false;
+  /** True once the test has tried to connect to a process. */
+  hasLoad = false;
   /** The port to which the balancer sends the requests for each process that has ever listened. */
   readonly mainPorts: Map<string, number> = new Map();
   readonly #test: Context;
@@ -222,6 +224,7 @@ export class VirtualNetwork {
     const listener = isBalanced
       ? this.#balance(port)
       : this.#listenerOf(name === "localhost" ? owner.name : name, port);
+    this.hasLoad ||= !isProcess;
     if (isProcess && listener && listener.runtime !== owner) run.hasPeerTraffic = true;
     const accept = (client: Endpoint): Endpoint | undefined => {
       if (listener === undefined || !this.#listeners.has(listener)) return undefined;
