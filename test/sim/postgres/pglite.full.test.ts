@@ -23,6 +23,8 @@ it.each([
   "SELECT pg_try_advisory_lock(1)",
   "DO $$ BEGIN PERFORM pg_advisory_lock(1); END $$",
   "CREATE TEMP TABLE u ()",
+  "CREATE FUNCTION f() RETURNS text LANGUAGE sql AS $$ SELECT set_config('a.b', 'c', false) $$",
+  "DO $$ BEGIN SET search_path = a; END $$",
   "PREPARE p AS SELECT 1",
   "SELECT lastval()",
   "COPY t FROM STDIN",

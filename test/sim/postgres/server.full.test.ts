@@ -71,6 +71,30 @@ describe("postgres(url)", () => {
       await Promise.all([b.query("SELECT pg_advisory_lock(1)"), sleep(29_000).then(() => a.end())]);
     }));
 
+  it("times out a statement in the queue for a row, and ends a run while others wait", () =>
+    inDatabase(create(), async ({ a, b }) => {
+      const ended: string[] = [];
+      for (const client of [a, b, await connect({ lock_timeout: 5_000 }), await connect()]) {
+        await client.query("BEGIN");
+        void codeOf(client.query("UPDATE t SET n = 1")).then((code) => ended.push(code));
+        await sleep(100);
+      }
+      await sleep(10_000);
+      expect(ended).toEqual(["ok", "55P03"]);
+    }));
+
+  it("fails the run if the server ends its connections", () =>
+    expect(
+      inDatabase(create(), async ({ db, world }) => {
+        await world.outside(() =>
+          admin.query(
+            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = 'tester'",
+          ),
+        );
+        await codeOf(db.query("SELECT 1"));
+      }),
+    ).rejects.toThrow("The connection to the PostgreSQL server was lost"));
+
   it("skips locked rows, and detects write skew", () =>
     inDatabase(create(), async ({ a, b }) => {
       const claim =

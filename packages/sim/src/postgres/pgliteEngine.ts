@@ -36,6 +36,11 @@ const sharedState: readonly (readonly [RegExp, string])[] = [
   ],
   [/^(prepare|deallocate|discard all)\b/, "the statements of PREPARE"],
   [/^declare .* with hold\b/, "cursors WITH HOLD"],
+  [/^create .*\bset_config ?\([^;]*, ?false ?\)/, "the settings that a function changes"],
+  [
+    /(;|\bbegin|\bthen) (listen|set(?! local | constraints | transaction )) /,
+    "what a function or block sets or listens to",
+  ],
   [/^set session authorization\b/, "the session's user"],
 ];
 

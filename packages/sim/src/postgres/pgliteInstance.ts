@@ -1,4 +1,4 @@
-/** Starts PGlite, and calls it synchronously at a given time. */
+/** Starts PGlite, and sets its clock for each request. */
 import { randomUUID } from "node:crypto";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
