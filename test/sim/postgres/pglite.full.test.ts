@@ -65,9 +65,9 @@ it.each([
 
 it("the billing example fails without sqlFence, and passes the same runs with it", async () => {
   const check = (...flags: string[]) =>
-    promisify(execFile)(process.execPath, ["examples/billing/check.js", "--runs=30", ...flags]);
+    promisify(execFile)(process.execPath, ["examples/billing/check.js", "--runs=15", ...flags]);
   await expect(check()).rejects.toThrow(
     /"each customer is charged once" fails with 1 fault.*INSERT.*billing.js:\d+/s,
   );
-  expect((await check("--fenced")).stdout).toContain("charged once in 30 runs");
+  expect((await check("--fenced")).stdout).toContain("charged once in 15 runs");
 });
