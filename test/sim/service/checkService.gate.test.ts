@@ -143,6 +143,23 @@ it("starts the cluster if only the recovery from a fault calls it", async () => 
   await expect(checkService({ ...service, replay })).rejects.toThrow(/with 1 fault.*kv.put/s);
 });
 
+it("repeats a fault at one line", async () => {
+  const check = checkService({
+    replicas: 1,
+    timeline: false,
+    runs: 30,
+    faults: ["lostRequest"],
+    state: () => ({ results: "" }),
+    replica({ remote, state }) {
+      const call = remote(() => "+");
+      const add = (result: string) => Object.assign(state, { results: state.results + result });
+      setInterval(() => call().then(add, () => add("-")), 100);
+    },
+    always: { "failures are far apart": ({ results }) => !/(-\+{0,2}){3}/.test(results) },
+  });
+  await expect(check).rejects.toThrow("fails with 3 faults");
+});
+
 let leaked = 0;
 
 it.each<[string, Partial<typeof billing>, RegExp]>([

@@ -226,7 +226,7 @@ export class FaultPlanner {
     const { durationMs, faults: kinds, maxFaults, replicas } = this.#options;
     const faults: ServiceFault[] = [];
     const timed = timedKinds.filter((kind) => this.#canAffect(kind));
-    // A fault that recurs uses up retries, and passes a role on until it returns to a former holder.
+    // A fault that recurs passes a role on until it returns to a former holder.
     const recurs = drawn.length === maxFaults && seed % 2 === 0;
     for (const draw of drawn) {
       const previous = faults.at(-1);

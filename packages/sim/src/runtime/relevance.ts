@@ -42,8 +42,16 @@ function shapeOf(text: string): string {
   return text.replace(values, "#").replace(/\[[^\]]+?(\]|…(?= |$))/g, "[#]");
 }
 
+function undated({ text }: Step): string {
+  return text.replace(dates, "");
+}
+
 function lineOf({ call = "", site }: Step): string {
   return `${site} ${shapeOf(call)}`;
+}
+
+export function byOrder(one: Step, other: Step): number {
+  return one.order - other.order;
 }
 
 function isCall({ kind, outcome }: Step): boolean {
@@ -67,10 +75,10 @@ function firstOfEach<T>(items: readonly T[], keyOf: (item: T) => string): readon
   return [...grouped(items, keyOf).values()].map(([first]) => first);
 }
 
-function activitiesOf(told: readonly Step[]): readonly Activity[] {
+function activitiesOf(steps: readonly Step[]): readonly Activity[] {
   const lists: Map<string, Step>[] = [];
   const open = new Map<string, { readonly calls: Map<string, Step>; readonly endMs: number }>();
-  for (const step of told.filter(isCall)) {
+  for (const step of steps) {
     const line = lineOf(step);
     let { calls, endMs = 0 } = open.get(step.process) ?? {};
     if (!calls || step.startMs > endMs + maxGapMs || calls.has(line) || calls.size >= maxActivityCalls) {
@@ -82,7 +90,7 @@ function activitiesOf(told: readonly Step[]): readonly Activity[] {
   return lists.map((list) => {
     const calls = [...list.values()];
     const [first, last] = [calls[0], calls.at(-1)] as [Step, Step];
-    const texts = calls.map((step) => step.text.replace(dates, ""));
+    const texts = calls.map(undated);
     return {
       process: first.process,
       calls,
@@ -92,6 +100,22 @@ function activitiesOf(told: readonly Step[]): readonly Activity[] {
       path: texts.map(shapeOf).join(),
     };
   });
+}
+
+/** Returns the calls of lines that mostly run alone and always say the same, such as a heartbeat. */
+function backgroundOf(calls: readonly Step[]): ReadonlySet<Step> {
+  const alone = new Set(activitiesOf(calls).flatMap(({ first, last }) => (first === last ? [first] : [])));
+  const lines = [
+    ...grouped(
+      calls.filter(({ outcome }) => outcome === "ok"),
+      lineOf,
+    ).values(),
+  ].filter(
+    (line) =>
+      grouped(line, undated).size === 1 &&
+      line.filter((step) => alone.has(step)).length > Math.max(maxRepeats, line.length / 2),
+  );
+  return new Set(lines.flat());
 }
 
 function nearest(activities: readonly Activity[], atMs: number): readonly Activity[] {
@@ -127,12 +151,17 @@ class Relevance {
 
   constructor(told: readonly Step[]) {
     this.#told = told;
-    this.#all = activitiesOf(told);
+    const steps = told.filter(isCall);
+    const background = backgroundOf(steps);
+    const foreground = activitiesOf(steps.filter((step) => !background.has(step)));
+    this.#all = [...foreground, ...activitiesOf([...background].sort(byOrder))].sort((one, other) =>
+      byOrder(one.first, other.first),
+    );
     const byText = grouped(this.#all, ({ text }) => text);
     const limit = Math.max(maxRepeats, new Set(this.#all.map(({ process }) => process)).size);
     const work = this.#all.filter(({ text }) => Number(byText.get(text)?.length) <= limit);
     this.#work = work.length > 0 ? work : firstOfEach(this.#all, ({ text }) => text);
-    this.#novel = firstOfEach(this.#all, ({ path }) => path);
+    this.#novel = firstOfEach(foreground, ({ path }) => path);
     this.#handovers = [...grouped(this.#all, ({ path }) => path).values()].flatMap((same) => {
       const changes = same.flatMap((each, at) =>
         at > 0 && each.process !== same[at - 1]?.process ? [same.slice(at - 1, at + 1)] : [],
@@ -171,10 +200,10 @@ class Relevance {
     yield* this.#beforeExits();
     yield* recent.flatMap((fault) => this.#changedBy(fault, activities)).map(stepsOf);
     // A service that is stuck ends with the call that it keeps repeating.
-    yield* this.#all
-      .slice(-1)
-      .filter((last) => last.calls.length === 1 && !this.#work.includes(last))
-      .map(stepsOf);
+    const stuck = this.#all.findLast(({ first }) =>
+      activities.some(({ calls }) => calls.some(({ call }) => call === first.call)),
+    );
+    if (!isSudden && stuck?.calls.length === 1 && !this.#work.includes(stuck)) yield stuck.calls;
     yield firstOfEach(notes.toReversed(), ({ text }) => shapeOf(text))
       .filter(({ site }) => site !== "")
       .slice(0, 3);
@@ -214,10 +243,12 @@ class Relevance {
   }
 
   #atEnd(isOnlyClue: boolean): readonly Activity[] {
-    const byEnd = this.#all.toSorted((one, other) => other.last.order - one.last.order);
+    const byEnd = this.#all.toSorted((one, other) => byOrder(other.last, one.last));
     const [last] = byEnd;
     if (last === undefined) return [];
-    const rivals = this.#withRivals(last);
+    // A condition may notice the damage only at the next event.
+    const lastWork = byEnd.find((each) => this.#work.includes(each)) ?? last;
+    const rivals = [...new Set([last, ...this.#withRivals(lastWork)])];
     if (rivals.length > 1 && !isOnlyClue) return rivals;
     const other = byEnd.filter(({ process }) => process !== last.process).slice(0, 1);
     return [...rivals, ...other, ...(isOnlyClue ? byEnd.slice(0, 3) : [])];
@@ -280,9 +311,9 @@ class Relevance {
     for (const exit of this.#told
       .filter(({ kind, text }) => kind === "note" && /^(exits|dies) /.test(text))
       .slice(0, 3)) {
-      const last = this.#all.findLast(
-        ({ first, process }) => process === exit.process && first.order < exit.order,
-      );
+      const isBefore = ({ first, process }: Activity): boolean =>
+        process === exit.process && first.order < exit.order;
+      const last = this.#work.findLast(isBefore) ?? this.#all.findLast(isBefore);
       yield [...(last?.calls ?? []), exit];
     }
   }

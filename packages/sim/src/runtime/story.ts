@@ -2,7 +2,7 @@
 import { types } from "node:util";
 import { errorCode, isError } from "@quorate/base";
 import type { World } from "../world.ts";
-import { relevantSteps, type Step } from "./relevance.ts";
+import { byOrder, relevantSteps, type Step } from "./relevance.ts";
 
 export type { Step };
 
@@ -79,7 +79,7 @@ export class Story {
   /** Returns all steps that a reader can be told, in the order of their effects. */
   told(): readonly Step[] {
     const told = this.steps.filter(({ kind }) => kind !== "paused" && kind !== "down");
-    return told.sort((one, other) => one.order - other.order);
+    return told.sort(byOrder);
   }
 
   /** Returns the steps that matter most. `isSudden` means that the last steps caused the failure. */

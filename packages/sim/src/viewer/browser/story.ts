@@ -31,7 +31,7 @@ export function markStory({ selected }: Scene): void {
     button.ariaCurrent = String(selected?.kind === "step" && button.dataset.row === String(selected.row));
 }
 
-export function drawGaps({ context, geometry, palette, scale }: Scene): void {
+export function drawGaps({ context, geometry, index, palette, scale }: Scene): void {
   const { axisTop, gutter, replicasTop, width } = geometry;
   context.font = `11px ${palette.font}`;
   context.textBaseline = "middle";
@@ -39,7 +39,7 @@ export function drawGaps({ context, geometry, palette, scale }: Scene): void {
   context.fillStyle = palette.quiet;
   for (const { fromMs, toMs } of scale.gaps) {
     const [left, right] = [Math.max(gutter, xOf(scale, fromMs)), Math.min(width, xOf(scale, toMs))];
-    if (right <= left) continue;
+    if (right <= left || fromMs >= index.recording.endMs) continue;
     withAlpha(context, 0.12, () =>
       context.fillRect(left, replicasTop - 16, right - left, axisTop - replicasTop + 16),
     );
