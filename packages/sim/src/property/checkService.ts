@@ -30,6 +30,7 @@ export interface ServiceReport {
 const surveyMs = 70_000;
 const minDurationMs = 10_000;
 const maxShrinkRuns = 60;
+const shrinkWithinMs = 15_000;
 /** Shrinking does not try to save less time than this. */
 const precisionMs = 300;
 
@@ -86,6 +87,10 @@ function* simpler(scenario: Scenario): Generator<Scenario> {
       yield { ...scenario, faults: faults.with(index, { ...fault, forMs: fault.forMs >> 2 }) };
 }
 
+function failsLate({ stage }: ServiceRun): boolean {
+  return stage.history.violations[0]?.invariant === "eventually";
+}
+
 class Search {
   readonly report = { runs: 0, faults: 0, virtualMs: 0 };
   #options: ResolvedServiceOptions;
@@ -139,16 +144,25 @@ class Search {
     throw invalidArgument("The code no longer reaches a fault of the replay. Remove replay to search again.");
   }
 
+  /** Most of a run that fails `eventually` is the wait, so shrinking first tries a shorter one, and checks the result. */
+  async shrink(found: ServiceRun): Promise<ServiceRun> {
+    if (!failsLate(found) || this.#options.withinMs <= shrinkWithinMs) return this.#shrinkFaults(found);
+    const quick = new Search({ ...this.#options, withinMs: shrinkWithinMs });
+    let result = await quick.#run(found.effective);
+    if (result.failure === found.failure) result = await this.#run((await quick.#shrinkFaults(result)).effective);
+    return result.failure === found.failure ? result : this.#shrinkFaults(found);
+  }
+
   /** Shrinking is limited by runs instead of time, so that a seed gives the same result on every computer. */
-  async shrink(found: ServiceRun, tried: Set<string> = new Set()): Promise<ServiceRun> {
+  async #shrinkFaults(found: ServiceRun, tried: Set<string> = new Set()): Promise<ServiceRun> {
     for (const scenario of simpler(found.effective)) {
       if (tried.size >= maxShrinkRuns || this.#options.signal?.aborted) break;
       if (tried.has(formatScenario(scenario))) continue;
       tried.add(formatScenario(scenario));
       const result = await this.#run(scenario);
-      if (result.failure === found.failure) return this.shrink(result, tried);
+      if (result.failure === found.failure) return this.#shrinkFaults(result, tried);
     }
-    return found.stage.history.violations[0]?.invariant === "eventually" ? this.#shrinkLoad(found) : found;
+    return failsLate(found) ? this.#shrinkLoad(found) : found;
   }
 
   /** `eventually` fails long after the bug. The shortest load with which it still fails shows when the bug occurs. */

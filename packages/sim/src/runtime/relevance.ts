@@ -33,7 +33,7 @@ const maxActivityCalls = 10;
 /** What happens more often than this with the same values is routine, such as an idle poll. */
 const maxRepeats = 5;
 
-const dates = /\d{4}-\d\d-\d\d[T ][\d:.]*|\b1\d{12}\b/g;
+const dates = /\d{4}-\d\d-\d\d[T ][\d:.]*|[\d:.T-]*\.\d{3}Z|\b1\d{12}\b/g;
 /** Numbers and ids, but not a result that looks like an HTTP status or like "nothing". */
 const values = /(?<![\w-])(?!(?<=(?:returns|with) )(?:0|[2-5][0-2]\d)\b)(?:[\w-]*\d[\w-]*|[\w-]{20,})/g;
 
