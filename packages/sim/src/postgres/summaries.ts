@@ -15,6 +15,8 @@ import {
 } from "./wire.ts";
 
 const maxLength = 90;
+/** A cut can hide the condition of a statement, so only much longer statements are cut. */
+const cutLength = 170;
 const maxReadLength = 10_000;
 /** Libraries number their savepoints with a counter that outlasts a run. */
 const savepointName = /(?<=^(?:savepoint|(?:release|rollback to)(?: savepoint)?)) \S+$/i;
@@ -27,6 +29,7 @@ const abbreviations: readonly (readonly [RegExp, string])[] = [
   [/^(insert into \S+) ?\([^)]*\)/i, "$1"],
   [/(?<=[ (,=]')([^' ,):][^']{23})[^']{2,}/g, "$1…"],
   [/\b(order by) [\w, ]{8,}?(?= limit| for|\)|$)/gi, "$1 …"],
+  [/'\d{4}-\d\d-\d\dT([\d:.]+Z')(::\w+)?/g, "'…$1"],
 ];
 
 function textOf(statements: readonly Statement[]): string {
@@ -39,7 +42,7 @@ function textOf(statements: readonly Statement[]): string {
     .replace(/\p{Cc}+/gu, " ");
   for (const [pattern, shorter] of abbreviations)
     if (text.length > maxLength) text = text.replace(pattern, shorter);
-  return text.length > maxLength ? `${text.slice(0, maxLength - 38)}…${text.slice(-37)}` : text;
+  return text.length > cutLength ? `${text.slice(0, cutLength - 71)}…${text.slice(-70)}` : text;
 }
 
 function shapeOf({ code }: Statement): string {
