@@ -149,7 +149,8 @@ class Search {
     if (!failsLate(found) || this.#options.withinMs <= shrinkWithinMs) return this.#shrinkFaults(found);
     const quick = new Search({ ...this.#options, withinMs: shrinkWithinMs });
     let result = await quick.#run(found.effective);
-    if (result.failure === found.failure) result = await this.#run((await quick.#shrinkFaults(result)).effective);
+    if (result.failure === found.failure)
+      result = await this.#run((await quick.#shrinkFaults(result)).effective);
     return result.failure === found.failure ? result : this.#shrinkFaults(found);
   }
 

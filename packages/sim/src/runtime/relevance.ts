@@ -28,6 +28,7 @@ interface Activity {
 const maxChosen = 30;
 /** How many activities around a moment are searched for a race. */
 const maxCandidates = 12;
+const maxConcurrent = 50;
 const maxGapMs = 100;
 const maxActivityCalls = 10;
 /** What happens more often than this with the same values is routine, such as an idle poll. */
@@ -37,17 +38,20 @@ const dates = /\d{4}-\d\d-\d\d[T ][\d:.]*|[\d:.T-]*\.\d{3}Z|\b1\d{12}\b/g;
 /** Numbers and ids, but not a result that looks like an HTTP status or like "nothing". */
 const values = /(?<![\w-])(?!(?<=(?:returns|with) )(?:0|[2-5][0-2]\d)\b)(?:[\w-]*\d[\w-]*|[\w-]{20,})/g;
 
-/** Removes the values, and the elements of lists. */
-function shapeOf(text: string): string {
-  return text.replace(values, "#").replace(/\[[^\]]+?(\]|…(?= |$))/g, "[#]");
+/** Returns the text without its values, the name of the process, and the elements of lists. */
+function shapeOf({ process, text }: Pick<Step, "process" | "text">): string {
+  return text
+    .replace(/[\w-]+/g, (word) => (word === process ? "#" : word))
+    .replace(values, "#")
+    .replace(/\[[^\]]+?(\]|…(?= |$))/g, "[#]");
 }
 
 function undated({ text }: Step): string {
   return text.replace(dates, "");
 }
 
-function lineOf({ call = "", site }: Step): string {
-  return `${site} ${shapeOf(call)}`;
+function lineOf({ call = "", process, site }: Step): string {
+  return `${site} ${shapeOf({ process, text: call })}`;
 }
 
 export function byOrder(one: Step, other: Step): number {
@@ -75,29 +79,33 @@ function firstOfEach<T>(items: readonly T[], keyOf: (item: T) => string): readon
   return [...grouped(items, keyOf).values()].map(([first]) => first);
 }
 
+/** A process can do several things at once, so each call continues the activity that ended closest to it. */
 function activitiesOf(steps: readonly Step[]): readonly Activity[] {
-  const lists: Map<string, Step>[] = [];
-  const open = new Map<string, { readonly calls: Map<string, Step>; readonly endMs: number }>();
+  const drafts: { readonly process: string; readonly lines: Map<string, Step>; endMs: number }[] = [];
   for (const step of steps) {
+    const { atMs, process, startMs } = step;
     const line = lineOf(step);
-    let { calls, endMs = 0 } = open.get(step.process) ?? {};
-    if (!calls || step.startMs > endMs + maxGapMs || calls.has(line) || calls.size >= maxActivityCalls) {
-      calls = new Map();
-      lists.push(calls);
-    }
-    open.set(step.process, { calls: calls.set(line, step), endMs: Math.max(step.atMs, step.endMs) });
+    // The response to a request follows the calls that the request has caused.
+    const gapMs = (endMs: number): number => Math.min(Math.abs(startMs - endMs), Math.abs(atMs - endMs));
+    const [draft = { process, lines: new Map<string, Step>(), endMs: 0 }] = drafts
+      .slice(-maxConcurrent)
+      .filter((each) => each.process === process && gapMs(each.endMs) <= maxGapMs)
+      .filter(({ lines }) => !lines.has(line) && lines.size < maxActivityCalls)
+      .sort((one, other) => gapMs(one.endMs) - gapMs(other.endMs));
+    if (draft.lines.size === 0) drafts.push(draft);
+    draft.lines.set(line, step);
+    draft.endMs = Math.max(atMs, step.endMs);
   }
-  return lists.map((list) => {
-    const calls = [...list.values()];
+  return drafts.map(({ lines }) => {
+    const calls = [...lines.values()];
     const [first, last] = [calls[0], calls.at(-1)] as [Step, Step];
-    const texts = calls.map(undated);
     return {
       process: first.process,
       calls,
       first,
       last,
-      text: texts.join(),
-      path: texts.map(shapeOf).join(),
+      text: calls.map(undated).join(),
+      path: calls.map(shapeOf).join(),
     };
   });
 }
@@ -139,10 +147,11 @@ export function relevantSteps(
 
 class Relevance {
   readonly #told: readonly Step[];
+  readonly #background: ReadonlySet<Step>;
   readonly #all: readonly Activity[];
   /** The activities that are not routine. */
   readonly #work: readonly Activity[];
-  /** The activities that take a path for the first time. */
+  /** The activities in which a line runs, or gets a kind of result, for the first time. */
   readonly #novel: readonly Activity[];
   /** The activities that share a call with its values. The more varied the values of its line, the earlier a group is. */
   readonly #duplicates: readonly (readonly Activity[])[];
@@ -153,6 +162,7 @@ class Relevance {
     this.#told = told;
     const steps = told.filter(isCall);
     const background = backgroundOf(steps);
+    this.#background = background;
     const foreground = activitiesOf(steps.filter((step) => !background.has(step)));
     this.#all = [...foreground, ...activitiesOf([...background].sort(byOrder))].sort((one, other) =>
       byOrder(one.first, other.first),
@@ -161,7 +171,8 @@ class Relevance {
     const limit = Math.max(maxRepeats, new Set(this.#all.map(({ process }) => process)).size);
     const work = this.#all.filter(({ text }) => Number(byText.get(text)?.length) <= limit);
     this.#work = work.length > 0 ? work : firstOfEach(this.#all, ({ text }) => text);
-    this.#novel = firstOfEach(foreground, ({ path }) => path);
+    const firsts = new Set(firstOfEach(steps, shapeOf));
+    this.#novel = foreground.filter(({ calls }) => calls.some((step) => firsts.has(step)));
     this.#handovers = [...grouped(this.#all, ({ path }) => path).values()].flatMap((same) => {
       const changes = same.flatMap((each, at) =>
         at > 0 && each.process !== same[at - 1]?.process ? [same.slice(at - 1, at + 1)] : [],
@@ -204,7 +215,7 @@ class Relevance {
       activities.some(({ calls }) => calls.some(({ call }) => call === first.call)),
     );
     if (!isSudden && stuck?.calls.length === 1 && !this.#work.includes(stuck)) yield stuck.calls;
-    yield firstOfEach(notes.toReversed(), ({ text }) => shapeOf(text))
+    yield firstOfEach(notes.toReversed(), shapeOf)
       .filter(({ site }) => site !== "")
       .slice(0, 3);
     yield told.filter(({ kind, order }) => kind === "lease" && order > (recent[0]?.order ?? 0)).slice(0, 1);
@@ -269,8 +280,12 @@ class Relevance {
   /** Returns what the process was doing, how it went on, who repeated that work, and what others did meanwhile. */
   #interruptedBy({ order, process, startMs }: Step): readonly Activity[] {
     const own = this.#all.filter((each) => process === "" || each.process === process);
-    const before = own.findLast(({ first }) => first.order < order);
-    const after = own.find(({ last }) => last.order > order);
+    const telling = own.filter(
+      ({ first }) => !this.#background.has(first) || Math.abs(first.startMs - startMs) <= maxGapMs,
+    );
+    const candidates = telling.length > 0 ? telling : own;
+    const before = candidates.findLast(({ first }) => first.order < order);
+    const after = candidates.find(({ last }) => last.order > order);
     // A late request takes effect after later ones.
     const late = own.findLast(({ calls }) =>
       calls.some((step) => step.startMs <= startMs && step.order > order),
@@ -297,11 +312,9 @@ class Relevance {
     const pairs = [this.#duplicates, this.#handovers].flatMap(
       (groups) => groups.find((group) => group.some(isLater))?.slice(-2) ?? [],
     );
-    const shown = new Set(
-      [...known, ...pairs].flatMap(({ calls }) => calls.map(({ text }) => shapeOf(text))),
-    );
+    const shown = new Set([...known, ...pairs].flatMap(({ calls }) => calls.map(shapeOf)));
     const novel = this.#novel.filter(
-      (each) => isLater(each) && each.calls.some(({ text }) => !shown.has(shapeOf(text))),
+      (each) => isLater(each) && each.calls.some((step) => !shown.has(shapeOf(step))),
     );
     return [...pairs, ...novel.slice(0, 2)];
   }
@@ -314,7 +327,11 @@ class Relevance {
       const isBefore = ({ first, process }: Activity): boolean =>
         process === exit.process && first.order < exit.order;
       const last = this.#work.findLast(isBefore) ?? this.#all.findLast(isBefore);
-      yield [...(last?.calls ?? []), exit];
+      const signal = this.#told.filter(
+        ({ order, process, text }) =>
+          process === exit.process && order < exit.order && text === "gets SIGTERM",
+      );
+      yield [...(last?.calls ?? []), ...signal.slice(-1), exit];
     }
   }
 }
