@@ -1,5 +1,6 @@
 import fs, { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import * as quorate from "quorate";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
@@ -244,6 +245,7 @@ describe("quorate", () => {
 
 describe("failures", () => {
   const map = { version: 3, sources: ["../src/original.ts"], names: [], mappings: "AAMA" };
+  const addon = fileURLToPath(new URL("../../../packages/sim/node_modules/oxc-transform", import.meta.url));
   const joining = (options: string): Files => ({ "a.cjs": `require("quorate").join(${options});` });
 
   it.each<[string, Files, RegExp, ServiceOptions<undefined>?]>([
@@ -289,6 +291,11 @@ describe("failures", () => {
       { "a.js": `Promise.reject("No URL").catch(console.error);` },
       /No call.*printed:\nNo URL/s,
       { sometimes: {} },
+    ],
+    [
+      "a native addon's thread",
+      { "a.js": `require(${JSON.stringify(addon)}).transform("a.js", "");` },
+      /native addon.* at a\.js:1/,
     ],
     ["two programs", { "a.js": "" }, /either entry.* or replica/, { replica() {} }],
     ["a missing entry", { "a.js": "" }, /absent\.js, which does not exist/, { entry: "absent.js" }],

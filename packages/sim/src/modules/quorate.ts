@@ -33,7 +33,7 @@ export interface ClusterAccess {
   requireNode(settings: NodeSettings): void;
 }
 
-/** The other options that have no effect concern only addresses, storage, credentials and logging. */
+/** Ignoring these would change what the service observes. The options that only deploy a node have no effect. */
 const unsupported = ["network", "clock", "random", "learner", "memory", "minRevision"];
 
 export function quorateModule(access: ClusterAccess): object {

@@ -65,6 +65,9 @@ export function refuseResource({ name, run }: Context, type: string, resource: o
       'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first. ' +
         "In Jest, add it to setupFiles.",
     );
+  // The other types of Node.js itself are in capitals.
+  else if (run.isSearch && /[a-z]/.test(type))
+    run.refuse(`${name} used the thread of a native addon (${type})`, ioRemedy);
 }
 
 /** Returns the context of the test's own code, which faults do not affect. */
