@@ -1,10 +1,10 @@
 import fs, { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import * as quorate from "quorate";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
+import { root } from "../../tidy/repoFiles.ts";
 
 type Files = Readonly<Record<string, string>>;
 
@@ -245,7 +245,7 @@ describe("quorate", () => {
 
 describe("failures", () => {
   const map = { version: 3, sources: ["../src/original.ts"], names: [], mappings: "AAMA" };
-  const addon = fileURLToPath(new URL("../../../packages/sim/node_modules/oxc-transform", import.meta.url));
+  const addon = `${root}/packages/sim/node_modules/oxc-transform`;
   const joining = (options: string): Files => ({ "a.cjs": `require("quorate").join(${options});` });
 
   it.each<[string, Files, RegExp, ServiceOptions<undefined>?]>([

@@ -1,4 +1,4 @@
-/** Lets an entry file read files and use `node:crypto` asynchronously. Virtual time stops until each result is ready. */
+/** Lets an entry file read files and use `node:crypto` asynchronously. Virtual time stops meanwhile. */
 import { runOutside } from "../runtime/externalCall.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { nativeRequire } from "./compiler.ts";

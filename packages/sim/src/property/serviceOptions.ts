@@ -94,7 +94,7 @@ export interface ServiceOptions<State>
   readonly teardown?: (state: State) => unknown;
   /** The number of replicas, 1 to 26. They are named a, b, c, … Default: 3. */
   readonly replicas?: number;
-  /** If true, each node is embedded in a replica, which has the node's name. Default: whether `entry` calls `join()`. */
+  /** If true, each replica embeds a node, and has its name. Default: whether `entry` calls `join()`. */
   readonly embedded?: boolean;
   /** The options of the replicas' clients, unless `entry` sets them. Default: the defaults of `connect()`. */
   readonly client?: Pick<ConnectOptions, "requestTimeoutMs" | "sessionTtlMs" | "failureDetector">;
