@@ -306,3 +306,25 @@ describe("failures", () => {
     await expect(checkService({ ...brief, entry: project(files), ...options })).rejects.toThrow(message);
   });
 });
+
+it("gives each replica its own undeclared variables", async () => {
+  onTestFinished(() => void Reflect.deleteProperty(globalThis, "undeclared"));
+  const main = cjs("undeclared = []; setTimeout(() => report(undeclared.push(1)), 100);");
+  expect(await reported({ "a.cjs": main }, { replicas: 3 })).toEqual([1, 1, 1]);
+});
+
+it("compiles WebAssembly, and reads no real clock", async () => {
+  const main = esm(`await WebAssembly.compile(Buffer.from("0061736d01000000", "hex"));
+    report(new Intl.DateTimeFormat("en", { timeZone: "UTC" }).format(), Math.floor(process.uptime()));
+    report(new Date(performance.timeOrigin + performance.now()).getUTCFullYear());`);
+  expect(await reported({ "a.mjs": main })).toEqual(["1/1/2030", 0, 2030]);
+});
+
+it("starts a synchronous child process only if the test passes the real module", async () => {
+  const files = {
+    "a.cjs": cjs(`report(require("child_process").spawnSync(process.execPath, ["-v"]).status);`),
+  };
+  await expect(reported(files)).rejects.toThrow("a started a child process at a.cjs:1.");
+  const modules = () => ({ "node:child_process": process.getBuiltinModule("node:child_process") });
+  expect(await reported(files, { modules })).toEqual([0]);
+});

@@ -1,4 +1,6 @@
-import { lookup } from "node:dns/promises";
+import { execFile } from "node:child_process";
+import { createSocket } from "node:dgram";
+import { lookup, Resolver } from "node:dns/promises";
 import { once } from "node:events";
 import { Agent, createServer, get, type RequestListener } from "node:http";
 import https from "node:https";
@@ -79,6 +81,27 @@ describe("a host", () => {
     expect(bodies).toEqual(["late"]);
   });
 
+  it("resets its idle connections and its streams in an outage", () => {
+    const host = () => new Response(new ReadableStream());
+    return withHost(host, async (world) => {
+      const idle = once(net.connect(80, "api.example"), "error");
+      const response = await fetch("http://api.example/");
+      world.failRemote(host, "outage", 1_000);
+      await expect(response.text()).rejects.toThrow("terminated");
+      expect(await idle).toMatchObject([{ code: "ECONNRESET" }]);
+    });
+  });
+
+  it("gets a form with a file", () =>
+    withHost(
+      async (request) => new Response((await request.formData()).get("file")),
+      async () => {
+        const body = new FormData();
+        body.set("file", new Blob(["content"]));
+        expect(await answer("http://api.example/", { method: "POST", body })).toBe("content");
+      },
+    ));
+
   it("can redirect, compress, and reset the connection", () =>
     withHost(
       ({ method, url }) => {
@@ -133,7 +156,7 @@ describe("a server in a process", () => {
     }));
 
   it.each<[string, string, number, (world: VirtualWorld) => unknown]>([
-    ["a crash", "ECONNRESET", 0, (world) => world.crash("b")],
+    ["a crash", "UND_ERR_SOCKET", 0, (world) => world.crash("b")],
     ["a pause", "ok", 4, (world) => world.pause("b", 4_000)],
     ["a partition", "ok", 4, (world) => world.inject({ kind: "partition", groups: [["b"]], forMs: 4_000 })],
     ["a graceful stop", "ok", 1, (world) => world.stop("b")],
@@ -170,10 +193,18 @@ describe("a server in a process", () => {
       expect((await response.arrayBuffer()).byteLength).toBe(1 + (3 << 20));
     }));
 
+  it("gets a large body in several chunks", () =>
+    inWorld(async (world) => {
+      await serve(world, "a", (request, response) =>
+        request.once("data", ({ length }) => response.end(`${length}`)),
+      );
+      expect(Number(await answer("/", { method: "POST", body: Buffer.alloc(200_000) }))).toBeLessThan(65_537);
+    }));
+
   it("dies of an error in its handler", () =>
     inWorld(async (world) => {
       await serve(world, "a", () => JSON.parse("{"));
-      expect(await answer("/")).toBe("ECONNRESET");
+      expect(await answer("/")).toBe("UND_ERR_SOCKET");
       expect(world.exitOf("a")).toMatchObject({ code: 1, error: { name: "SyntaxError" } });
     }));
 
@@ -206,3 +237,14 @@ it("fails the run if two processes share a socket", () =>
       }
     }),
   ).rejects.toThrow("b used a socket that another process, a, had opened"));
+
+it.each<[string, () => unknown]>([
+  ["a Unix socket", () => net.connect("missing.sock")],
+  ["a datagram", () => createSocket("udp4").unref().send("1", 9, "127.0.0.1")],
+  ["a DNS query", () => new Resolver().resolve4("")],
+  ["a child process", () => execFile(process.execPath, ["-v"])],
+])("fails the run before it starts %s", async (_, start) => {
+  const started: unknown[] = [];
+  await expect(inProcess(() => started.push(start()))).rejects.toThrow(/^a used/);
+  expect(started).toEqual([]);
+});

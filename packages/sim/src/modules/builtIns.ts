@@ -26,6 +26,7 @@ const fs = realProcess.getBuiltinModule("node:fs");
 const { writeSync } = fs;
 const virtualGlobals = /^((set|clear)(Timeout|Interval|Immediate)|queueMicrotask|Date|fetch)$/;
 const enumerableGlobals = /^(atob|btoa|crypto|navigator|performance|structuredClone)$/;
+const knownGlobals = new Set(Object.getOwnPropertyNames(realGlobal));
 const sharedClasses = [
   "Error",
   "TypeError",
@@ -45,6 +46,8 @@ const subscriptions = [
   ["node:perf_hooks", "monitorEventLoopDelay", "disable"],
 ] as const;
 
+const childRemedy =
+  'It would use the real network. Replace "node:child_process" through modules, with the real module to allow it.';
 const threadRemedy =
   "A thread cannot be simulated. If it is a transport of pino, turn the transport off through env. " +
   "Otherwise, replace the module that starts it through modules.";
@@ -73,6 +76,9 @@ export class BuiltIns {
       Reflect: Object.fromEntries(names.map((name) => [name, Reflect.get(realGlobal.Reflect, name)])),
     });
     overlay.assign(globalThis, { [Symbol.for("quorate.shared")]: undefined });
+    // An assignment to an undeclared variable bypasses the view. Only the first process to make it keeps the real global.
+    for (const key of Object.keys(realGlobal))
+      if (!knownGlobals.has(key) && !key.startsWith("__vi")) overlay.assign(realGlobal, { [key]: undefined });
     if (realGlobal !== globalThis) this.#bridgeRealms();
     this.#createProcess(identity);
     this.#captureOutput(identity);
@@ -189,6 +195,12 @@ export class BuiltIns {
       Worker: refuse("started a worker thread", threadRemedy),
       isMainThread: true,
       parentPort: null,
+    });
+    const start = refuse("started a child process", childRemedy);
+    Object.assign(this.#overlay.layerOf(nativeRequire("node:child_process")), {
+      execFileSync: start,
+      execSync: start,
+      spawnSync: start,
     });
     Object.assign(this.#overlay.layerOf(inRealTime(() => nativeRequire("node:cluster"))), {
       fork: refuse("forked a worker of node:cluster", "Use the file that a worker runs as the entry."),

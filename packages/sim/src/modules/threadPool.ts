@@ -1,4 +1,5 @@
-/** Lets an entry file read files and use `node:crypto` asynchronously. Virtual time stops meanwhile. */
+/** Lets an entry file read files, compile WebAssembly and use `node:crypto`. Virtual time stops meanwhile. */
+import { runInThisContext } from "node:vm";
 import { runOutside } from "../runtime/externalCall.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { nativeRequire } from "./compiler.ts";
@@ -12,11 +13,12 @@ const crypto = nativeRequire("node:crypto");
 
 const withCallback: readonly (readonly [object, string])[] = [
   [nativeRequire("node:fs"), `${reads} close exists fstat open read`],
-  [crypto, "hkdf pbkdf2 scrypt sign verify"],
+  [crypto, "generateKey generateKeyPair hkdf pbkdf2 scrypt sign verify"],
 ];
 const withPromise: readonly (readonly [object, string])[] = [
   [nativeRequire("node:fs/promises"), reads],
-  [crypto.subtle, "decrypt deriveBits deriveKey digest encrypt exportKey importKey sign verify"],
+  [crypto.subtle, "decrypt deriveBits deriveKey digest encrypt exportKey generateKey importKey sign verify"],
+  [runInThisContext("WebAssembly"), "compile instantiate"],
 ];
 
 export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {

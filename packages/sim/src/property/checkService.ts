@@ -258,7 +258,8 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
   const steps = run.story.told();
   const [idleJob] = [...run.jobs].find(([, calls]) => calls === 0) ?? [];
   const keepsDying = (name: string): boolean =>
-    steps.filter(({ process, text }) => process === name && text.startsWith("dies of")).length > 1;
+    steps.filter(({ process, text }) => process === name && /^(dies of|exits with code [^0])/.test(text))
+      .length > 1;
   let problem = idleJob && `The callback of ${idleJob} never ran, or always threw,`;
   if (replicas.every(keepsDying)) problem ??= "Every replica died again and again";
   if (

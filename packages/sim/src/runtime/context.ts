@@ -1,6 +1,6 @@
 /** Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { Cancel, Clock } from "@quorate/base";
+import { type Cancel, type Clock, timers } from "@quorate/base";
 import { callerFiles, callSite } from "./callSites.ts";
 import type { Run } from "./run.ts";
 
@@ -59,6 +59,10 @@ export function refuseResource({ name, run }: Context, type: string, resource: o
       if (isWebCrypto || Object(resource).ondone) run.refuse(`${name} used the thread pool`, ioRemedy, site);
     };
     inRealTime(() => queueMicrotask(check));
+  } else if (type === "Immediate" && callerFiles(refuseResource).includes("node:internal/blob")) {
+    // Node.js reads a Blob with the real `setImmediate`, so virtual time waits until that has run.
+    run.setHold(resource, true);
+    inRealTime(() => queueMicrotask(() => timers.setImmediate(() => run.setHold(resource, false))));
   } else if (type === "Timeout" || type === "Immediate")
     run.refuse(
       `${name} started a real timer`,

@@ -100,6 +100,21 @@ function wrapDate(): void {
       Reflect.construct(target, given.length > 0 ? given : now(), newTarget),
   });
   redefine(Date.prototype, "constructor", { value: Date });
+  // Without an argument, these format the current time.
+  for (const { prototype } of new Set([Intl.DateTimeFormat, runInThisContext("Intl.DateTimeFormat")])) {
+    const boundFormat = Object.getOwnPropertyDescriptor(prototype, "format")?.get;
+    const apply = (target: BuiltIn, self: unknown, [date = now()[0]]: unknown[]) => target.call(self, date);
+    wrap(prototype, "formatToParts", { apply });
+    redefine(prototype, "format", {
+      get() {
+        return new Proxy(boundFormat?.call(this), { apply });
+      },
+    });
+  }
+  const { timeOrigin } = performance;
+  redefine(performance, "timeOrigin", {
+    get: () => (currentContext() === undefined ? timeOrigin : Date.now() - Math.floor(performance.now())),
+  });
 }
 
 /**

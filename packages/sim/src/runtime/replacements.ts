@@ -29,6 +29,7 @@ export const realProcess: NodeJS.Process = runInThisContext("process");
 const crypto = realProcess.getBuiltinModule("node:crypto");
 const fs = realProcess.getBuiltinModule("node:fs");
 const promises = realProcess.getBuiltinModule("node:timers/promises");
+const { ChildProcess } = realProcess.getBuiltinModule("node:child_process");
 const { Socket } = realProcess.getBuiltinModule("node:net");
 const { Worker } = realProcess.getBuiltinModule("node:worker_threads");
 const { performance: realPerformance } = realProcess.getBuiltinModule("node:perf_hooks");
@@ -64,6 +65,10 @@ export function readClock({ clock, name, run }: Context, reading: "nowMs" | "wal
 function hrtime({ context }: Invocation, [seconds, nanos]: readonly [number, number] = [0, 0]): number[] {
   const passed = readClock(context, "nowMs") * 1e6 - seconds * 1e9 - nanos;
   return [Math.floor(passed / 1e9), passed % 1e9];
+}
+
+function uptime({ context }: Invocation): number {
+  return (readClock(context, "nowMs") - (context instanceof Runtime ? context.startMs : 0)) / 1_000;
 }
 
 function fill<T extends ArrayBufferView | ArrayBuffer>(
@@ -137,7 +142,7 @@ export function timeAndChance(): Replacements {
       processes.map((each) => each.hrtime),
       { bigint: ({ context }) => BigInt(readClock(context, "nowMs") * 1e6) },
     ],
-    [processes, { exit, hrtime, uptime: ({ context }) => readClock(context, "nowMs") / 1_000 }],
+    [processes, { exit, hrtime, uptime }],
     [[Math], { random: fraction }],
     [[crypto, crypto.webcrypto], { randomUUID }],
     [[crypto.webcrypto], { getRandomValues: seeded(fill) }],
@@ -220,10 +225,14 @@ const processMethods: Readonly<Record<string, Replacement>> = {
   emitWarning: ({ context, real }) => (context.run.isSearch ? undefined : inRealTime(real)),
 };
 
-/** An open socket or a running worker can send without creating a resource that `node:async_hooks` reports. */
-function sending(type: string): Replacement {
+/**
+ * Keeps a process from real I/O. `node:async_hooks` can only report I/O that has begun, and does not see an open socket
+ * or a running worker send.
+ */
+export function realIo(type: string): Replacement {
   return ({ context, real, self }) => {
     context.usedResource(type, Object(self));
+    if (context instanceof Runtime) throw context.run.failure?.error ?? exited;
     return real();
   };
 }
@@ -239,7 +248,8 @@ export function processAndIo(): Replacements {
     [[process.stdout, process.stderr], { write: printing }],
     // Loggers such as pino print through the file descriptors.
     [[fs], { write: (call, fd) => (fd === 1 || fd === 2 ? printing(call) : call.real()) }],
-    [[Socket.prototype], { write: sending("SOCKET") }],
-    [[Worker.prototype], { postMessage: sending("WORKER") }],
+    [[Socket.prototype], { write: realIo("SOCKET") }],
+    [[ChildProcess.prototype], { spawn: realIo("PROCESS") }],
+    [[Worker.prototype], { postMessage: realIo("WORKER") }],
   ];
 }

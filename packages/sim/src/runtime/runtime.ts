@@ -26,6 +26,8 @@ export class Runtime implements Context {
   readonly name: string;
   readonly clock: Clock;
   readonly process: SimulatedProcess;
+  /** The reading of `clock` at the start. */
+  readonly startMs: number;
   readonly effective: Context = this;
   readonly hasRealTimers = false;
   /** Holds the listeners of `process` for signals, uncaught errors and `exit`. */
@@ -51,6 +53,7 @@ export class Runtime implements Context {
     this.name = process.name;
     this.clock = process.clock;
     this.process = process;
+    this.startMs = process.clock.nowMs();
     this.#kill = kill;
     let pause: Step | undefined;
     process.onPause = (isPaused) => {

@@ -9,6 +9,8 @@ export type RemoteFault = (typeof remoteFaults)[number];
 export interface Service {
   readonly object: object;
   downUntilMs: number;
+  /** Each function resets an open connection. */
+  readonly onOutage: Set<() => void>;
   /** The faults of the next requests. */
   readonly faults: { readonly kind: RemoteFault; readonly forMs: number }[];
 }

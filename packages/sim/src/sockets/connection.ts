@@ -107,6 +107,7 @@ export class Connection {
     const { owner, site, socket } = client;
     this.#up.send(() => {
       this.#server = this.#isDown ? undefined : this.#destination.accept(this.#toClient());
+      if (this.#server !== undefined) this.#service?.onOutage.add(this.#onOutage);
       this.#down.send(() => {
         if (this.#server === undefined) {
           if (!this.#isInbound) this.#run.story.note(owner.name, `cannot connect to ${address}`, site.place);
@@ -121,8 +122,11 @@ export class Connection {
     });
   }
 
+  readonly #onOutage = (): void => this.#reset();
+
+  /** Faults spare the test's own connections to a host. */
   get #service(): Service | undefined {
-    return this.#services.get(this.#destination.object);
+    return this.#subject && this.#services.get(this.#destination.object);
   }
 
   get #isDown(): boolean {
@@ -147,6 +151,7 @@ export class Connection {
       end: () => {
         if (this.#isReset) return;
         this.#finish("unknown", this.#isInbound ? "with nothing" : "gets no response");
+        this.#service?.onOutage.delete(this.#onOutage);
         this.#down.end(() => this.#client.end());
       },
       reset: () => this.#reset(),
@@ -253,6 +258,7 @@ export class Connection {
     this.#finish(outcome, result);
     if (this.#isReset) return;
     this.#isReset = true;
+    this.#service?.onOutage.delete(this.#onOutage);
     this.#up.send(() => this.#server?.reset());
     this.#down.send(() => this.#client.reset());
   }

@@ -5,9 +5,8 @@
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { Readable } from "node:stream";
-import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
-import { brotliDecompressSync, unzipSync } from "node:zlib";
+import { createBrotliDecompress, createUnzip } from "node:zlib";
 import { onAbort } from "@quorate/base";
 
 /** The `headersTimeout` and `bodyTimeout` of the built-in function. */
@@ -17,9 +16,9 @@ const maxRedirects = 20;
 const redirectStatuses = [301, 302, 303, 307, 308];
 const emptyStatuses = [204, 205, 304];
 const decoders = new Map([
-  ["gzip", unzipSync],
-  ["deflate", unzipSync],
-  ["br", brotliDecompressSync],
+  ["gzip", createUnzip],
+  ["deflate", createUnzip],
+  ["br", createBrotliDecompress],
 ]);
 
 interface Attempt {
@@ -55,8 +54,19 @@ export async function virtualFetch(input: URL | Request, init?: RequestInit): Pr
     }
     throw new Error("redirect count exceeded");
   } catch (cause) {
-    throw signal.aborted ? signal.reason : new TypeError("fetch failed", { cause });
+    throw failureOf("fetch failed", cause, signal);
   }
+}
+
+/** Returns the error of the built-in function, whose codes the lists of retry libraries contain. */
+function failureOf(message: string, error: unknown, signal: AbortSignal): unknown {
+  if (signal.aborted) return signal.reason;
+  const { code, syscall } = Object(error);
+  const closed = Object.assign(new Error("other side closed"), {
+    name: "SocketError",
+    code: "UND_ERR_SOCKET",
+  });
+  return new TypeError(message, { cause: code === "ECONNRESET" && syscall === undefined ? closed : error });
 }
 
 function send({ body, headers, method, url }: Attempt, signal: AbortSignal): Promise<IncomingMessage> {
@@ -125,10 +135,9 @@ function bodyOf(incoming: IncomingMessage, signal: AbortSignal): ReadableStream 
   const decode = decoders.get(incoming.headers["content-encoding"] ?? "");
   const chunks = (async function* () {
     try {
-      if (decode === undefined) yield* incoming;
-      else yield decode(await buffer(incoming));
+      yield* decode === undefined ? incoming : incoming.compose<Readable>(decode());
     } catch (cause) {
-      throw signal.aborted ? signal.reason : new TypeError("terminated", { cause });
+      throw failureOf("terminated", cause, signal);
     }
   })();
   return new ReadableStream(

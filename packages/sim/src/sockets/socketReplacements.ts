@@ -9,6 +9,7 @@ import {
   inProcess,
   type Replacement,
   type Replacements,
+  realIo,
   realProcess,
 } from "../runtime/replacements.ts";
 import { Runtime } from "../runtime/runtime.ts";
@@ -16,6 +17,7 @@ import { virtualFetch } from "./fetch.ts";
 import { balancerName, networks, secured, type VirtualNetwork } from "./virtualNetwork.ts";
 import { virtualSockets } from "./virtualSocket.ts";
 
+const dgram = realProcess.getBuiltinModule("node:dgram");
 const dns = realProcess.getBuiltinModule("node:dns");
 const http = realProcess.getBuiltinModule("node:http");
 const https = realProcess.getBuiltinModule("node:https");
@@ -45,12 +47,13 @@ function networkFor(context: Context, { host, path, port }: Target): VirtualNetw
   return network?.isVirtual(context, host || "localhost", Number(port)) ? network : undefined;
 }
 
-const connect: Replacement = ({ context, real, self }, ...given) => {
+const connect: Replacement = (call, ...given) => {
+  const { context, self } = call;
   const socket = self as Socket;
   const [target, onConnect] = targetOf(given);
   const network = networkFor(context, target);
   if (network === undefined) {
-    real();
+    realIo("SOCKET")(call);
     return socket.timeout ? socket.setTimeout(socket.timeout) : socket;
   }
   if (socket.destroyed) Reflect.get(socket, "_undestroy").call(socket);
@@ -83,13 +86,14 @@ const connectSecurely: Replacement = ({ context, real }, ...given) => {
   return socket;
 };
 
-const listen = inProcess((runtime, { real, self }, ...given) => {
-  const server = self as Server;
+const listen = inProcess((runtime, call, ...given) => {
+  const server = call.self as Server;
   const [{ host, path, port }, onListening] = targetOf(given);
   const network = networks.get(runtime.run);
   const number = Number(port ?? 0);
+  if (network === undefined || path) return realIo("SOCKET")(call);
   // Node.js throws the right error for an invalid call.
-  if (network === undefined || path || server.listening || !(number >= 0 && number < 65_536)) return real();
+  if (server.listening || !(number >= 0 && number < 65_536)) return call.real();
   if (onListening) server.once("listening", onListening);
   const error = network.listen(runtime, server, host ?? "::", number);
   trackConnections(server);
@@ -114,7 +118,11 @@ const addRequest: Replacement = ({ context, real, self }, request, options) => {
   if (module === undefined || !networkFor(context, { ...options, path: options.socketPath })) return real();
   const own = agents.get(context) ?? new Map<unknown, Agent>();
   // The balancer chooses a process for each connection, so the test opens one for each request.
-  request.agent = own.get(self) ?? new module.Agent(context instanceof Runtime ? Object(self).options : {});
+  request.agent =
+    own.get(self) ??
+    new module.Agent(
+      context instanceof Runtime ? { ...Object(self).options, maxSockets: Object(self).maxSockets } : {},
+    );
   agents.set(context, own.set(self, request.agent));
   return request.agent.addRequest(request, options);
 };
@@ -171,6 +179,8 @@ const networkInterfaces = inProcess(({ name }, call) => {
   return { lo: of("127.0.0.1", true), eth0: of(addressOf(call, name), false) };
 });
 
+const queries = Object.keys(dns).filter((name) => /^(resolve|reverse|lookupService)/.test(name));
+
 export const socketReplacements: Replacements = [
   [[net.Socket.prototype], { connect, setTimeout: setIdleTimeout }],
   [[net.Server.prototype], { listen }],
@@ -178,6 +188,11 @@ export const socketReplacements: Replacements = [
   [[http.Agent.prototype], { addRequest }],
   [[http.ServerResponse.prototype], { _storeHeader: storeHeader }],
   [[globalThis], { fetch }],
+  [[dgram.Socket.prototype], { bind: realIo("UDP"), send: realIo("UDP") }],
+  [
+    [dns, dns.promises].flatMap((each) => [each, each.Resolver.prototype]),
+    Object.fromEntries(queries.map((name) => [name, realIo("QUERY")])),
+  ],
   [[dns], { lookup }],
   [[dns.promises], { lookup: lookupAsPromise }],
   [[os], { hostname: inProcess(({ name }) => name), networkInterfaces }],

@@ -2,7 +2,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { type Server, Socket } from "node:net";
 import { type Cancel, invalidArgument, showValue } from "@quorate/base";
-import { type Context, contexts, inRealTime } from "../runtime/context.ts";
+import { type Context, contexts, currentContext, inRealTime } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import type { Run } from "../runtime/run.ts";
 import { Runtime } from "../runtime/runtime.ts";
@@ -188,7 +188,8 @@ export class VirtualNetwork {
   #isKnown(name: string, port: number): boolean {
     if (this.#hostOf(name, port) !== undefined || name === balancerName) return true;
     return name === "localhost"
-      ? this.#usedPorts.has(port)
+      ? this.#usedPorts.has(port) ||
+          (currentContext() instanceof Runtime && port === Number(process.env.PORT))
       : this.#processNames().map(normalized).includes(name);
   }
 

@@ -12,6 +12,8 @@ import type { Endpoint } from "./endpoint.ts";
 /** A writer that has written this much in one event must wait, so that an endless stream lets time pass. */
 const sendBufferBytes = 1 << 20;
 const drainMs = 10;
+/** libuv reads at most this much at once. */
+const maxReadBytes = 65_536;
 
 const sharingRemedy =
   "Real processes cannot share a connection. Create the client, pool or agent inside the replica, or inside state().";
@@ -73,7 +75,9 @@ export class VirtualSocket implements Endpoint {
 
   write(bytes: Buffer): void {
     if (this.#isClosed) this.#peer?.reset();
-    else this.deliver(() => this.socket.push(bytes));
+    else
+      for (let at = 0; at < bytes.length; at += maxReadBytes)
+        this.deliver(() => this.socket.push(bytes.subarray(at, at + maxReadBytes)));
   }
 
   end(): void {

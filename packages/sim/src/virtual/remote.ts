@@ -114,15 +114,17 @@ export class Remotes {
     const { scheduler, trace } = this.#test.run.world;
     const service = this.serviceOf(object);
     trace.fault(kind, describeRemoteFault(kind, forMs));
-    if (kind === "outage") service.downUntilMs = Math.max(service.downUntilMs, scheduler.nowMs + forMs);
-    else service.faults.push({ kind, forMs });
+    if (kind === "outage") {
+      service.downUntilMs = Math.max(service.downUntilMs, scheduler.nowMs + forMs);
+      for (const reset of service.onOutage) reset();
+    } else service.faults.push({ kind, forMs });
   }
 
   serviceOf(given: object): Service {
     if (Object(given) !== given || types.isPromise(given))
       throw invalidArgument(`Expected an object or a function, but got ${showValue(given)}.`);
     const object = this.#targets.get(given) ?? given;
-    const service = this.services.get(object) ?? { object, downUntilMs: 0, faults: [] };
+    const service = this.services.get(object) ?? { object, downUntilMs: 0, onOutage: new Set(), faults: [] };
     this.services.set(object, service);
     return service;
   }
