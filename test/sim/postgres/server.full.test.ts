@@ -50,7 +50,13 @@ describe("postgres(url)", () => {
       /^(?!.*hunter2)Cannot connect.*password authentication failed/s,
     ));
 
-  it.each(["ALTER USER tester PASSWORD 'other'", "SELECT 'now'::timestamptz"])("refuses %s", (text) =>
+  it.each([
+    "ALTER USER tester PASSWORD 'other'",
+    "SELECT 'now'::timestamptz",
+    "SELECT now() < 'NOW()'",
+    "SELECT age(now())",
+    "CREATE EXTENSION dblink",
+  ])("refuses %s", (text) =>
     expect(inDatabase(create(), ({ a }) => a.query(text))).rejects.toThrow("Cannot simulate"),
   );
 

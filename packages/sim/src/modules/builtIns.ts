@@ -76,7 +76,8 @@ export class BuiltIns {
       Reflect: Object.fromEntries(names.map((name) => [name, Reflect.get(realGlobal.Reflect, name)])),
     });
     overlay.assign(globalThis, { [Symbol.for("quorate.shared")]: undefined });
-    // An assignment to an undeclared variable bypasses the view. Only the first process to make it keeps the real global.
+    // An assignment to an undeclared variable bypasses the view. Only the first process to make it keeps the real
+    // global. Vitest adds globals of its own at any time.
     for (const key of Object.keys(realGlobal))
       if (!knownGlobals.has(key) && !key.startsWith("__vi")) overlay.assign(realGlobal, { [key]: undefined });
     if (realGlobal !== globalThis) this.#bridgeRealms();

@@ -39,7 +39,7 @@ const undoSavepoint = "ROLLBACK TO quorate; RELEASE quorate";
 const irreversible =
   /^(commit|end|rollback|abort|savepoint|release|set transaction|prepare|call|copy|fetch)\b|\bconcurrently\b/;
 const realClock =
-  /'(now|today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(now|today|tomorrow|yesterday)'/i;
+  /'now(\(\))?'|'(today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(today|tomorrow|yesterday)'/i;
 
 function undoOf({ session: { peer }, work: { messages, statements } }: Attempt): string | undefined {
   if (isFlushed(messages) || statements.some(({ code }) => irreversible.test(code))) return undefined;
@@ -79,10 +79,12 @@ export class ServerEngine implements Engine {
       /(^|[;$']|\b(begin|then|else|loop)) ?((create|alter|drop) (role|user|group)|(drop|reassign) owned) /;
     if (
       changesRoles.test(code) ||
-      /^(grant|revoke) (?!.* on (?!database|tablespace|parameter))|^prepare transaction\b/.test(code)
+      /^(grant|revoke) (?!.* on (?!database|tablespace|parameter))|^prepare transaction\b|\bdblink|^create server\b|^comment on (database|role)\b/.test(
+        code,
+      )
     )
       return "It would change the server outside the database of the run. Leave it out in the test.";
-    if (realClock.test(text) || /\b(timeofday|age) ?\([^,()]*\)/.test(code))
+    if (realClock.test(text) || /\b(timeofday|age) ?\(([^,()]|\([^()]*\))*\)/.test(code))
       return "It reads the real clock of the server. Compute the value from now().";
     return undefined;
   }
