@@ -1,4 +1,4 @@
-/** Tells the code in SQL text from its literals and comments (PostgreSQL manual §4.1). It does not parse the grammar. */
+/** Tells the code in SQL text from its literals and comments (PostgreSQL manual §4.1). It is not a parser. */
 
 const comment = String.raw`--[^\n]*|/\*[^]*?\*/`;
 const literal = String.raw`\be'(?:[^'\\]+|\\[^]|'')*(?:'|\\?$)|(?:'[^']*')+|(?<!\w)(?<tag>\$(?:[a-z_]\w*)?\$)[^]*?\k<tag>`;

@@ -1,4 +1,4 @@
-/** Follows the timeouts of a session, which apply in virtual time. The engine stores them under names without effect. */
+/** Follows the timeouts of a session, which apply in virtual time. The engine stores them under other names. */
 import { assignmentsOf, type Rewrite, rewriting, type Statement } from "./sql.ts";
 import { errorMessage } from "./wire.ts";
 
