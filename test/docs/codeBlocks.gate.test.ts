@@ -41,7 +41,8 @@ beforeAll(async () => {
   basePort = await freePortBlock(3);
   supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
   ({ folder } = await compile(programs));
-  for (const { file, text } of blocks) if (file !== undefined) await writeFile(join(folder, "out", file), text);
+  for (const { file, text } of blocks)
+    if (file !== undefined) await writeFile(join(folder, "out", file), text);
   await supervisor.ready();
 }, 60_000);
 
