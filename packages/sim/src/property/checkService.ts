@@ -144,7 +144,7 @@ class Search {
     throw invalidArgument("The code no longer reaches a fault of the replay. Remove replay to search again.");
   }
 
-  /** Most of a run that fails `eventually` is the wait, so shrinking first tries a shorter one, and checks the result. */
+  /** Most of a run that fails `eventually` is the wait, so shrinking tries a shorter one and checks the result. */
   async shrink(found: ServiceRun): Promise<ServiceRun> {
     if (!failsLate(found) || this.#options.withinMs <= shrinkWithinMs) return this.#shrinkFaults(found);
     const quick = new Search({ ...this.#options, withinMs: shrinkWithinMs });

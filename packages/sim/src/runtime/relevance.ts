@@ -153,9 +153,9 @@ class Relevance {
   readonly #work: readonly Activity[];
   /** The activities in which a line runs, or gets a kind of result, for the first time. */
   readonly #novel: readonly Activity[];
-  /** The activities that share a call with its values. The more varied the values of its line, the earlier a group is. */
+  /** The activities that share a call with its values. The more varied the values of its line, the earlier. */
   readonly #duplicates: readonly (readonly Activity[])[];
-  /** For each path that one process at a time keeps taking, the activities before and after a change of that process. */
+  /** For each path that one process at a time keeps taking, the activities around a change of that process. */
   readonly #handovers: readonly (readonly Activity[])[];
 
   constructor(told: readonly Step[]) {
