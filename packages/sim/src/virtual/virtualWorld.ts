@@ -222,7 +222,7 @@ export class VirtualWorld {
     );
   }
 
-  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_ARGUMENT` if the node is down or starting. */
+  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_ARGUMENT` until the node has started. */
   node(name: string): NodeCluster {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
