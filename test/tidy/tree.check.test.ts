@@ -85,8 +85,11 @@ describe("the repository", () => {
     const outside = manifests.flatMap(({ path, text }) => {
       const manifest = JSON.parse(text) as Record<string, Record<string, string> | undefined>;
       const wanted = { ...manifest.dependencies, ...manifest.devDependencies };
+      // npm installs these packages, and knows no catalog.
+      const isStandalone = path === "test/sim/service/entries/package.json";
+      const pinned = isStandalone ? /^\d+\.\d+\.\d+$/ : /^(catalog:|workspace:\*)$/;
       return Object.entries(wanted)
-        .filter(([, version]) => version !== "catalog:" && version !== "workspace:*")
+        .filter(([, version]) => !pinned.test(version))
         .map(([name]) => `${path}: ${name}`);
     });
     expect(outside).toEqual([]);

@@ -12,7 +12,7 @@ const stories: readonly (readonly [string, RegExp])[] = [
   ["04-shutdown-buffer", /(\w) {2}answers POST \/events[^\n]* with 202.*\1 {2}exits with code 0/s],
   [
     "05-token-refresh",
-    /^(?=.*kv\.update\("credential")(?=.*invalid_grant.*kv\.put\("credential"[^\n]*mjs:16)/s,
+    /^(?=.*kv\.update\("credential")(?=.*invalid_grant[^\n]*mjs:11.*kv\.put\("credential"[^\n]*mjs:16)/s,
   ],
   ["06-stale-allocator", /(invoices \{"number":\d+\}).*holds "invoices".*\1/s],
   ["08-setnx-expire", /setnx[^\n]*(returns 1|takes effect).*setnx[^\n]*returns 0/s],

@@ -157,3 +157,17 @@ describe("no silent pass", () => {
     for (const check of checks) await expect(check()).rejects.toThrow("returned a promise");
   });
 });
+
+it("gives the formatter of a stack its own random numbers", async () => {
+  const afterFormatting = await inProcess(() => {
+    const { prepareStackTrace } = Error;
+    Error.prepareStackTrace = () => Math.random();
+    try {
+      void new Error("Formatted.").stack;
+    } finally {
+      Error.prepareStackTrace = prepareStackTrace;
+    }
+    return Math.random();
+  });
+  expect(afterFormatting).toBe(await inProcess(() => Math.random()));
+});

@@ -45,9 +45,28 @@ it.each<[RegExp, ServiceOptions<string[]>]>([
   [/must be named like "db"/, { hosts: { "http://bank.example": Response.error } }],
   [/must be a function from Request to Response/, { hosts: { db: {} as never } }],
   [/A fetch\(\) of load.* was rejected.*catch the error/, { load: ({ fetch }) => fetch("/1") }],
+  [
+    /no replica listens on port 3000, only on 8080/,
+    { load: () => fetch("http://localhost:3000/").catch(() => {}) },
+  ],
+  [/The condition returned undefined/, { always: { asserts: () => assert.ok(true) as never } }],
+  [/"asserts" never held/, { runs: 1, sometimes: { asserts: () => assert.fail() } }],
   [/load has not ended/, { load: () => new Promise(() => {}) }],
   [/In the load/, { load: () => assert.fail("In the load.") }],
   [/No request of the load succeeded/, { replica: () => fetch("http://bank.example/"), always: {} }],
 ])("fails with %s", (message, options) =>
   expect(checkService({ ...shop, ...options })).rejects.toThrow(message),
 );
+
+it("reports what a fault has left in a fake for the later runs", async () => {
+  const locks = new Set<string>();
+  const check = checkService({
+    ...{ runs: 10, durationMs: 500, replicas: 1, faults: ["crash"] },
+    async replica({ remote }) {
+      if (await remote(locks).has("job")) return;
+      await remote(locks).add("job");
+      await remote(locks).delete("job");
+    },
+  });
+  await expect(check).rejects.toThrow("gave two different runs");
+});

@@ -144,3 +144,12 @@ it("sends the awaited calls of a remote class's instance, and runs the others at
     expect(await batch.add(3).exec()).toBe(3);
     expect(stored).toEqual([0, 2, 3]);
   }));
+
+it("disconnects the instance of a remote class when its process ends", async () => {
+  let disconnects = 0;
+  class Client {
+    disconnect = () => ++disconnects;
+  }
+  await inProcess(({ remote }) => void new (remote(Client))());
+  expect(disconnects).toBe(1);
+});

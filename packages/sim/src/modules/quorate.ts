@@ -68,9 +68,10 @@ function clientOptionsOf(
   return options;
 }
 
-function connect(access: ClusterAccess, { env, ...rest }: client.ConnectEnvironmentOptions): client.Cluster {
+function connect(access: ClusterAccess, options: client.ConnectEnvironmentOptions): client.Cluster {
+  const { env, ...rest } = { ...options };
   const { runtime, world } = access;
-  const given = env === undefined ? rest : withClientVariables(env, rest);
+  const given = env === undefined ? options : withClientVariables(env, rest);
   checkOptionsIn(clientOptions, "connect", given);
   const setup = { ...clientOptionsOf(access, given), witnesses: world.nodes };
   return world.processes.addClient(runtime.process, () =>

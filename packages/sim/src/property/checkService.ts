@@ -35,7 +35,7 @@ const shrinkWithinMs = 15_000;
 const precisionMs = 300;
 
 const causes =
-  "The code keeps something from one run to the next, such as a module-level variable or a database sequence, or " +
+  "The code keeps something from one run to the next, such as a module-level variable or the data of a fake, or " +
   'it saved a clock or a random function before "@quorate/sim" was imported. A replica function shares all ' +
   "modules between replicas and runs, including packages such as nanoid. An entry file shares only those in modules.";
 
@@ -114,8 +114,10 @@ class Search {
     if (survey.failure !== undefined) return survey;
     if (Object.keys(this.#options.sometimes).length === 0) requireWork(survey);
     const { durationMs = Math.round(survey.lastNewMs / 1_000) * 1_000 + minDurationMs } = this.#options;
-    const baseline = await this.#runTwice({ ...survey.scenario, durationMs });
+    const baseline = await this.#run({ ...survey.scenario, durationMs });
     if (baseline.failure !== undefined) return baseline;
+    await this.#requireRepeatable(baseline);
+    const baselineOptions = this.#options;
     const { replicas, requestTimeoutMs, ttlMs } = baseline;
     const planner = new FaultPlanner(
       { ...this.#options, durationMs, replicas, requestTimeoutMs, ttlMs },
@@ -127,6 +129,8 @@ class Search {
       if (result.failure !== undefined) return result;
       planner.learn(result);
     }
+    // A fault may have left something in a fake, such as a lock, that kept all later runs from working.
+    if (this.report.faults > 0 && this.#options === baselineOptions) await this.#requireRepeatable(baseline);
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
     if (names === "") return undefined;
     const remedy = "The test does not reach what it should check. Add load, or raise durationMs or runs.";
@@ -191,7 +195,7 @@ class Search {
     const replay = formatScenario(scenario);
     const recorder = new RunRecorder({ messages: false });
     const stopTracing = networks.get(found.run)?.isUsed ? traceSites() : undefined;
-    const again = await this.#run(scenario, { recorder }).finally(stopTracing);
+    const again = await this.#run(scenario, { recorder }, this.#unmet).finally(stopTracing);
     const isRepeatable = again.failure === found.failure;
     const { run, stage } = isRepeatable ? again : found;
     const error = failureOf(stage, run, {
@@ -201,6 +205,11 @@ class Search {
       timeline: isRepeatable && timeline,
     });
     Reflect.defineProperty(Object(error), "replay", { value: replay, configurable: true });
+    if (found.withoutResult.has(String(found.failure)))
+      withStory(
+        error,
+        "The condition returned undefined, which counts as false. After assertions, return true.",
+      );
     return isRepeatable ? error : withStory(error, `The failure did not repeat. ${causes}`);
   }
 
@@ -233,22 +242,17 @@ class Search {
     return result;
   }
 
-  /** Throws if the two runs differ, because shrinking and replays would then be unreliable. */
-  async #runTwice(scenario: Scenario): Promise<ServiceRun> {
-    const observe = async (): Promise<readonly [ServiceRun, readonly string[]]> => {
-      const result = await this.#run(scenario);
-      const steps = result.run.story.told().flatMap((step) => formatSteps([step]));
-      return [
-        result,
-        [...steps, `the trace ${result.stage.world.trace.hashText()}, although all calls look the same`],
-      ];
-    };
-    const [first, one] = await observe();
-    const [, other] = await observe();
+  /** Throws if a second run differs, because shrinking and replays would then be unreliable. */
+  async #requireRepeatable(first: ServiceRun): Promise<void> {
+    const linesOf = ({ run, stage }: ServiceRun): readonly string[] => [
+      ...run.story.told().flatMap((step) => formatSteps([step])),
+      `the trace ${stage.world.trace.hashText()}, although all calls look the same`,
+    ];
+    const [one, other] = [linesOf(first), linesOf(await this.#run(first.scenario))];
     const at = one.findIndex((line, index) => line !== other[index]);
-    if (at < 0) return first;
+    if (at < 0) return;
     throw invalidArgument(
-      `Seed ${scenario.seed} gave two different runs. The first difference is:\n\n  ${one[at]?.trim()}\n  ${other[at]?.trim()}\n\n${causes}`,
+      `Seed ${first.scenario.seed} gave two different runs. The first difference is:\n\n  ${one[at]?.trim()}\n  ${other[at]?.trim()}\n\n${causes}`,
     );
   }
 }
@@ -270,8 +274,11 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
   if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok"))
     problem ??= "No call of a replica succeeded";
   if (problem === undefined) return;
+  const remedy = networks.get(run)?.hasLoad
+    ? "Look for errors in the story."
+    : "Add load, or set startsAt to a minute before the job is due.";
   const message =
-    `${problem} in ${duration(scenario.durationMs)} without faults. Add load, or set startsAt to a minute before ` +
-    "the job is due. If this is intended, state in a sometimes condition what must happen.";
+    `${problem} in ${duration(scenario.durationMs)} without faults. ${remedy} ` +
+    "If this is intended, state in a sometimes condition what must happen.";
   throw invalidArgument([message, ...run.story.summary()].join("\n"));
 }

@@ -4,7 +4,7 @@ import type { Cluster } from "@quorate/client";
 import { holds } from "../conditions.ts";
 import type { RunRecorder } from "../recording/recorder.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
-import { type Point, Run } from "../runtime/run.ts";
+import { isAssertion, type Point, Run } from "../runtime/run.ts";
 import { duration } from "../runtime/story.ts";
 import type { Stage } from "../stage.ts";
 import { describeRemoteFault } from "../virtual/remote.ts";
@@ -27,6 +27,11 @@ const testClient = "test";
 /** The `sometimes` conditions that have not held yet, and when each of them is checked. */
 export type Unmet = Map<string, "event" | "end">;
 
+function falseIfAssertion(error: unknown): false {
+  if (isAssertion(error)) return false;
+  throw error;
+}
+
 function nameOf({ kind, name }: Point): string {
   return kind === "inbound" || kind === "outbound" ? name : `${name}()`;
 }
@@ -46,6 +51,8 @@ export class ServiceRun {
   readonly injected: Map<ServiceFault, ServiceFault> = new Map();
   /** True if the run was abandoned, because its scenario has no cluster and the code called Quorate. */
   lacksCluster = false;
+  /** The conditions whose last result was undefined. */
+  readonly withoutResult: Set<string> = new Set();
   readonly #options: ResolvedServiceOptions;
   readonly #unmet: Unmet;
   readonly #prints: boolean;
@@ -121,7 +128,8 @@ export class ServiceRun {
     this.#created = { state };
     addHosts(world, this.#options, state);
     if (setup) await this.#hook("setup", () => setup(state, cluster));
-    for (const [name, condition] of Object.entries(always)) world.always(name, () => condition(state));
+    for (const [name, condition] of Object.entries(always))
+      world.always(name, () => this.#noted(name, condition(state)));
     if (this.#unmet.size > 0)
       world.until(() => this.#checkSometimes(state, cluster)).catch((error) => this.run.fail(error));
     this.#startReplicas(state);
@@ -144,12 +152,20 @@ export class ServiceRun {
     };
     await this.#checkEventually(state, cluster);
     for (const [name, when] of this.#unmet)
-      if (when === "end" && (await this.#holds(name, () => sometimes[name]?.(state, cluster))))
+      if (
+        when === "end" &&
+        (await this.#holds(name, () => sometimes[name]?.(state, cluster)).catch(falseIfAssertion))
+      )
         this.#unmet.delete(name);
   }
 
   async #holds(name: string, condition: () => unknown): Promise<boolean> {
-    return holds(await this.#hook(`"${name}"`, condition), `The condition "${name}"`);
+    return holds(this.#noted(name, await this.#hook(`"${name}"`, condition)), `The condition "${name}"`);
+  }
+
+  #noted<T>(name: string, result: T): T {
+    this.withoutResult[result === undefined ? "add" : "delete"](name);
+    return result;
   }
 
   async #hook<T>(name: string, fn: () => T | Promise<T>): Promise<T> {
@@ -173,11 +189,16 @@ export class ServiceRun {
 
   #checkSometimes(state: unknown, cluster: Cluster): boolean {
     for (const [name, when] of this.#unmet) {
-      const result = when === "event" && this.#options.sometimes[name]?.(state, cluster);
+      let result: unknown;
+      try {
+        result = when === "event" && this.#options.sometimes[name]?.(state, cluster);
+      } catch (error) {
+        result = falseIfAssertion(error);
+      }
       if (result === false) continue;
       if (isThenable(result)) {
         this.#unmet.set(name, "end");
-        result.then(undefined, (error) => this.run.fail(error));
+        result.then(undefined, (error) => isAssertion(error) || this.run.fail(error));
       } else if (holds(result, `The condition "${name}"`)) this.#unmet.delete(name);
     }
     return false;

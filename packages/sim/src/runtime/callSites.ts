@@ -38,29 +38,35 @@ export function originOf(file: string): Origin {
 
 const unformatted = (_error: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames;
 
-function stackAbove<Stack>(callee: Callee, limit: number, format: typeof Error.prepareStackTrace): Stack {
+function stackAbove(callee: Callee, limit: number, format: typeof Error.prepareStackTrace): unknown {
   const { prepareStackTrace, stackTraceLimit } = Error;
-  const holder: { stack?: Stack } = {};
+  const holder: { stack?: unknown } = {};
   Error.prepareStackTrace = format;
   Error.stackTraceLimit = limit;
   try {
     Error.captureStackTrace(holder, callee);
-    return holder.stack as Stack;
+    return holder.stack;
   } finally {
     Error.prepareStackTrace = prepareStackTrace;
     Error.stackTraceLimit = stackTraceLimit;
   }
 }
 
+/** Returns no frames while another stack is being formatted, because V8 then ignores `prepareStackTrace`. */
+function framesAbove(callee: Callee, limit: number): readonly NodeJS.CallSite[] {
+  const frames = stackAbove(callee, limit, unformatted);
+  return Array.isArray(frames) ? frames : [];
+}
+
 /** Returns the files of the callers of `callee`, which must be running. The direct caller comes first. */
 export function callerFiles(callee: Callee, count: number = maxFrames): readonly string[] {
-  return stackAbove<NodeJS.CallSite[]>(callee, count, unformatted).map((frame) => frame.getFileName() ?? "");
+  return framesAbove(callee, count).map((frame) => frame.getFileName() ?? "");
 }
 
 /** Returns the site of the current call. Source maps apply only to formatted stacks, so each site is formatted once. */
 export function callSite(limit: number = maxFrames): CallSite {
   let key = "";
-  for (const frame of stackAbove<NodeJS.CallSite[]>(callSite, limit, unformatted)) {
+  for (const frame of framesAbove(callSite, limit)) {
     const file = frame.getFileName() ?? "";
     if (originOf(file) === "application") key += `${file}:${frame.getPosition()} `;
   }

@@ -74,7 +74,9 @@ function replace(replacements: Replacements): void {
   }
 }
 
-function libraryOf(file: string = ""): string {
+function libraryOf(file: string | undefined): string {
+  // The caller is unknown while a stack is formatted. Jest then sorts each source map once, with random pivots.
+  if (file === undefined) return "stack";
   return /^.*node_modules[/\\]([^/\\]+)/.exec(file)?.[1] ?? "";
 }
 

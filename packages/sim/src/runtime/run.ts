@@ -27,7 +27,7 @@ export interface Waiting {
 /** Code that continues or reads the clock this often within one event is probably in an endless loop. */
 const maxStepsPerEvent = 2_000_000;
 
-function isAssertion(error: unknown, depth: number = 0): boolean {
+export function isAssertion(error: unknown, depth: number = 0): boolean {
   const { name, cause, errors, matcherResult, constructor: type } = Object(error);
   if (name === "AssertionError" || matcherResult !== undefined || /^Jest\w+Error$/.test(type?.name))
     return true;

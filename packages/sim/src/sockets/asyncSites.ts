@@ -8,7 +8,7 @@ import { type CallSite, callSite } from "../runtime/callSites.ts";
 import { currentContext } from "../runtime/context.ts";
 import { Runtime } from "../runtime/runtime.ts";
 
-const maxFrames = 30;
+const maxFrames = 100;
 
 /** The site that led to each asynchronous resource. */
 export const asyncSites: WeakMap<object, CallSite> = new WeakMap();

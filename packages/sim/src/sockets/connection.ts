@@ -182,7 +182,10 @@ export class Connection {
         this.#finish("ok", "");
         this.#open = exchange;
         this.#losesResponse ||= fault?.kind === "lostResponse";
-        if (exchange.step) this.#run.story.happen(exchange.step);
+        if (exchange.step) {
+          exchange.step.text += subject?.staleness;
+          this.#run.story.happen(exchange.step);
+        }
         this.#arrive(bytes, fault?.kind === "lostRequest");
       };
       this.#up.send(arrive, fault?.kind === "lateRequest" ? fault.forMs : 0);
@@ -193,7 +196,12 @@ export class Connection {
     const { story, world } = this.#run;
     if (this.#subject === undefined) return { request, site, step: undefined, cancelTimeout: undefined };
     const call = this.#isInbound ? `answers ${request.text}` : request.text;
-    const step = story.begin(this.#subject.name, "remote", call, site.place);
+    const step = story.begin(
+      this.#subject.name,
+      "remote",
+      this.#isInbound ? `gets ${request.text}` : call,
+      site.place,
+    );
     Object.assign(step, { call, outcome: "open" });
     const giveUp = (): void => this.#reset("unknown", `with nothing in ${duration(gatewayTimeoutMs)}`);
     const hasTimeout = this.#isInbound && !request.isOneWay;
@@ -209,7 +217,6 @@ export class Connection {
       return;
     }
     const open = this.#open;
-    if (open?.step && this.#subject) open.step.text = `${open.step.call}${this.#subject.staleness}`;
     this.#server?.write(bytes);
     if (open?.request.isOneWay) this.#finish("ok", "");
   }

@@ -2,7 +2,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { type Server, Socket } from "node:net";
 import { type Cancel, invalidArgument, showValue } from "@quorate/base";
-import { type Context, contexts, currentContext, inRealTime } from "../runtime/context.ts";
+import { type Context, contexts, inRealTime } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import type { Run } from "../runtime/run.ts";
 import { Runtime } from "../runtime/runtime.ts";
@@ -85,10 +85,10 @@ export class VirtualNetwork {
   isVirtual(context: Context, host: string, port?: number): boolean {
     if (!(context instanceof ExternalCall)) return true;
     const name = this.#nameOf(host);
-    return context.name !== hostContextName(name) && port !== undefined && this.#isKnown(name, port);
+    return context.name !== hostContextName(name) && port !== undefined && this.#isKnown(context, name, port);
   }
 
-  /** Returns the address of `host`. Each name has one, so that a connection can report an unknown name with its port. */
+  /** Returns the address of `host`. Each name has one, so that `connect` can report an unknown one with its port. */
   addressOf(host: string): string {
     const name = this.#nameOf(host);
     if (name === "localhost") return "127.0.0.1";
@@ -144,7 +144,7 @@ export class VirtualNetwork {
     const client = new VirtualSocket(context, this.#track(socket), site, { local, remote });
     this.isUsed = true;
     Object.assign(socket, { connecting: true });
-    if (!this.#isKnown(name, port)) {
+    if (!this.#isKnown(context, name, port)) {
       const key = name === "localhost" ? `${name}:${port}` : name;
       const remedy =
         `Add "${key}" to the hosts, as a function from Request to Response or as postgres(). ` +
@@ -185,12 +185,11 @@ export class VirtualNetwork {
     return isOwnPort ? undefined : (this.#hosts.get(`${name}:${port}`) ?? this.#hosts.get(name));
   }
 
-  #isKnown(name: string, port: number): boolean {
+  #isKnown(context: Context, name: string, port: number): boolean {
     if (this.#hostOf(name, port) !== undefined || name === balancerName) return true;
-    return name === "localhost"
-      ? this.#usedPorts.has(port) ||
-          (currentContext() instanceof Runtime && port === Number(process.env.PORT))
-      : this.#processNames().map(normalized).includes(name);
+    if (name !== "localhost") return this.#processNames().map(normalized).includes(name);
+    if (context === this.#test || this.#usedPorts.has(port)) return true;
+    return context instanceof Runtime && port === Number(process.env.PORT);
   }
 
   #listenerOf(name: string, port: number): Listener | undefined {
@@ -248,6 +247,11 @@ export class VirtualNetwork {
 
   #balance(port: number): Listener | undefined {
     const isMain = defaultPorts.includes(port);
+    if (!isMain && !this.#usedPorts.has(port) && this.#usedPorts.size > 0)
+      this.#test.run.story.note(
+        "",
+        `no replica listens on port ${port}, only on ${[...this.#usedPorts].join(", ")}`,
+      );
     const ready = [...this.#listeners].filter(
       (each) => each.port === (isMain ? this.mainPorts.get(each.runtime.name) : port),
     );

@@ -16,7 +16,7 @@ const drainMs = 10;
 const maxReadBytes = 65_536;
 
 const sharingRemedy =
-  "Real processes cannot share a connection. Create the client, pool or agent inside the replica, or inside state().";
+  "Create the client, pool or agent inside the replica. Create the test's own inside state(), or use db.query().";
 
 export const virtualSockets: WeakMap<object, VirtualSocket> = new WeakMap();
 

@@ -273,7 +273,12 @@ export class Remotes {
       const site = callSite();
       return { send: () => this.#send(request, site), runLocally };
     });
-    return client.viewOf(contexts.run(test, create));
+    const instance = contexts.run(test, create);
+    const owner = currentContext();
+    // Otherwise, its subscriptions would outlast the process and the run.
+    if (owner instanceof Runtime)
+      owner.onEnd.add(() => test.dispatch(() => contexts.run(test, () => Object(instance).disconnect?.())));
+    return client.viewOf(instance);
   }
 
   /** Wraps a listener, or the body of a transaction, so that it runs in the caller's process. */
