@@ -145,11 +145,12 @@ it("sends the awaited calls of a remote class's instance, and runs the others at
     expect(stored).toEqual([0, 2, 3]);
   }));
 
-it("disconnects the instance of a remote class when its process ends", async () => {
+it("disconnects the instances of a remote class when their process ends", async () => {
   let disconnects = 0;
   class Client {
     disconnect = () => ++disconnects;
+    duplicate = () => new Client();
   }
-  await inProcess(({ remote }) => void new (remote(Client))());
-  expect(disconnects).toBe(1);
+  await inProcess(({ remote }) => sleep(1, void new (remote(Client))().duplicate()));
+  expect(disconnects).toBe(2);
 });

@@ -26,6 +26,7 @@ interface Activity {
 }
 
 const maxChosen = 30;
+const maxUnabridged = 12;
 /** How many activities around a moment are searched for a race. */
 const maxCandidates = 12;
 const maxConcurrent = 50;
@@ -137,6 +138,7 @@ export function relevantSteps(
   isSudden: boolean,
   boundariesMs: readonly number[],
 ): readonly Step[] {
+  if (told.length <= maxUnabridged) return told;
   const chosen = new Set<Step>();
   for (const group of new Relevance(told).groups(isSudden, boundariesMs)) {
     const added = group.filter((step) => !chosen.has(step));
@@ -272,7 +274,7 @@ class Relevance {
       const races = near.filter((each) => this.#overlapping(each).length > 0);
       const doubled = races.filter((each) => this.#twinOf(each).length > 0);
       const [race = races[0]] = doubled.sort((one, other) => other.calls.length - one.calls.length);
-      if (race !== undefined) return [race, ...near.slice(0, 1)].flatMap((each) => this.#withRivals(each));
+      if (race !== undefined) return [...near.slice(0, 1), race].flatMap((each) => this.#withRivals(each));
       return [...near.slice(0, 2).flatMap((each) => this.#withRivals(each)), ...this.#novel.slice(-2)];
     });
   }

@@ -12,6 +12,8 @@ function isPrintable(text: string): boolean {
 
 function bodyOf(message: string, room: number): string {
   const [head = "", rest = ""] = message.split("\r\n\r\n");
+  // Node.js may choose the boundary with real random numbers.
+  if (/^content-type: multipart/im.test(head)) return "";
   const body = /^transfer-encoding: chunked/im.test(head) ? (rest.split("\r\n")[1] ?? "") : rest;
   return body !== "" && isPrintable(body) ? ` ${abridged(body.replace(/\s+/g, " ").trim(), room)}` : "";
 }

@@ -9,7 +9,7 @@ import { exited, Runtime } from "../runtime/runtime.ts";
 import { defaultLatencyMs, type RemoteFault, type Service, travelMs } from "../runtime/service.ts";
 import { brief, duration, formatCall, type Step } from "../runtime/story.ts";
 import { isOrdinaryObject, methodsOf } from "./clientCalls.ts";
-import { RemoteClient } from "./remoteClient.ts";
+import { closeClient, RemoteClient } from "./remoteClient.ts";
 
 /** `T`, with methods that return promises. */
 export type Remote<T> = T extends
@@ -259,6 +259,10 @@ export class Remotes {
   /** The instance lives in the test, so its data and its timers survive the process. */
   #construct(link: Link, path: string, create: () => object): object {
     const test = this.#test;
+    const owner = currentContext();
+    const adopt = (created: object): void => {
+      if (owner instanceof Runtime) owner.onEnd.add(() => contexts.run(test, closeClient, created));
+    };
     const client = new RemoteClient((target, key, given) => {
       const caller = currentContext() ?? test;
       const name = `${path}${path && "."}${key}`;
@@ -268,16 +272,14 @@ export class Remotes {
         test.dispatch(() => {
           result = contexts.run(test, () => this.#apply(request));
         });
+        if (result !== target && result instanceof Object(instance).constructor) adopt(result as object);
         return result;
       };
       const site = callSite();
       return { send: () => this.#send(request, site), runLocally };
     });
     const instance = contexts.run(test, create);
-    const owner = currentContext();
-    // Otherwise, its subscriptions would outlast the process and the run.
-    if (owner instanceof Runtime)
-      owner.onEnd.add(() => test.dispatch(() => contexts.run(test, () => Object(instance).disconnect?.())));
+    adopt(instance);
     return client.viewOf(instance);
   }
 

@@ -14,6 +14,14 @@ export interface PreparedCall {
 
 const promiseMethods: readonly PropertyKey[] = ["then", "catch", "finally"];
 
+/** Does what a server does when a client's process ends. Otherwise, subscriptions would outlast the run. */
+export function closeClient(client: object): void {
+  // A client that the service has already closed may reject these calls.
+  void Promise.allSettled(
+    ["unsubscribe", "punsubscribe", "disconnect"].map(async (name) => Object(client)[name]?.()),
+  );
+}
+
 export class RemoteClient {
   readonly #prepare: (target: object, key: string, given: unknown[]) => PreparedCall;
   /** Each function runs a call that nobody has awaited yet. */
