@@ -142,14 +142,17 @@ const conditions = <Condition>() =>
     {},
   );
 
+const recordOrFunction = <Value>() =>
+  satisfying<Value>("an object or a function", (value) => isRecord(value) || typeof value === "function");
+
 /** The stage checks the values that are unchecked here. */
 const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet({
   state: callback,
   entry: satisfying("a path or a file: URL", (value) => typeof value === "string" || isUrl(value)),
-  env: satisfying("an object or a function", (value) => isRecord(value) || typeof value === "function"),
+  env: recordOrFunction(),
   modules: callback,
   replica: callback,
-  hosts: satisfying("an object or a function", (value) => isRecord(value) || typeof value === "function"),
+  hosts: recordOrFunction(),
   load: callback,
   always: conditions(),
   eventually: conditions(),

@@ -272,7 +272,7 @@ export class Remotes {
         test.dispatch(() => {
           result = contexts.run(test, () => this.#apply(request));
         });
-        if (result !== target && result instanceof Object(instance).constructor) adopt(result as object);
+        if (result !== target && result instanceof instance.constructor) adopt(result as object);
         return result;
       };
       const site = callSite();
