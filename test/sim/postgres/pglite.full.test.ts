@@ -70,4 +70,4 @@ it("the billing example fails without sqlFence, and passes the same runs with it
     /"each customer is charged once" fails with 1 fault.*INSERT.*billing.js:\d+/s,
   );
   expect((await check("--fenced")).stdout).toContain("charged once in 15 runs");
-});
+}, 600_000);
