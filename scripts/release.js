@@ -48,7 +48,7 @@ function prepare(version, url) {
 }
 
 function blockers(version) {
-  const [, clusterVersion] = /machineVersion: number = (\d+)/.exec(
+  const [, clusterVersion] = /latestClusterVersion: number = (\d+)/.exec(
     read("packages/protocol/src/commands/table.ts"),
   );
   const named = (problem, test) => {

@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type AppliedEntry, applyEntry, createStore, finish } from "@quorate/kv/machine";
-import { encodeBatch, encodeProposal, machineVersion, peekCommandKind } from "@quorate/protocol";
+import { encodeBatch, encodeProposal, latestClusterVersion, peekCommandKind } from "@quorate/protocol";
 import { simulate } from "@quorate/sim";
 import fc from "fast-check";
 import { hashMachineState, saveState } from "../../packages/node/src/hosting/savedState.ts";
@@ -30,9 +30,11 @@ import {
 type Log = readonly AppliedEntry[];
 
 export async function freezeVersion(): Promise<void> {
-  const folder = join(frozenFolder, String(machineVersion));
+  const folder = join(frozenFolder, String(latestClusterVersion));
   if (existsSync(folder))
-    throw new Error(`Version ${machineVersion} is frozen. If it was never released, delete ${folder} first.`);
+    throw new Error(
+      `Version ${latestClusterVersion} is frozen. If it was never released, delete ${folder} first.`,
+    );
   mkdirSync(folder, { recursive: true });
   for (const file of recordFiles) cpSync(join(frozenFolder, "../testdata", file), join(folder, file));
   const expected = {
@@ -42,7 +44,7 @@ export async function freezeVersion(): Promise<void> {
       hash: finish(hashMachineState(everyKind())).hash,
     },
     limits: replicatedLimits(),
-    grammar: linesOf(folder, "commands.txt").map((line) => grammarOf(bytesOf(line), machineVersion)),
+    grammar: linesOf(folder, "commands.txt").map((line) => grammarOf(bytesOf(line), latestClusterVersion)),
   };
   writeFileSync(join(folder, "expected.json"), `${JSON.stringify(expected, undefined, 2)}\n`);
   const sampled = [
@@ -55,7 +57,9 @@ export async function freezeVersion(): Promise<void> {
     ...withNewResults(await simulatedLogs()),
   ];
   writeFileSync(join(folder, "logs.json.gz"), gzipSync(JSON.stringify(logs.map(freezeLog)), { level: 9 }));
-  console.log(`Froze version ${machineVersion} with ${logs.flat().length} entries in ${logs.length} logs.`);
+  console.log(
+    `Froze version ${latestClusterVersion} with ${logs.flat().length} entries in ${logs.length} logs.`,
+  );
 }
 
 async function freezeApplication(folder: string): Promise<object> {
@@ -74,7 +78,7 @@ async function freezeApplication(folder: string): Promise<object> {
 /** Has every kind of command, with and without a session. */
 function exampleLog(): Log {
   const log = createLog();
-  log.run({ kind: "raiseVersion", leaderTerm: 1, version: machineVersion, release: "1.2.3" });
+  log.run({ kind: "raiseVersion", leaderTerm: 1, version: latestClusterVersion, release: "1.2.3" });
   log.append(
     encodeBatch(
       [put("k", "v"), remove("k")].map((command) => encodeProposal({ origin: anonymous, command })),

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { createStore, finish, hashState, restoreContent } from "@quorate/kv/machine";
-import { commandSpecs, machineVersion, peekCommandKind } from "@quorate/protocol";
+import { commandSpecs, latestClusterVersion, peekCommandKind } from "@quorate/protocol";
 import type { NodeId } from "@quorate/raft";
 import { readRequests, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
@@ -28,7 +28,7 @@ import {
 } from "./frozen.ts";
 
 const advice =
-  "A released version must not change, so do not edit its fixtures. Increment machineVersion, and make the change " +
+  "A released version must not change, so do not edit its fixtures. Increment latestClusterVersion, and make the change " +
   'depend on it with `since` or `state.version`. See "Adding a cluster version" in CONTRIBUTING.md.';
 
 const versions = readdirSync(frozenFolder).map(Number);
@@ -46,7 +46,7 @@ function frozen(title: string, test: () => unknown): void {
 }
 
 it("has the fixtures of every version but the newest", () => {
-  for (let version = 1; version < Math.max(2, machineVersion); version += 1)
+  for (let version = 1; version < Math.max(2, latestClusterVersion); version += 1)
     expect(versions).toContain(version);
 });
 

@@ -66,7 +66,7 @@ export function grammarOf(command: Uint8Array, version: number): number {
 }
 
 /** The constants of the state machine and the command table on which no result depends. */
-const unreplicated = /^(machineVersion|maxBatch(Commands|Bytes|Receives)|maxShownBytes|visitsPerStep)$/;
+const unreplicated = /^(latestClusterVersion|maxBatch(Commands|Bytes|Receives)|maxShownBytes|visitsPerStep)$/;
 
 /** Returns the limits on which the result of a command can depend. A small log does not reach most of them. */
 export function replicatedLimits(): Record<string, unknown> {

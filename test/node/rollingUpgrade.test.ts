@@ -1,15 +1,15 @@
-/** Upgrades a cluster to a test-only state machine version, one node at a time, in virtual time. */
+/** Upgrades a cluster to a test-only cluster version, one node at a time, in virtual time. */
 
 import { hashState } from "@quorate/kv/machine";
-import { encodeProposal, machineVersion, peekCommandKind } from "@quorate/protocol";
+import { encodeProposal, latestClusterVersion, peekCommandKind } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { Fleet, idleFleet } from "../harness/simulated/fleet.ts";
 import { onStage } from "../harness/simulated/stage.ts";
 import { useNextVersion } from "../kv/machine/harness/nextVersion.ts";
 
 const pending = { code: "UPGRADE_PENDING", retryable: true, outcome: "none" };
-const nextVersion = machineVersion + 1;
-const [oldRelease, newRelease] = [{ machineVersion: 1 }, { machineVersion: nextVersion }];
+const nextVersion = latestClusterVersion + 1;
+const [oldRelease, newRelease] = [{ supportedVersion: 1 }, { supportedVersion: nextVersion }];
 
 class Upgrade extends Fleet {
   readonly client = this.world.connect("client", { requestTimeoutMs: 5_000 });

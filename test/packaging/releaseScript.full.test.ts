@@ -16,7 +16,7 @@ it("the release script publishes only a prepared commit that passes CI", () => {
     "CHANGELOG.md": "# Changelog\n\n## 0.1.0, unreleased\n",
     "packages/protocol/README.md": "",
     "packages/protocol/package.json": '{ "name": "protocol", "version": "0.1.0", "private": true }',
-    "packages/protocol/src/commands/table.ts": "export const machineVersion: number = 1;",
+    "packages/protocol/src/commands/table.ts": "export const latestClusterVersion: number = 1;",
     "test/golden/frozen/1/expected.json": "{}",
     "packages/a/README.md": "",
     "packages/a/package.json": '{ "name": "a", "version": "0.1.0", "private": true }',

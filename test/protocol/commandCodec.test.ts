@@ -2,7 +2,7 @@ import {
   commandSpecs,
   decodeProposal,
   encodeProposal,
-  machineVersion,
+  latestClusterVersion,
   maxKeyBytes,
   maxRequestBytes,
   maxValueBytes,
@@ -36,10 +36,11 @@ describe("the command table", () => {
   });
 
   it("has no command that needs an unsupported version", () => {
-    for (const { since } of Object.values(commandSpecs)) expect(since).toBeLessThanOrEqual(machineVersion);
+    for (const { since } of Object.values(commandSpecs))
+      expect(since).toBeLessThanOrEqual(latestClusterVersion);
     for (const command of commandExamples)
       expect(decodeProposal(encodeProposal({ origin: anonymous, command })).version).toBeLessThanOrEqual(
-        machineVersion,
+        latestClusterVersion,
       );
   });
 

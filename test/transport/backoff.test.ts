@@ -55,7 +55,7 @@ describe("reconnecting", () => {
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
-      machine: 1,
+      supportedVersion: 1,
     };
     const channels: Channel[] = [];
     const listener = await at.network.listen("ws://b:1", () => ({
@@ -95,7 +95,7 @@ describe("reconnecting", () => {
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
-      machine: 1,
+      supportedVersion: 1,
     };
     const hellos: Hello[] = [];
     const listener = await at.network.listen("ws://b:1", (hello) => {
@@ -136,7 +136,7 @@ describe("a link with a full send buffer", () => {
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
-      machine: 1,
+      supportedVersion: 1,
     };
     const network: Network = {
       dial: async () => ({

@@ -76,7 +76,7 @@ describe("a refusal", () => {
         sequence: 1,
         address: "ws://b:1",
         priority: 1,
-        machine: 1,
+        supportedVersion: 1,
       }),
       () => undefined,
     );
@@ -94,13 +94,13 @@ describe("a refusal", () => {
     sequence: 4,
     address: "ws://z:1",
     priority: 1,
-    machine: 1,
+    supportedVersion: 1,
   };
   const wrong: Record<string, [Hello, string, RegExp]> = {
     "an unknown protocol version": [
       { protocol: "7-9" },
       "VERSION",
-      /versions 7-9, but this node supports versions 4-4/,
+      /versions 7-9, but this node supports versions 5-5/,
     ],
     "a malformed version": [{ protocol: "one" }, "VERSION", /an invalid version range/],
     "a reversed version range": [{ protocol: "9-1" }, "VERSION", /an invalid version range/],
@@ -110,7 +110,7 @@ describe("a refusal", () => {
     "an invalid cluster id": [{ cluster: "mine" }, "HELLO", /field cluster/],
     "an invalid boot count": [{ "boot-count": "1e3" }, "HELLO", /field boot/],
     "a sequence beyond the safe integers": [{ sequence: "9999999999999999" }, "HELLO", /field sequence/],
-    "an invalid state machine version": [{ machine: "0" }, "HELLO", /field machine/],
+    "an invalid cluster version": [{ "cluster-version": "0" }, "HELLO", /field cluster-version/],
     "an address with a space": [{ address: "ws: //a" }, "HELLO", /field address/],
     "a hello addressed to another node": [{ to: "q" }, "WRONG_NODE", /Expected node q, but this is node a/],
   };
@@ -183,7 +183,7 @@ describe("a peer connection", () => {
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
-      machine: 1,
+      supportedVersion: 1,
     };
     const listener = await at.network.listen("ws://b:1", () => ({
       kind: "accept",

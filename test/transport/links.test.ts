@@ -107,7 +107,7 @@ describe("the addresses of a peer", () => {
       sequence: 1,
       address: "ws://x:1",
       priority: 1,
-      machine: 1,
+      supportedVersion: 1,
     };
     let ends: string[] = [];
     const listener = await at.network.listen("ws://x:1", () => ({
@@ -218,7 +218,7 @@ describe("closing", () => {
         sequence: 1,
         address: "ws://a:1",
         priority: 1,
-        machine: 1,
+        supportedVersion: 1,
       }),
       () => undefined,
     );

@@ -31,7 +31,7 @@ async function start(name: string, address = "ws://127.0.0.1:0", bootCount = 1):
     sequence: 1,
     address: listener.address,
     priority: 1,
-    machine: 1,
+    supportedVersion: 1,
   };
   const side = nodeSide(
     () => shown,

@@ -229,7 +229,7 @@ interface Endpoints {
 }
 
 function createHost({ machines, log, logger }: NodePorts, options: NodeOptions): MachineHost {
-  const host = createMachineHost(options.machineVersion, machines, options.thresholds);
+  const host = createMachineHost(options.supportedVersion, machines, options.thresholds);
   // Without the record, an older release still stops, but only when it reaches the version in the log.
   host.onVersionRaised = () =>
     void log.requireVersion?.(host.store).catch((err: unknown) => {

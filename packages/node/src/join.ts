@@ -12,7 +12,7 @@ import {
   systemRandom,
 } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
-import { machineVersion } from "@quorate/protocol";
+import { latestClusterVersion } from "@quorate/protocol";
 import { incarnationOf, type LogStore, type NodeStatus } from "@quorate/raft";
 import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory, openStorage } from "@quorate/storage";
@@ -125,7 +125,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       transient: "IN_USE",
       timeoutMs: options.directoryWaitMs,
       signal: options.signal,
-      attempt: () => openStorage(dataDir, { nodeId, random, logger, supportedVersion: machineVersion }),
+      attempt: () => openStorage(dataDir, { nodeId, random, logger, supportedVersion: latestClusterVersion }),
     },
   );
   const lifelines = await openLifelines(logger, dataDir);

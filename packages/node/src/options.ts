@@ -656,7 +656,7 @@ export interface NodeOptions {
   /** True if the node has no data directory. Default false. */
   readonly isVolatile?: boolean | undefined;
   /** Overrides the newest supported cluster version, for upgrade tests. */
-  readonly machineVersion?: number | undefined;
+  readonly supportedVersion?: number | undefined;
   readonly thresholds?: StoreThresholds;
   /** See `StartOptions.turnBudgetMs`. */
   readonly turnBudgetMs?: number | undefined;

@@ -16,7 +16,7 @@ import {
   type ByteString,
   byteStringOf,
   changeBytes,
-  machineVersion,
+  latestClusterVersion,
   maxRenewalsPerRequest,
   maxRequestBytes,
   type Request,
@@ -135,12 +135,16 @@ export const clientRole = "client";
 export const clientVersions: VersionRange = { min: 3, max: 3 };
 
 export function clientHello(versions: VersionRange = clientVersions): Hello {
-  return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };
+  return {
+    role: clientRole,
+    protocol: formatVersions(versions),
+    "cluster-version": String(latestClusterVersion),
+  };
 }
 
 /** Returns the highest cluster version that the client supports, or 1 if the hello has no valid version. */
-export function machineOf({ machine = "" }: Hello): number {
-  return /^[1-9][0-9]{0,5}$/.test(machine) ? Number(machine) : 1;
+export function supportedVersionOf({ "cluster-version": version = "" }: Hello): number {
+  return /^[1-9][0-9]{0,5}$/.test(version) ? Number(version) : 1;
 }
 
 /** Returns the negotiated version, or a rejection that includes both version ranges. */

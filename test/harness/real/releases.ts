@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { release } from "@quorate/base";
-import { machineVersion } from "@quorate/protocol";
+import { latestClusterVersion } from "@quorate/protocol";
 import type { Cluster, connect, PutOptions } from "quorate";
 import { root } from "../../tidy/repoFiles.ts";
 
@@ -19,7 +19,7 @@ export interface Release {
 export type NextCluster = Cluster & { setBanner(text: string): Promise<void>; banner(): Promise<string> };
 export const announce = { announce: true } as PutOptions;
 
-export const nextVersion: number = machineVersion + 1;
+export const nextVersion: number = latestClusterVersion + 1;
 export const nextRelease = "999.0.0";
 
 /** In a replacement, `$&` stands for the text that was found. */
@@ -31,7 +31,7 @@ const endOfTable = (name: string): RegExp => new RegExp(`const ${name} = union[^
 /** Follows "Adding a cluster version" in CONTRIBUTING.md, and the sections after it. */
 const patch: readonly Edit[] = [
   ["base/src/release.ts", release, nextRelease],
-  ["protocol/src/commands/table.ts", /(?<=machineVersion: number = )\d+/, String(nextVersion)],
+  ["protocol/src/commands/table.ts", /(?<=latestClusterVersion: number = )\d+/, String(nextVersion)],
 
   // New state.
   ["kv/src/machine/state.ts", "  release: string;", "$& banner: string;"],

@@ -7,7 +7,7 @@ import {
   type CommandKind,
   decodeProposal,
   encodeProposal,
-  machineVersion,
+  latestClusterVersion,
   resultField,
 } from "@quorate/protocol";
 import { asIndex, asTerm, type Entry } from "@quorate/raft";
@@ -26,7 +26,7 @@ const prelude = [
   proposalOf({ kind: "addUser", name: "a", roles: ["a"], hashes: [] }),
   asPrincipal(proposalOf({ kind: "openSession", ttlMs: 5_000 }), { user: "a", via: "certificate", id: 2 }),
   proposalOf({ kind: "openSession", ttlMs: 5_000 }),
-  proposalOf({ kind: "raiseVersion", leaderTerm: term, version: machineVersion, release: "1.2.3" }),
+  proposalOf({ kind: "raiseVersion", leaderTerm: term, version: latestClusterVersion, release: "1.2.3" }),
 ];
 
 /** Most other commands have an effect only on what these have created. */
@@ -55,7 +55,7 @@ const logs = fc.array(
 const smallThresholds = { ...defaultThresholds, maxUnpackedKeys: 2, maxPageKeys: 4, keysPerStep: 1 };
 
 function restored({ machine }: MachineHost): MachineHost {
-  const host = createMachineHost(machineVersion, new Map(), smallThresholds);
+  const host = createMachineHost(latestClusterVersion, new Map(), smallThresholds);
   const restoration = host.machine.restore();
   for (const chunk of machine.view().chunks()) restoration.add(chunk);
   restoration.finish();

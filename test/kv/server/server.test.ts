@@ -6,7 +6,7 @@ import {
   type Command,
   commandSpecs,
   encodeProposal,
-  machineVersion,
+  latestClusterVersion,
   type RequestBody,
   requestsToWire,
 } from "@quorate/protocol";
@@ -262,7 +262,7 @@ describe("the server", () => {
 
 describe("commands that a client may not submit", () => {
   it.each(commandExamples)("include $kind only if it is internal", async (command) => {
-    host.store.version = machineVersion;
+    host.store.version = latestClusterVersion;
     if (command.kind === "machineCommand") {
       const { name, version } = command;
       host.store.machineCode = await loadMachines(

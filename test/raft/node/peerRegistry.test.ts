@@ -10,7 +10,7 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { type MachineGate, PeerRegistry } from "../../../packages/raft/src/node/peerRegistry.ts";
+import { PeerRegistry, type VersionGate } from "../../../packages/raft/src/node/peerRegistry.ts";
 import { emptyRestored } from "./restored.ts";
 
 const a = memberId("a" as NodeId, "00000000000000aa");
@@ -32,7 +32,7 @@ const initialized: Lifecycle = {
 function registry(
   lifecycle: Lifecycle,
   seen: readonly (readonly [typeof a, PeerWatermark])[] = [],
-  gate?: MachineGate,
+  gate?: VersionGate,
 ): PeerRegistry {
   const log = { lifecycle, peerWatermarks: new Map(seen) } as unknown as LogStore;
   const configured = [
@@ -51,7 +51,7 @@ function hello(info: Partial<PeerHello>): PeerHello {
     sequence: 9,
     address: "ws://b",
     priority: 1,
-    machine: 1,
+    supportedVersion: 1,
     ...info,
   };
 }
@@ -76,15 +76,15 @@ describe("a peer", () => {
       required: () => required,
       warn: (message) => reported.push(message),
     });
-    const older = hello({ machine: 1 });
+    const older = hello({ supportedVersion: 1 });
     expect(peers.validate(older)).toBeUndefined();
     peers.recordHello(older);
-    peers.recordHello(hello({ member: outsider, machine: 3 }));
-    expect([peers.machineOf(b), peers.machineOf(outsider), peers.machineOf(wipedB)]).toEqual([
-      1,
-      3,
-      undefined,
-    ]);
+    peers.recordHello(hello({ member: outsider, supportedVersion: 3 }));
+    expect([
+      peers.supportedVersionOf(b),
+      peers.supportedVersionOf(outsider),
+      peers.supportedVersionOf(wipedB),
+    ]).toEqual([1, 3, undefined]);
     expect(peers.isOutdated(b)).toBe(false);
     required = 2;
     const message = "b supports only cluster version 1";
@@ -92,7 +92,7 @@ describe("a peer", () => {
       code: "oldMachine",
       reason: expect.stringContaining(message),
     });
-    expect(peers.validate(hello({ member: wipedB, clusterId: undefined, machine: 1 }))?.code).toBe(
+    expect(peers.validate(hello({ member: wipedB, clusterId: undefined, supportedVersion: 1 }))?.code).toBe(
       "otherIncarnation",
     );
     // Existing connections are no longer used.
@@ -103,8 +103,8 @@ describe("a peer", () => {
     ]);
     // A peer without a hello causes no warning, because its version is unknown.
     expect(reported).toEqual([expect.stringContaining(message)]);
-    expect(peers.validate(hello({ machine: 2 }))).toBeUndefined();
-    peers.recordHello(hello({ machine: 2 }));
+    expect(peers.validate(hello({ supportedVersion: 2 }))).toBeUndefined();
+    peers.recordHello(hello({ supportedVersion: 2 }));
     expect(peers.isOutdated(b)).toBe(false);
   });
 

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
 import type { LogSummary, OnProgress, RebuildRecord, SnapshotSummary } from "@quorate/node/restore";
-import { machineVersion } from "@quorate/protocol";
+import { latestClusterVersion } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import { exitCodes, UsageError } from "../errors.ts";
@@ -221,7 +221,7 @@ async function dismissRollback(
   given: ParsedOptions,
 ): Promise<number> {
   const { inspectDirectory, openDirectory } = await import("@quorate/storage");
-  const { identity, startupOutcome, verdict } = await inspectDirectory(directory, machineVersion);
+  const { identity, startupOutcome, verdict } = await inspectDirectory(directory, latestClusterVersion);
   if (identity === undefined || startupOutcome !== "suspended") {
     throw new UsageError(`${directory} has no report of a rollback. Nothing was changed.`);
   }
@@ -246,7 +246,7 @@ export async function runDoctor(positionals: readonly string[], options: ParsedO
   const directories = nodeDirectories(dir);
   const { inspectDirectory } = await import("@quorate/storage");
   const reports: Report[] = [];
-  for (const directory of directories) reports.push(await inspectDirectory(directory, machineVersion));
+  for (const directory of directories) reports.push(await inspectDirectory(directory, latestClusterVersion));
   const lines = reports.flatMap((report) => (options.json ? [JSON.stringify(report)] : reportLines(report)));
   process.stdout.write(`${lines.join("\n")}\n`);
   return reports.every(isHealthy) ? exitCodes.done : exitCodes.failed;

@@ -12,7 +12,7 @@ import {
   type GrantEnd,
   type GrantFields,
   type LeaseEnding,
-  machineVersion,
+  latestClusterVersion,
   type PastGrant,
   type Rejected,
   type Role,
@@ -157,7 +157,7 @@ export interface AppliedEntry {
 }
 
 export function createStore(
-  supportedVersion: number = machineVersion,
+  supportedVersion: number = latestClusterVersion,
   thresholds: StoreThresholds = defaultThresholds,
 ): StoreState {
   return {

@@ -1,4 +1,4 @@
-/** The cluster version, which is replicated. See `machineVersion` in the command table. */
+/** The cluster version, which is replicated. See `latestClusterVersion` in the command table. */
 import { type RequiredVersion, unsupportedVersion } from "@quorate/base/pure";
 import type { CommandOf, Malformed } from "@quorate/protocol";
 import type { ApplyContext, StoreState } from "./state.ts";

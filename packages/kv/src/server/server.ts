@@ -21,9 +21,9 @@ import { nodeIdOf, type RaftNode, type Steps, type WorkQueue } from "@quorate/ra
 import {
   clientRole,
   effectiveCaller,
-  machineOf,
   onBehalfOf,
   serverHello,
+  supportedVersionOf,
   validateClientHello,
 } from "@quorate/transport/links";
 import type { Applied } from "../machine/index.ts";
@@ -48,7 +48,7 @@ import { LeaseTimers } from "./tasks/leaseTimers.ts";
 import { SessionExpirer } from "./tasks/sessionExpirer.ts";
 import type { SessionGroups } from "./tasks/sessionGroups.ts";
 import { SessionReleaser } from "./tasks/sessionReleaser.ts";
-import { MachineUpgrade } from "./tasks/upgrade.ts";
+import { ClusterUpgrade } from "./tasks/upgrade.ts";
 import { Witness, type WitnessPorts } from "./tasks/witness.ts";
 
 export interface ServerPorts {
@@ -128,7 +128,7 @@ class Server implements ClientServer {
   readonly #keyExpirer: KeyExpirer;
   readonly #sessionReleaser: SessionReleaser;
   readonly #disconnections: Disconnections;
-  readonly #upgrade: MachineUpgrade;
+  readonly #upgrade: ClusterUpgrade;
   readonly requestCounts: RequestCounts = new RequestCounts();
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
@@ -153,7 +153,7 @@ class Server implements ClientServer {
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
     this.#lines = new QueueLines(clock, node.scheduler.queue("node"), host);
     this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
-    this.#upgrade = new MachineUpgrade(ports);
+    this.#upgrade = new ClusterUpgrade(ports);
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
     this.#sessionReleaser = new SessionReleaser({ ...ports, store: host.store });
     this.#leaseTimers = new LeaseTimers(
@@ -322,7 +322,7 @@ class Server implements ClientServer {
             clock: this.#ports.clock,
             handler: this.#handler,
             guard,
-            machine: machineOf(hello),
+            supportedVersion: supportedVersionOf(hello),
             watches: this.#watches,
             limits,
             unsent: this.unsent,

@@ -9,14 +9,14 @@ import {
   decodeBatch,
   decodeProposal,
   type EntryResult,
-  machineVersion,
+  latestClusterVersion,
 } from "@quorate/protocol";
 import {
+  type ClusterVersions,
   type Entry,
   type Features,
   type FeatureVersions,
   formatFeatures,
-  type MachineVersions,
   type Snapshotting,
   type StateMachine,
   type Steps,
@@ -45,7 +45,7 @@ export interface MachineHost {
   readonly store: StoreState;
   readonly queues: QueueMonitor;
   readonly runs: MachineRuns;
-  readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
+  readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: ClusterVersions };
   readonly features: Features;
   /**
    * Requires peers to support `version`, even before a log entry raises the cluster to that version. Pass 1 to withdraw
@@ -71,7 +71,7 @@ export interface MachineHost {
 }
 
 export function createMachineHost(
-  known: number = machineVersion,
+  known: number = latestClusterVersion,
   machines: ReadonlyMap<string, MachineCode> = new Map(),
   thresholds?: StoreThresholds,
 ): MachineHost {

@@ -5,7 +5,7 @@
 
 import { QuorateError, systemRandom } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
-import { machineVersion } from "@quorate/protocol";
+import { latestClusterVersion } from "@quorate/protocol";
 import type { Configuration, Identity, LastIncluded, NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory, type Report } from "@quorate/storage";
 import {
@@ -34,7 +34,7 @@ export interface DirectoryStore {
  * unable to start as a cluster member.
  */
 export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {
-  const report = await inspectDirectory(directory, machineVersion);
+  const report = await inspectDirectory(directory, latestClusterVersion);
   const { identity, startupOutcome, verdict } = report;
   if (identity === undefined || !["voter", "recovering"].includes(startupOutcome)) {
     throw new QuorateError("DATA_LOST", `Cannot read the data in ${directory}. ${verdict}`);

@@ -7,7 +7,7 @@ import type { AccessRule } from "../requirements.ts";
 interface CommandHeader<Value> {
   /** Identifies the command in the log. Never change or reuse an opcode. */
   readonly opcode: number;
-  /** The first cluster version that runs the command. See `machineVersion`. */
+  /** The first cluster version that runs the command. See `latestClusterVersion`. */
   readonly since: number;
   /** Who may submit the command. No client may submit an `internal` command. */
   readonly access: "internal" | AccessRule<NoInfer<Value>>;

@@ -50,9 +50,9 @@ export type Command = CommandOf<CommandKind>;
  * The newest cluster version that this release supports.
  *
  * A node stops at a command that it cannot decode. The replicated state therefore has a version, and no node proposes a
- * command, or a field of a command, whose `since` is above that version. See `MachineUpgrade`.
+ * command, or a field of a command, whose `since` is above that version. See `ClusterUpgrade`.
  */
-export const machineVersion: number = 1;
+export const latestClusterVersion: number = 1;
 
 /** Not `optional`, because nearly every command has one, and a struct with optional fields is slower. */
 const predecessorField = convert(

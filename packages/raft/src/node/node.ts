@@ -351,14 +351,14 @@ class RunningNode<Result> implements RaftNode<Result> {
   #transportHandlers(): TransportHandlers {
     const { self: member, log, address, resolved, isVolatile } = this.#options;
     const { priority } = resolved;
-    const machine = this.#options.machine.versions?.known ?? 1;
+    const supportedVersion = this.#options.machine.versions?.known ?? 1;
     return {
       hello: () => {
         const { lifecycle } = log;
         const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
         const features = this.#options.features?.offered();
         const counters = this.#rollback.counters();
-        return { member, clusterId, ...counters, address, priority, machine, features, isVolatile };
+        return { member, clusterId, ...counters, address, priority, supportedVersion, features, isVolatile };
       },
       sequence: () => this.#options.log.sequence,
       reached: (peer) => this.#guard(() => this.#reached(peer)),

@@ -18,8 +18,8 @@ import {
 import type { LogStore, PeerHello, PeerTarget } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 
-/** See `MachineVersions`. */
-export interface MachineGate {
+/** See `ClusterVersions`. */
+export interface VersionGate {
   readonly required: () => number;
   readonly warn: (message: string, peer: NodeId) => void;
 }
@@ -28,7 +28,7 @@ export class PeerRegistry {
   readonly #log: LogStore;
   readonly #self: MemberId;
   readonly #configured: readonly PeerAddress[];
-  readonly #gate: MachineGate;
+  readonly #gate: VersionGate;
   /** The newest hello of each peer. */
   readonly #hellos = new Map<MemberId, PeerHello>();
   readonly #connected = new Set<MemberId>();
@@ -50,7 +50,7 @@ export class PeerRegistry {
     log: LogStore,
     self: MemberId,
     configured: readonly PeerAddress[],
-    gate: MachineGate = { required: () => 1, warn: () => {} },
+    gate: VersionGate = { required: () => 1, warn: () => {} },
     dialsCoordinators: boolean = false,
   ) {
     this.#dialsCoordinators = dialsCoordinators;
@@ -105,13 +105,15 @@ export class PeerRegistry {
     return (
       this.#validateCluster(peer, name) ??
       this.#validateWatermark(peer, name) ??
-      this.#validateMachineVersion(peer, name)
+      this.#validateClusterVersion(peer, name)
     );
   }
 
-  #validateMachineVersion({ machine }: PeerHello, name: NodeId): Refusal | undefined {
+  #validateClusterVersion({ supportedVersion }: PeerHello, name: NodeId): Refusal | undefined {
     const required = this.#gate.required();
-    return machine >= required ? undefined : refuse("oldMachine", outdatedMessage(name, machine, required));
+    return supportedVersion >= required
+      ? undefined
+      : refuse("oldMachine", outdatedMessage(name, supportedVersion, required));
   }
 
   /**
@@ -122,7 +124,7 @@ export class PeerRegistry {
   isOutdated(peer: MemberId): boolean {
     const required = this.#gate.required();
     if (required === 1) return false;
-    const known = this.machineOf(peer);
+    const known = this.supportedVersionOf(peer);
     if (known === undefined) return true;
     if (known >= required) return false;
     this.#gate.warn(`${outdatedMessage(nodeIdOf(peer), known, required)}.`, nodeIdOf(peer));
@@ -130,8 +132,8 @@ export class PeerRegistry {
   }
 
   /** Returns the peer's highest supported cluster version, or undefined if it has not sent a hello. */
-  machineOf(peer: MemberId): number | undefined {
-    return this.#hellos.get(peer)?.machine;
+  supportedVersionOf(peer: MemberId): number | undefined {
+    return this.#hellos.get(peer)?.supportedVersion;
   }
 
   /** Returns the peer's newest hello, even if the peer is no longer connected. */

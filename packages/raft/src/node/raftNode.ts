@@ -58,7 +58,7 @@ export interface PeerStatus {
   /** Whether the outgoing connection to the peer is open. */
   readonly connected: boolean;
   /** The peer's highest supported cluster version. Undefined until the peer has sent a hello. */
-  readonly machine: number | undefined;
+  readonly supportedVersion: number | undefined;
   /** The peer's boot count. Undefined until the peer has sent a hello. */
   readonly bootCount?: number | undefined;
   /** True if the peer has no data directory. */

@@ -195,7 +195,7 @@ function peerStatuses<Result>(
       member: peer.id,
       address: addressOf(sources, peer.id) ?? peer.address,
       connected: sources.peers.isConnected(peer.id),
-      machine: sources.peers.machineOf(peer.id),
+      supportedVersion: sources.peers.supportedVersionOf(peer.id),
       bootCount: sources.peers.helloOf(peer.id)?.bootCount,
       features: sources.peers.helloOf(peer.id)?.features,
       isVolatile: sources.peers.helloOf(peer.id)?.isVolatile === true,

@@ -1,10 +1,10 @@
 /** The interfaces through which a node performs I/O. */
 
 export {
+  type ClusterVersions,
   continuesFromLog,
   isSnapshotting,
   type MachinePort,
-  type MachineVersions,
   type RestorationPort,
   type Snapshotting,
   type SnapshottingPort,

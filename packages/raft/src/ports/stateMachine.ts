@@ -42,7 +42,7 @@ export interface Snapshotting {
  * uses log entries to record the cluster's version. A release that does not support the cluster's version would misread
  * the log.
  */
-export interface MachineVersions {
+export interface ClusterVersions {
   /** The highest version that this release supports, starting at 1. It is advertised to peers. */
   readonly known: number;
   /**
@@ -58,7 +58,7 @@ export interface MachineVersions {
  */
 export interface StateMachine<Result> extends Partial<Snapshotting> {
   /** If omitted, the version is always 1. */
-  readonly versions?: MachineVersions | undefined;
+  readonly versions?: ClusterVersions | undefined;
   /**
    * Called in order for every committed entry of any kind. After a restart, the entries that the restored
    * snapshot does not cover are applied again. The result must depend only on the entry and the state. An

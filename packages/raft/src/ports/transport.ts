@@ -37,8 +37,8 @@ export interface PeerHello {
   readonly address: string;
   /** See `RaftOptions.priority`. */
   readonly priority: number;
-  /** The peer's highest supported cluster version. See `MachineVersions`. */
-  readonly machine: number;
+  /** The peer's highest supported cluster version. See `ClusterVersions`. */
+  readonly supportedVersion: number;
   /** True if the peer has no disk, and therefore loses its data when it stops. */
   readonly isVolatile?: boolean | undefined;
   /** See `Features.offered`. Default: none. */

@@ -53,7 +53,7 @@ export class ExitChecker {
       case "MEMBERSHIP_CHANGE_REJECTED":
         return host.isJoining && host.running === undefined && !this.overdue.has(host);
       case "UNSUPPORTED_VERSION":
-        return host.machineVersion !== undefined;
+        return host.supportedVersion !== undefined;
       case "WRONG_DIRECTORY":
         // A rollback does not include the files of a custom state machine.
         return (

@@ -97,7 +97,7 @@ export class SimulatedHost {
     | { start(process: SimulatedProcess): void; idle(process: SimulatedProcess): Promise<void> }
     | undefined;
   /** Overrides the newest cluster version that the node supports. Takes effect when the node next starts. */
-  machineVersion: number | undefined;
+  supportedVersion: number | undefined;
   /** Opens storage that the node uses instead of `directory`. Disk faults do not affect it. */
   mount: (() => DiskPorts) | undefined;
   /** The number of times that the node has archived its data in order to rejoin. */

@@ -242,7 +242,7 @@ export function storeNodeFactory(
           },
           client: host.clientOptions,
           pid: host.starts,
-          machineVersion: host.machineVersion,
+          supportedVersion: host.supportedVersion,
           revisionFromClock,
           thresholds: { ...defaultThresholds, ...thresholds },
           bootstrap: host.mayBootstrap,

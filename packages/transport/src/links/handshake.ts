@@ -1,12 +1,12 @@
 /**
  * The hello that members exchange when they connect:
  *
- *     role=peer  protocol=4-4  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
- *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=1  to=b
+ *     role=peer  protocol=5-5  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
+ *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  cluster-version=1  to=b
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
- * `machine` is the latest cluster version that the node supports. `priority` and `machine` default to 1.
+ * `cluster-version` is the latest cluster version that the node supports. It and `priority` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
 import type { Hello } from "@quorate/base";
@@ -36,7 +36,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     sequence: String(peer.sequence),
     address: peer.address,
     priority: String(peer.priority),
-    machine: String(peer.machine),
+    "cluster-version": String(peer.supportedVersion),
     ...(peer.features?.size ? { features: formatFeatures(peer.features) } : {}),
     ...(peer.isVolatile && { volatile: "1" }),
     ...(to === undefined ? {} : { to }),
@@ -60,8 +60,9 @@ export function readPeerHello(hello: Hello): PeerHello | string {
   if (priority === undefined || priority < 1 || priority > maxPriority) {
     return fault("priority", hello.priority);
   }
-  const machine = readCount(hello.machine ?? "1");
-  if (machine === undefined || machine < 1) return fault("machine", hello.machine);
+  const supportedVersion = readCount(hello["cluster-version"] ?? "1");
+  if (supportedVersion === undefined || supportedVersion < 1)
+    return fault("cluster-version", hello["cluster-version"]);
   const features = hello.features === undefined ? undefined : parseFeatures(hello.features);
   if (hello.features !== undefined && features === undefined) return fault("features", hello.features);
   return {
@@ -72,7 +73,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     sequence,
     address,
     priority,
-    machine,
+    supportedVersion,
     ...(features && { features }),
     ...(hello.volatile === "1" && { isVolatile: true }),
   };

@@ -1,7 +1,7 @@
 /** Generates lease command logs with few names, sessions and sequence numbers, so that commands often interact. */
 
 import type { AppliedEntry } from "@quorate/kv/machine";
-import { type Command, encodeProposal, machineVersion, type Proposal } from "@quorate/protocol";
+import { type Command, encodeProposal, latestClusterVersion, type Proposal } from "@quorate/protocol";
 import fc from "fast-check";
 
 const name = fc.constantFrom("x", "x", "y");
@@ -146,7 +146,7 @@ export const leaseHistories: fc.Arbitrary<LeaseHistory> = leaseHistoriesOf({});
 /** Most of these have dozens of commands. */
 export const longLeaseHistories: fc.Arbitrary<LeaseHistory> = leaseHistoriesOf({ size: "medium" });
 
-/** Starts with four sessions, the last with an infinite TTL, at the newest state machine version. */
+/** Starts with four sessions, the last with an infinite TTL, at the newest cluster version. */
 function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory> {
   return fc.array(fc.tuple(step, fc.boolean()), { ...size, maxLength: 60 }).map((steps) => {
     const open: Proposal = { origin: { kind: "anonymous" }, command: { kind: "openSession", ttlMs: 5_000 } };
@@ -156,7 +156,7 @@ function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory>
     };
     const raise: Proposal = {
       ...open,
-      command: { kind: "raiseVersion", leaderTerm: 1, version: machineVersion, release: "1.2.3" },
+      command: { kind: "raiseVersion", leaderTerm: 1, version: latestClusterVersion, release: "1.2.3" },
     };
     const first = [open, open, open, endless, raise];
     const proposals = [...first, ...steps.map(([proposal]) => proposal)];

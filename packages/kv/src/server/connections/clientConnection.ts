@@ -47,7 +47,7 @@ export interface ConnectionPorts {
   readonly handler: RequestHandler;
   readonly guard: Guard;
   /** The newest cluster version that the client knows. */
-  readonly machine: number;
+  readonly supportedVersion: number;
   readonly watches: WatchService;
   readonly limits: ServerLimits;
   readonly unsent: UnsentResponses;
@@ -277,13 +277,13 @@ export class ClientConnection {
   };
 
   #admit({ id, timeoutMs }: Request, body: UnaryRequest): void {
-    const { guard, handler, machine } = this.#ports;
+    const { guard, handler, supportedVersion } = this.#ports;
     const pending = this.#register(id, timeoutMs, body, kindOf(body));
     if (pending === undefined) return;
     const handle = (): void => {
       pending.cancel = handler.handle(body, {
         guard,
-        machine,
+        supportedVersion,
         timeoutMs,
         urgent: this.#urgent,
         confirm: this.#confirm,

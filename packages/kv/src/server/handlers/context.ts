@@ -11,7 +11,7 @@ export interface RequestContext {
   /** The caller's guard, which has already authorized the request. */
   readonly guard: Guard;
   /** The newest cluster version that the client supports. */
-  readonly machine: number;
+  readonly supportedVersion: number;
   readonly timeoutMs: number;
   /** The queue for keep-alives. Its tasks run even if the client has disconnected or is not reading responses. */
   readonly urgent: WorkQueue;

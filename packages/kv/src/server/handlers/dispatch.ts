@@ -27,7 +27,7 @@ import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
 import type { LeaseStats } from "../tasks/leaseStats.ts";
 import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
-import type { MachineUpgrade } from "../tasks/upgrade.ts";
+import type { ClusterUpgrade } from "../tasks/upgrade.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { diskWarning } from "./diskSpace.ts";
@@ -46,7 +46,7 @@ export interface HandlerPorts {
   readonly lines: QueueLines;
   readonly checker: CorruptionChecker;
   readonly leaseStats: LeaseStats;
-  readonly upgrade: MachineUpgrade;
+  readonly upgrade: ClusterUpgrade;
   readonly membership: MembershipService;
   readonly accounts: Accounts;
   readonly clock: Clock;
@@ -214,7 +214,7 @@ export class RequestHandler {
       case "joinCluster":
         this.#ports.membership
           .handle(body, {
-            supported: context.machine,
+            supported: context.supportedVersion,
             required: () => this.#ports.host.machine.versions.required,
           })
           .then(

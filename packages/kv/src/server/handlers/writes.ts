@@ -29,7 +29,7 @@ import type { WriteCost } from "../costs/weights.ts";
 import { notLeader, unknownRequest } from "../errors.ts";
 import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
-import type { MachineUpgrade } from "../tasks/upgrade.ts";
+import type { ClusterUpgrade } from "../tasks/upgrade.ts";
 import type { RequestContext } from "./context.ts";
 import { diskRefusal } from "./diskSpace.ts";
 import { MachineGate } from "./machines.ts";
@@ -39,7 +39,7 @@ import { WriteBatcher } from "./writeBatcher.ts";
 interface WritePorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
-  readonly upgrade: MachineUpgrade;
+  readonly upgrade: ClusterUpgrade;
   readonly lines: QueueLines;
   readonly clock: Clock;
   readonly logger: Logger;

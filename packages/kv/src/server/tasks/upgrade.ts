@@ -19,7 +19,7 @@ export interface UpgradePorts {
   readonly logger: Logger;
 }
 
-export class MachineUpgrade {
+export class ClusterUpgrade {
   readonly #ports: UpgradePorts;
   /** The Raft term in which this node leads and has applied all earlier entries. */
   #leaderTerm: number | undefined;
@@ -76,7 +76,11 @@ export class MachineUpgrade {
     const own = { machine: host.store.supportedVersion, connected: true };
     return (configuration === undefined ? [] : membersOf(configuration)).map(({ id }) => {
       const peer = id === node.member ? own : peers.find(({ member }) => member === id);
-      return { name: nodeIdOf(id), supported: peer?.machine ?? 1, isConnected: peer?.connected === true };
+      return {
+        name: nodeIdOf(id),
+        supported: peer?.supportedVersion ?? 1,
+        isConnected: peer?.connected === true,
+      };
     });
   }
 
