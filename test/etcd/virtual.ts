@@ -1,9 +1,8 @@
 /** Calls the etcd services of simulated nodes, without sockets. */
 
-import { guardLogger, QuorateError } from "@quorate/base";
+import { guardLogger, QuorateError, type Steps, type WorkQueue } from "@quorate/base";
 import { type Message, methods, protobuf } from "@quorate/etcd/internal";
 import type { AssembledNode } from "@quorate/node/internal";
-import type { Steps, WorkQueue } from "@quorate/raft";
 import { createRandom, type VirtualWorld } from "@quorate/sim";
 import { type EtcdError, toEtcdError } from "../../packages/etcd/src/errors.ts";
 import type { Call, Handler } from "../../packages/etcd/src/services/call.ts";

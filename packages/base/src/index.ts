@@ -14,6 +14,7 @@ export * from "./pure/index.ts";
 export * from "./realTime.ts";
 export * from "./release.ts";
 export * from "./retry.ts";
+export * from "./scheduler.ts";
 export * from "./system.ts";
 export * from "./taskSet.ts";
 export * from "./waiting.ts";

@@ -1,6 +1,6 @@
 /** The interface through which the etcd services use a node. `@quorate/node` implements it. */
 
-import type { Caller, Cancel, Clock, ErrorCode, Logger, Random, Refusal } from "@quorate/base";
+import type { Caller, Cancel, Clock, ErrorCode, Logger, Random, Refusal, Steps } from "@quorate/base";
 import type {
   AccessLevel,
   ByteString,
@@ -15,7 +15,7 @@ import type {
   Transaction,
   WatchRequest,
 } from "@quorate/protocol";
-import type { MemberId, RaftNode, Steps } from "@quorate/raft";
+import type { MemberId, RaftNode } from "@quorate/raft";
 
 export interface Backend {
   readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;

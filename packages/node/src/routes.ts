@@ -7,10 +7,10 @@
  *     /metrics   Prometheus metrics
  *     /ui        the dashboard, if it is enabled
  */
+import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/base";
 import { metricsType } from "@quorate/client/internal";
 import type { AuditLog, Guard } from "@quorate/kv";
 import { type AccessLevel, revokedDrainMs } from "@quorate/protocol";
-import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";

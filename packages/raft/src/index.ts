@@ -21,13 +21,5 @@ export type {
   TransferResult,
   WaitOptions,
 } from "./node/raftNode.ts";
-export {
-  Scheduler,
-  type Steps,
-  scheduled,
-  scheduledSteps,
-  type WorkClass,
-  type WorkQueue,
-} from "./node/scheduler.ts";
 export type { StartOptions } from "./node/startOptions.ts";
 export * from "./ports/index.ts";

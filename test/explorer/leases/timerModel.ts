@@ -3,9 +3,8 @@
  * that it proposes.
  */
 
-import { silentLogger } from "@quorate/base";
+import { Scheduler, silentLogger } from "@quorate/base";
 import { type Command, decodeProposal } from "@quorate/protocol";
-import { Scheduler } from "@quorate/raft";
 import type { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import type { Timer } from "./world.ts";

@@ -3,11 +3,10 @@
  * See also `test/node/processes/sharedLimits.alone.full.test.ts`.
  */
 
-import { QuorateError } from "@quorate/base";
+import { QuorateError, Scheduler, type WorkQueue } from "@quorate/base";
 import { defaultServerLimits } from "@quorate/kv";
 import { hashState, restoreContent, storeUsage, viewOf, writeContent } from "@quorate/kv/machine";
 import { asPrincipal, type Command, type CommandResult, type Origin } from "@quorate/protocol";
-import { Scheduler, type WorkQueue } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Account, Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { UnsentResponses } from "../../../packages/kv/src/server/connections/unsentResponses.ts";

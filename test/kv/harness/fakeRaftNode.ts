@@ -1,6 +1,6 @@
 /** A Raft node without peers. It commits proposals immediately, unless a test delays or fails them. */
 
-import { Histogram, type Latencies, QuorateError } from "@quorate/base";
+import { Histogram, type Latencies, QuorateError, Scheduler } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Applied,
@@ -17,7 +17,6 @@ import {
   type NodeStatus,
   type RaftNode,
   type ReadPoint,
-  Scheduler,
   type StateMachine,
   type TransferOptions,
   type TransferResult,

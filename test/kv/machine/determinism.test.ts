@@ -3,21 +3,12 @@
  * compaction and restarts. All must produce the same results and the same final state.
  */
 
-import { type Clock, systemRandom } from "@quorate/base";
+import { type Clock, Scheduler, systemRandom } from "@quorate/base";
 import { toValues } from "@quorate/base/pure";
 import { createMachineHost } from "@quorate/kv";
 import { type AppliedEntry, applyEntry, createStore, hashState, listPairs } from "@quorate/kv/machine";
 import { type CommandResult, encodeBatch, resultField } from "@quorate/protocol";
-import {
-  asIndex,
-  asTerm,
-  type Entry,
-  type LogStore,
-  memberId,
-  type NodeId,
-  Scheduler,
-  votersOnly,
-} from "@quorate/raft";
+import { asIndex, asTerm, type Entry, type LogStore, memberId, type NodeId, votersOnly } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,6 +1,6 @@
 /** The server under more load than one turn or its memory can take. Work is counted, never timed. */
 import { setImmediate as turn } from "node:timers/promises";
-import type { ChannelHandlers } from "@quorate/base";
+import { type ChannelHandlers, Scheduler } from "@quorate/base";
 import { type ClientServer, createMachineHost, type ServerLimits } from "@quorate/kv";
 import {
   type Command,
@@ -9,7 +9,6 @@ import {
   requestsToWire,
   type Transaction,
 } from "@quorate/protocol";
-import { Scheduler } from "@quorate/raft";
 import { pack } from "@quorate/transport/links";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";

@@ -1,11 +1,10 @@
 /** Clients behind a real round-robin TCP proxy, and the memory bounds of relayed connections. */
 import { connect as connectTcp } from "node:net";
-import type { Channel, ChannelHandlers, Hello, Network } from "@quorate/base";
+import { type Channel, type ChannelHandlers, type Hello, type Network, Scheduler } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
 import { defaultServerLimits } from "@quorate/kv";
 import { createStore } from "@quorate/kv/machine";
 import { join, type NodeCluster } from "@quorate/node";
-import { Scheduler } from "@quorate/raft";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { clientHello } from "@quorate/transport/links";
 import { freePortBlock } from "quorate/internal/freePorts";

@@ -1,5 +1,6 @@
 /** Tests the server side of watches on a fake Raft node. */
 
+import type { Scheduler, Steps } from "@quorate/base";
 import { type ClientServer, createMachineHost, type MachineHost, type ServerLimits } from "@quorate/kv";
 import { recordAfter } from "@quorate/kv/machine";
 import {
@@ -9,7 +10,7 @@ import {
   maxChangesInResponse,
   watchWindowBytes,
 } from "@quorate/protocol";
-import { asIndex, asTerm, type Scheduler, type Steps } from "@quorate/raft";
+import { asIndex, asTerm } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Account } from "../../../packages/kv/src/server/access/accounts.ts";
 import { ServedWatch, WatchHub, type WatchSink } from "../../../packages/kv/src/server/watches/hub.ts";

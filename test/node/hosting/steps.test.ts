@@ -1,13 +1,13 @@
 /** A large application-defined machine, whose steps the tests run one by one. */
 import { isDeepStrictEqual, types } from "node:util";
-import { silentLogger } from "@quorate/base";
+import { type Steps, silentLogger, type WorkQueue } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
 import { createMachineHost } from "@quorate/kv";
 import { defaultThresholds, finish, type MachineDigest, piecesOf } from "@quorate/kv/machine";
 import { join } from "@quorate/node";
 import { loadMachines } from "@quorate/node/internal";
 import { type Command, type CommandResult, encodeProposal, type Origin } from "@quorate/protocol";
-import { asIndex, asTerm, type Steps, type WorkQueue } from "@quorate/raft";
+import { asIndex, asTerm } from "@quorate/raft";
 import { connect } from "quorate";
 import { describe, expect, it } from "vitest";
 import { statusLines } from "../../../packages/cli/src/commands/admin.ts";

@@ -1,4 +1,5 @@
-import { asIndex, asTerm, type Entry, type Index, Scheduler } from "@quorate/raft";
+import { Scheduler } from "@quorate/base";
+import { asIndex, asTerm, type Entry, type Index } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { Applier } from "../../../packages/raft/src/node/applier.ts";
 

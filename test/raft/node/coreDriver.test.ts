@@ -1,4 +1,5 @@
 /** Tests the driver with a slow disk. */
+import { Scheduler } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -10,7 +11,6 @@ import {
   type MemberId,
   memberId,
   type NodeId,
-  Scheduler,
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";

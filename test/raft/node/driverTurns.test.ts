@@ -1,4 +1,5 @@
 /** Tests when the driver runs a turn and how it batches messages. */
+import { Scheduler } from "@quorate/base";
 import {
   type AppendRequest,
   asIndex,
@@ -10,7 +11,6 @@ import {
   memberId,
   type NodeId,
   type ReadPoint,
-  Scheduler,
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";

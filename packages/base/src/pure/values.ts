@@ -69,3 +69,6 @@ export function showValue(value: unknown): string {
 export function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
   return typeof (value as Partial<PromiseLike<T>> | null | undefined)?.then === "function";
 }
+
+/** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
+export type Steps<Result = void> = Generator<void, Result, void>;

@@ -2,8 +2,7 @@
 import type { EventEmitter } from "node:events";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
-import type { Caller, Cancel } from "@quorate/base";
-import type { WorkQueue } from "@quorate/raft";
+import type { Caller, Cancel, WorkQueue } from "@quorate/base";
 import type { HostPolicy, HttpRoutes } from "@quorate/transport/internal";
 import type { Account, Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";

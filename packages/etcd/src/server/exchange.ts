@@ -1,7 +1,6 @@
 /** One call, over gRPC or JSON. Decodes its requests, passes them to the services in order, and sends the responses. */
 import type { Readable } from "node:stream";
-import { type Caller, type Cancel, Wakeup } from "@quorate/base";
-import { type Steps, scheduled, type WorkQueue } from "@quorate/raft";
+import { type Caller, type Cancel, type Steps, scheduled, Wakeup, type WorkQueue } from "@quorate/base";
 import type { Account } from "../backend.ts";
 import { codes, EtcdError, etcdError, toEtcdError } from "../errors.ts";
 import type { Call, Handler } from "../services/call.ts";

@@ -1,8 +1,7 @@
 /** The JSON gateway, `/version`, `/metrics` and the health checks, over HTTP/1.1 and HTTP/2. */
 import { type IncomingMessage, STATUS_CODES } from "node:http";
 import type { Readable, Writable } from "node:stream";
-import type { Caller } from "@quorate/base";
-import { scheduled } from "@quorate/raft";
+import { type Caller, scheduled } from "@quorate/base";
 import { codes, EtcdError } from "../errors.ts";
 import { etcdVersion } from "../services/cluster.ts";
 import { JsonSplitter, json, jsonLines } from "../wire/json.ts";

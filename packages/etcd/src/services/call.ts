@@ -2,8 +2,7 @@
  * The interface between a protocol (gRPC or JSON) and the services. The services do not use sockets, so they can also
  * run in virtual time.
  */
-import type { Caller } from "@quorate/base";
-import type { WorkQueue } from "@quorate/raft";
+import type { Caller, WorkQueue } from "@quorate/base";
 import type { Guard } from "../backend.ts";
 import type { Method, RequestOf, ResponseOf } from "../wire/schema.ts";
 

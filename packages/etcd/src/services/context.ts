@@ -1,7 +1,8 @@
 /** What every service needs: response headers, authorization, local reads and forwarded writes. */
+
 import { createHash } from "node:crypto";
+import { type Steps, scheduled, scheduledSteps, type WorkQueue } from "@quorate/base";
 import type { AccessLevel, Command, CommandResult, Requirement } from "@quorate/protocol";
-import { type Steps, scheduled, scheduledSteps, type WorkQueue } from "@quorate/raft";
 import type { Backend, Forwarder, Guard } from "../backend.ts";
 import { etcdError, readFailureOf } from "../errors.ts";
 import type { Message, Method } from "../wire/schema.ts";

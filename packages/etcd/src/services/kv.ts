@@ -1,4 +1,5 @@
 /** The KV service. Every write becomes one Quorate transaction. */
+import type { Steps } from "@quorate/base";
 import {
   aliasOf,
   allCompares,
@@ -23,7 +24,6 @@ import {
   transactionProblem,
   writesKeyTwice,
 } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import type { RangeResult } from "../backend.ts";
 import { codes, EtcdError, etcdError, expectResult } from "../errors.ts";
 import type { Decoded, Message, RequestOf, ResponseOf } from "../wire/schema.ts";

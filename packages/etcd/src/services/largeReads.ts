@@ -4,8 +4,7 @@
  * the node runs one read at a time. Such a read waits until its response would fit within the node's limit on unsent
  * bytes.
  */
-import { sleep, yieldTurn } from "@quorate/base";
-import type { Steps, WorkQueue } from "@quorate/raft";
+import { type Steps, sleep, type WorkQueue, yieldTurn } from "@quorate/base";
 import type { Account, Backend, Guard } from "../backend.ts";
 
 /** The call that requested the read. Both methods reject once the call has ended. */

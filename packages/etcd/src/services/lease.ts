@@ -1,8 +1,7 @@
 /** The Lease service. TTLs are in seconds. */
 
-import { randomHex } from "@quorate/base";
+import { randomHex, type Steps } from "@quorate/base";
 import { maxAliasedSessionTtlMs, mayRead } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import { etcdError, expectResult } from "../errors.ts";
 import type { RequestOf, ResponseOf } from "../wire/schema.ts";
 import type { Call, Handler } from "./call.ts";

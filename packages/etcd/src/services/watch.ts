@@ -3,9 +3,8 @@
  * history, and is canceled if that history has been compacted.
  */
 
-import type { Cancel } from "@quorate/base";
+import { type Cancel, type Steps, scheduled } from "@quorate/base";
 import { idKey, mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
-import { type Steps, scheduled } from "@quorate/raft";
 import type { BackendWatch } from "../backend.ts";
 import { etcdError } from "../errors.ts";
 import { sizeOf } from "../wire/fields.ts";

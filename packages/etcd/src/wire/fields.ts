@@ -1,6 +1,5 @@
 /** The run-time form of the schema, and the limits that the JSON and Protocol Buffers encodings share. */
-import { isBytes } from "@quorate/base";
-import type { Steps } from "@quorate/raft";
+import { isBytes, type Steps } from "@quorate/base";
 import { type Decoded, enums, type Message, type MessageName, messages, type Scalars } from "./schema.ts";
 
 export interface Codec {

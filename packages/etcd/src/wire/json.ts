@@ -2,8 +2,7 @@
  * The encoding of the JSON gateway. Bytes are written in base64, enum values as names, and integers as strings. Fields
  * that have their default value are omitted.
  */
-import { errorText } from "@quorate/base";
-import type { Steps } from "@quorate/raft";
+import { errorText, type Steps } from "@quorate/base";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import {
   type Codec,

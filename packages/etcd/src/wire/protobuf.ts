@@ -2,8 +2,7 @@
  * The Protocol Buffers encoding. Unlike generated code, this module limits the work of decoding a message. It also
  * encodes in steps, so that other work can run in between.
  */
-import { errorText } from "@quorate/base";
-import type { Steps } from "@quorate/raft";
+import { errorText, type Steps } from "@quorate/base";
 import wire, { type Reader, type Writer } from "protobufjs/minimal.js";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import {

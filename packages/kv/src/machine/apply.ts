@@ -8,6 +8,7 @@
  * accepts may be able to cause one.
  */
 
+import type { Steps } from "@quorate/base/pure";
 import {
   type ByteString,
   type Command,
@@ -42,7 +43,6 @@ import {
   finish,
   type Handlers,
   type StoreState,
-  type Work,
 } from "./state.ts";
 import { runTransaction } from "./transaction.ts";
 import { raiseVersion, undecodable } from "./version.ts";
@@ -108,7 +108,7 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
 }
 
 /** Like `applyWithEffects`. If other code runs between the steps, pass a copy of the state (see `draftOf`). */
-export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Applied> {
+export function* applyInSteps(state: StoreState, entry: AppliedEntry): Steps<Applied> {
   if (entry.kind !== "command") return { result: nothing, ...untouched };
   const decoded = decodeProposal(entry.data);
   if (decoded.kind === "malformed") throw undecodable(entry.index, decoded);
@@ -130,7 +130,7 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Work<Appl
   return { result, leases, sessions, ended, expired, queues, proposal: decoded.proposal, machine };
 }
 
-function* runCommand(context: ApplyContext, command: Command): Work<CommandResult> {
+function* runCommand(context: ApplyContext, command: Command): Steps<CommandResult> {
   const { bytes, access } = context.state;
   const keyBytes = sharedKeyBytes(context.state);
   let result: CommandResult | undefined;

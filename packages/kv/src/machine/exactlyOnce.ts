@@ -6,7 +6,7 @@
  * rejected if its sequence number is too far ahead of the acknowledged sequence numbers, or if there is no space for
  * its response. Commands of an ended session are rejected too, because they may already have run.
  */
-import { invariant } from "@quorate/base/pure";
+import { invariant, type Steps } from "@quorate/base/pure";
 import {
   type CommandResult,
   maxSessionResponseBytes,
@@ -16,7 +16,7 @@ import {
 } from "@quorate/protocol";
 import { isLimited } from "./access/permissions.ts";
 import { charge, exceedsShare, heldBy, limitOf, userShare } from "./accounts.ts";
-import type { ApplyContext, SessionState, StoreState, Work } from "./state.ts";
+import type { ApplyContext, SessionState, StoreState } from "./state.ts";
 import { mutableSession } from "./state.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
@@ -35,8 +35,8 @@ const responsesFull: CommandResult = { kind: "responsesFull" };
 export function* deduplicate(
   context: ApplyContext,
   origin: SessionOrigin,
-  run: Work<CommandResult>,
-): Work<CommandResult> {
+  run: Steps<CommandResult>,
+): Steps<CommandResult> {
   const { state } = context;
   const session = mutableSession(state, origin.session);
   // An aliased session (which represents an etcd lease) must not acquire Quorate leases or store responses. Such a

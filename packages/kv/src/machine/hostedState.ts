@@ -1,4 +1,5 @@
 /** The state of the application-defined machines that run inside the store. */
+import type { Steps } from "@quorate/base/pure";
 import type { CommandOf, MachineResult } from "@quorate/protocol";
 
 export interface LoggedCommand
@@ -19,8 +20,6 @@ export interface StoredCommand extends LoggedCommand {
    */
   result: MachineResult | undefined;
 }
-
-type Steps<Result> = Generator<void, Result, void>;
 
 /** The application's code for one machine. */
 export interface MachineCode {

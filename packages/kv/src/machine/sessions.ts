@@ -9,6 +9,7 @@
  * sessions, all of these sessions are removed before any lease is granted.
  */
 
+import type { Steps } from "@quorate/base/pure";
 import type { sessionCommands } from "@quorate/protocol";
 import {
   type CommandOf,
@@ -22,7 +23,7 @@ import { charge, shareRefusal } from "./accounts.ts";
 import { dropResponses } from "./exactlyOnce.ts";
 import { dropAll } from "./leaseQueues.ts";
 import { returnMessages } from "./queue/handlers.ts";
-import type { Acquisition, ApplyContext, Handlers, Work } from "./state.ts";
+import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
 import {
   createSession,
   entryRevision,
@@ -137,7 +138,7 @@ function deadSessions(state: StoreState, { end, detectorId, sessions }: Death): 
  * Only this command returns a session's messages. After an expiry the worker may be alive, and it relies on their
  * visibility timeouts.
  */
-export function* endDeadSessions(context: ApplyContext, command: Death): Work<void> {
+export function* endDeadSessions(context: ApplyContext, command: Death): Steps {
   const dead = deadSessions(context.state, command);
   endSessions(context, dead, command.end);
   for (const session of dead) yield* returnMessages(context, session, `worker ${command.end}`);

@@ -3,6 +3,7 @@
  * on time, randomness or the local node.
  */
 
+import type { Steps } from "@quorate/base/pure";
 import {
   type ByteString,
   type CommandKind,
@@ -373,12 +374,10 @@ export function draftOf(state: StoreState): StoreState {
   return Object.assign(view, { machines: state.machines, generation: state.generation });
 }
 
-/** Work that pauses after each `keysPerStep` keys. The state is consistent only after the last step. */
-export type Work<Result> = Generator<void, Result, void>;
-
-export function finish<Result>(work: Work<Result>): Result {
-  let step = work.next();
-  while (!step.done) step = work.next();
+/** Runs all steps. Commands pause after each `keysPerStep` keys, and the state is consistent only after the last step. */
+export function finish<Result>(steps: Steps<Result>): Result {
+  let step = steps.next();
+  while (!step.done) step = steps.next();
   return step.value;
 }
 

@@ -5,7 +5,7 @@
  * so a rejected transaction changes nothing.
  */
 
-import { unreachable } from "@quorate/base/pure";
+import { type Steps, unreachable } from "@quorate/base/pure";
 import {
   aliasOf,
   allOps,
@@ -42,7 +42,7 @@ import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from ".
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
 import { type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
 import { holdsLease } from "./reads.ts";
-import { type ApplyContext, finish, rejected, type StoreState, type Work } from "./state.ts";
+import { type ApplyContext, finish, rejected, type StoreState } from "./state.ts";
 
 type SimpleOp = Exclude<TransactionOp, Transaction>;
 
@@ -117,7 +117,7 @@ const sequenceKeyDeleted: CommandResult = {
  */
 const visitsPerChange = 3;
 
-export function* runTransaction(context: ApplyContext, transaction: Transaction): Work<CommandResult> {
+export function* runTransaction(context: ApplyContext, transaction: Transaction): Steps<CommandResult> {
   const { state, sender } = context;
   if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached))
     return noSession;
@@ -166,7 +166,7 @@ function createPlan(state: StoreState, session: number | undefined): Plan {
   };
 }
 
-function* planTransaction(plan: Plan, transaction: Transaction): Work<CommandResult> {
+function* planTransaction(plan: Plan, transaction: Transaction): Steps<CommandResult> {
   const { state } = plan;
   const branch = selectBranch(plan, transaction);
   plan.refusal = refusalOf(plan);
@@ -250,13 +250,13 @@ function isOrdered(order: number, operator: CompareOperator): boolean {
   }
 }
 
-function* planBranch(plan: Plan, { ops }: Branch): Work<TransactionOpResult[]> {
+function* planBranch(plan: Plan, { ops }: Branch): Steps<TransactionOpResult[]> {
   const results: TransactionOpResult[] = [];
   for (const op of ops) if (refusalOf(plan) === undefined) results.push(yield* planOp(plan, op));
   return results;
 }
 
-function* planOp(plan: Plan, op: SimpleOp | Branch): Work<TransactionOpResult> {
+function* planOp(plan: Plan, op: SimpleOp | Branch): Steps<TransactionOpResult> {
   switch (op.kind) {
     case "branch":
       return { kind: "nested", succeeded: op.succeeded, results: yield* planBranch(plan, op) };
@@ -349,7 +349,7 @@ function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): Trans
   return { kind: "incremented", value: sum };
 }
 
-function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Work<TransactionOpResult> {
+function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Steps<TransactionOpResult> {
   const isRange = op.kind === "deleteRange";
   const [created] = plan.sequenceKeys.getPairOrNextHigher(isRange ? op.range.from : op.key) ?? [];
   if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key))

@@ -4,7 +4,7 @@
  * A semaphore with a parent also acquires the parent. Its capacity bounds how much it holds or waits for there, so its
  * own waiters cannot fill the parent's queue.
  */
-import type { WorkQueue } from "@quorate/raft";
+import type { WorkQueue } from "@quorate/base";
 
 interface Waiter {
   readonly weight: number;

@@ -13,11 +13,13 @@ import {
   type Logger,
   limitLogger,
   type Network,
+  type Steps,
+  type WorkQueue,
   yieldTurn,
 } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
 import { RequestCounts } from "@quorate/protocol";
-import { nodeIdOf, type RaftNode, type Steps, type WorkQueue } from "@quorate/raft";
+import { nodeIdOf, type RaftNode } from "@quorate/raft";
 import {
   clientRole,
   effectiveCaller,

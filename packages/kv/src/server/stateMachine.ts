@@ -3,7 +3,7 @@
  * entry is applied or a snapshot is restored.
  */
 
-import { QuorateError, release } from "@quorate/base";
+import { QuorateError, release, type Steps } from "@quorate/base";
 import {
   type CommandResult,
   decodeBatch,
@@ -19,7 +19,6 @@ import {
   formatFeatures,
   type Snapshotting,
   type StateMachine,
-  type Steps,
 } from "@quorate/raft";
 import {
   type Applied,

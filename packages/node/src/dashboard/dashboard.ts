@@ -1,6 +1,6 @@
 /** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 
-import { invalidArgument, onAbort, QuorateError, showTime } from "@quorate/base";
+import { invalidArgument, onAbort, QuorateError, type Steps, showTime } from "@quorate/base";
 import type { Cluster, ClusterStatus } from "@quorate/client";
 import type { Guard } from "@quorate/kv";
 import { notCaughtUp } from "@quorate/kv";
@@ -13,7 +13,7 @@ import {
   singleKeyRange,
   textOfByteString,
 } from "@quorate/protocol";
-import { nodeIdOf, type Steps } from "@quorate/raft";
+import { nodeIdOf } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
 import type { MetricSources } from "../http/metrics.ts";

@@ -3,6 +3,7 @@
  * store. The rows come from this node's copy of the store, so the lists also work without a quorum. The store may
  * change after one row is read and before the next.
  */
+import type { Steps } from "@quorate/base";
 import type { MachineHost } from "@quorate/kv";
 import {
   type Acquisition,
@@ -28,7 +29,6 @@ import {
   textOfByteString,
   utf8ByteString,
 } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import { firstQueueKey, queueRoot, scheduleAlarms } from "../jobs/jobAlarms.ts";
 import { scheduleOf } from "../jobs/scheduleMetrics.ts";
 import { countOf, parseJson, textOf } from "../jobs/userData.ts";

@@ -2,7 +2,15 @@
 
 import { types } from "node:util";
 import { crc32 } from "node:zlib";
-import { type Clock, extendChecksum, invalidArgument, isUrl, type Logger, QuorateError } from "@quorate/base";
+import {
+  type Clock,
+  extendChecksum,
+  invalidArgument,
+  isUrl,
+  type Logger,
+  QuorateError,
+  type Steps,
+} from "@quorate/base";
 import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
   decodeMachineValue,
@@ -19,7 +27,7 @@ import {
   type QueryRefusal,
 } from "@quorate/kv/machine";
 import { type MachineResult, maxValueBytes } from "@quorate/protocol";
-import { maxFeatures, type Steps } from "@quorate/raft";
+import { maxFeatures } from "@quorate/raft";
 import { isExhaustion, messageOf } from "./limitedRun.ts";
 import { importDefault } from "./machineModule.ts";
 import { changeRefusal, QueryGuard } from "./queryGuard.ts";

@@ -7,8 +7,7 @@
  * loaded. V8's serializer is not an option, because an earlier Node.js cannot read what a later one writes.
  */
 import { types } from "node:util";
-import { extendChecksum } from "@quorate/base";
-import type { Steps } from "@quorate/raft";
+import { extendChecksum, type Steps } from "@quorate/base";
 import { plainClassOf, plainProperty, refuse, remainingKeys, typedArrays } from "./plainState.ts";
 
 /**

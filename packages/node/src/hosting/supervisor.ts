@@ -1,9 +1,8 @@
 /** Limits the harm that one machine's code can do to this node. Unlike an instance, it lasts as long as the node. */
 
-import { type Clock, type Logger, limitLogger } from "@quorate/base";
+import { type Clock, type Logger, limitLogger, type Steps } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
 import type { QueryRefusal } from "@quorate/kv/machine";
-import type { Steps } from "@quorate/raft";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 

@@ -1,6 +1,6 @@
 /** The node's Prometheus metrics. Counters are updated when events occur, and gauges are computed on each scrape. */
 
-import { type Clock, release } from "@quorate/base";
+import { type Clock, release, type Steps } from "@quorate/base";
 import {
   type ClusterMetrics,
   histogramSamples,
@@ -19,7 +19,7 @@ import {
   recipeKey,
   textOfByteString,
 } from "@quorate/protocol";
-import { type NodeStatus, nodeIdOf, type RaftNode, type Role, type Steps } from "@quorate/raft";
+import { type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
 import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";

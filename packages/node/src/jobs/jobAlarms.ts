@@ -3,7 +3,7 @@
  * The node looks for alarms only while one of them asks.
  */
 
-import type { Clock } from "@quorate/base";
+import type { Clock, Steps } from "@quorate/base";
 import type { Metric } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
 import { listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
@@ -18,7 +18,6 @@ import {
   scheduleKey,
   textOfByteString,
 } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import { maxStateBytes, type Schedule, scheduleOf } from "./scheduleMetrics.ts";
 import { parseJson, selectNames, textOf } from "./userData.ts";
 

@@ -2,6 +2,7 @@
  * Metrics for the stored state of schedules. The nodes export these metrics, so that an alert can fire even if all
  * application replicas that could run a schedule are down.
  */
+import type { Steps } from "@quorate/base";
 import type { Metric } from "@quorate/client/internal";
 import { listPairs, type StoreState } from "@quorate/kv/machine";
 import {
@@ -14,7 +15,6 @@ import {
   scheduleKey,
   textOfByteString,
 } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import { parseJson, selectNames } from "./userData.ts";
 
 export interface Schedule {

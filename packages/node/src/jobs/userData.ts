@@ -1,5 +1,6 @@
 /** Reads users' data for the metrics and the dashboard, so that no user can stall the node or hide another's data. */
 
+import type { Steps } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
 import {
   afterAllKeys,
@@ -10,7 +11,6 @@ import {
   prefixRange,
   recipeRoot,
 } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 
 /**
  * Selects about `limit` names under `roots`, in sorted order. The names are divided at the bounds of each prefix that a

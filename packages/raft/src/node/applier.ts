@@ -3,9 +3,8 @@
  * step. The scheduler can yield to the event loop between steps, so a backlog cannot delay heartbeats. Entries that are
  * not cached are read from the log store.
  */
-import { isThenable } from "@quorate/base";
+import { isThenable, type WorkQueue } from "@quorate/base";
 import { asIndex, type Entry, type Index } from "../core/types.ts";
-import type { WorkQueue } from "./scheduler.ts";
 
 export interface ApplierPorts<Result> {
   /** Returns cached entries, or undefined if they must be read from the log store. */

@@ -9,7 +9,7 @@
  * The driver contains no Raft logic.
  */
 
-import { type Cancel, type Clock, Histogram, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, Histogram, QuorateError, type Scheduler } from "@quorate/base";
 import {
   asIndex,
   type CoreOptions,
@@ -36,7 +36,6 @@ import { Applier } from "./applier.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint, SnapshotEvent, SnapshotStatus } from "./raftNode.ts";
-import type { Scheduler } from "./scheduler.ts";
 import { cannotRestore, SnapshotCoordinator } from "./snapshot/coordinator.ts";
 import type { MembershipWaiters, Waiters } from "./waiters.ts";
 

@@ -16,6 +16,7 @@ import {
   QuorateError,
   type Refusal,
   randomHex,
+  Scheduler,
 } from "@quorate/base";
 import {
   type ConfigurationAt,
@@ -65,7 +66,6 @@ import type {
 } from "./raftNode.ts";
 import { Readiness } from "./readiness.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
-import { Scheduler } from "./scheduler.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
 import { resolvePeers, type StartOptions } from "./startOptions.ts";
 import { dataLossWarning, isTransient, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";

@@ -1,6 +1,6 @@
 /** The interface of a node, as returned by `startNode`. */
 
-import type { Latencies } from "@quorate/base";
+import type { Latencies, Scheduler } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
 import type {
@@ -14,7 +14,6 @@ import type {
 } from "../core/types.ts";
 import type { DiskLevel, FeatureVersions } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
-import type { Scheduler } from "./scheduler.ts";
 
 export interface WaitOptions {
   /** If this signal aborts, the call rejects with `ABORTED`. The outcome of an aborted proposal is unknown. */

@@ -2,6 +2,7 @@
  * Counts what each session holds without its owner's permission, so that checking a renewal or a close reads no key or
  * lease. A command pays for the names that it adds or removes. Only a change of permissions recounts whole sessions.
  */
+import type { Steps } from "@quorate/base/pure";
 import { type ByteString, keyAfter, singleKeyRange, type User } from "@quorate/protocol";
 import {
   type AccessState,
@@ -11,7 +12,6 @@ import {
   nothingForbidden,
   type SessionState,
   type StoreState,
-  type Work,
 } from "../state.ts";
 import { isLimited, isPermitted, isWhollyForbidden } from "./permissions.ts";
 import { prefixesOf } from "./prefixes.ts";
@@ -63,7 +63,7 @@ export function holdsForbidden({ forbidden: { keys, grants, waiters } }: Session
 }
 
 /** Must run when users or roles have changed. */
-export function* recountForbidden(state: StoreState, before: AccessState): Work<void> {
+export function* recountForbidden(state: StoreState, before: AccessState): Steps {
   const [narrowed, widened] = [new Set<number>(), new Set<number>()];
   for (const owner of state.accounts.sessions.keys()) {
     const [old, current] = [before, state.access].map((access) => userById(access, owner));
@@ -92,7 +92,7 @@ function losesPrefix(from: AccessState, to: AccessState, id: number): boolean {
   return !kept.has("") && old.some((prefix) => !kept.has(prefix));
 }
 
-function* forbiddenOf(state: StoreState, { owner, keys, acquisitions }: SessionState): Work<Forbidden> {
+function* forbiddenOf(state: StoreState, { owner, keys, acquisitions }: SessionState): Steps<Forbidden> {
   const user = limitedOwner(state.access, owner);
   if (user === undefined) return nothingForbidden;
   const counted: Counted = { owner, forbidden: nothingForbidden };

@@ -1,5 +1,5 @@
 /** Handles the commands and timers of queues. Only a send, or pausing an empty queue, can exceed the quota. */
-import { invariant } from "@quorate/base/pure";
+import { invariant, type Steps } from "@quorate/base/pure";
 import {
   type ByteString,
   type CommandOf,
@@ -33,7 +33,7 @@ import {
   setPaused,
   sizeOf,
 } from "../queueState.ts";
-import { type ApplyContext, entryRevision, type Handlers, type Work } from "../state.ts";
+import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
 import { nextMessage } from "./reads.ts";
 
 const done: CommandResult = { kind: "messageChanged", outcome: "done" };
@@ -280,7 +280,7 @@ export function endMessageTimer(context: ApplyContext, { key, id }: MessageTimer
 }
 
 /** Ends the deliveries of a session whose worker is gone. */
-export function* returnMessages(context: ApplyContext, session: number, reason: ByteString): Work<void> {
+export function* returnMessages(context: ApplyContext, session: number, reason: ByteString): Steps {
   for (;;) {
     const message = firstDeliveredTo(context.state, session);
     if (message === undefined) return;

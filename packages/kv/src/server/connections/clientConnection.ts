@@ -14,7 +14,11 @@ import {
   invalidArgument,
   type Logger,
   QuorateError,
+  type Scheduler,
+  type Steps,
   type Undecoded,
+  type WorkClass,
+  type WorkQueue,
 } from "@quorate/base";
 import {
   idKey,
@@ -25,7 +29,6 @@ import {
   type RequestCounts,
   type ResponseBody,
 } from "@quorate/protocol";
-import type { Scheduler, Steps, WorkClass, WorkQueue } from "@quorate/raft";
 import { requestBytes, responseBytes } from "@quorate/transport/links";
 import { type Resource, unitsOf } from "../access/accounts.ts";
 import { type Guard, permissionsChanged } from "../access/guard.ts";

@@ -5,8 +5,7 @@
  * closes the other. The relay forwards frames in order and at most once, without parsing them. To the client and the
  * member, the relay therefore behaves like a slower network.
  */
-import { type Channel, type Clock, errorText, type Hello, type Network } from "@quorate/base";
-import type { Scheduler } from "@quorate/raft";
+import { type Channel, type Clock, errorText, type Hello, type Network, type Scheduler } from "@quorate/base";
 import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
 

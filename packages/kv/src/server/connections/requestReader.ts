@@ -5,9 +5,8 @@
  * client sends faster than the node decodes, TCP flow control slows the client down.
  */
 
-import type { Cancel, Clock, Undecoded } from "@quorate/base";
+import type { Cancel, Clock, Undecoded, WorkQueue } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
-import type { WorkQueue } from "@quorate/raft";
 import { requestsIn } from "@quorate/transport/links";
 import type { Account } from "../access/accounts.ts";
 

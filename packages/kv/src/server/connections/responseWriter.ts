@@ -1,8 +1,7 @@
 /** Encodes and sends the responses of one connection, in order, within the node's time budget and memory bound. */
 
-import type { Channel } from "@quorate/base";
+import type { Channel, WorkQueue } from "@quorate/base";
 import type { Response, ResponseBody } from "@quorate/protocol";
-import type { WorkQueue } from "@quorate/raft";
 import { responseBytes, responseFrames } from "@quorate/transport/links";
 import type { Account } from "../access/accounts.ts";
 import type { Recipient, UnsentResponses } from "./unsentResponses.ts";

@@ -3,9 +3,9 @@
  * too long.
  */
 
-import { type Cancel, type Clock, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, QuorateError, type Steps, type WorkQueue } from "@quorate/base";
 import { idKey, type ResponseBody, type WatchRequest } from "@quorate/protocol";
-import type { RaftNode, Steps, WorkQueue } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import type { Account } from "../access/accounts.ts";
 import type { ReadBatch } from "../handlers/reads.ts";
 import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";

@@ -1,6 +1,5 @@
-import type { QuorateError } from "@quorate/base";
+import type { QuorateError, Steps, WorkQueue } from "@quorate/base";
 import type { RequestBody, ResponseBody, WatchMessage } from "@quorate/protocol";
-import type { Steps, WorkQueue } from "@quorate/raft";
 import type { Guard } from "../access/guard.ts";
 import type { WriteCost } from "../costs/weights.ts";
 

@@ -1,6 +1,14 @@
 /** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
 
-import { type Cancel, type Clock, type Logger, type QuorateError, release, unreachable } from "@quorate/base";
+import {
+  type Cancel,
+  type Clock,
+  type Logger,
+  type QuorateError,
+  release,
+  type Steps,
+  unreachable,
+} from "@quorate/base";
 import type {
   CommandResult,
   JobState,
@@ -12,7 +20,7 @@ import type {
   ResponseBody,
   WriteResponse,
 } from "@quorate/protocol";
-import { membersOf, type NodeStatus, nodeIdOf, type RaftNode, type Steps } from "@quorate/raft";
+import { membersOf, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import {
   graceWarning,
   machineProblem,

@@ -1,6 +1,14 @@
 /** Handles requests that renew sessions, read leases, or wait for a lease or session to change. */
 
-import { type Cancel, type Clock, microtask, QuorateError, unreachable } from "@quorate/base";
+import {
+  type Cancel,
+  type Clock,
+  microtask,
+  QuorateError,
+  type Steps,
+  unreachable,
+  type WorkQueue,
+} from "@quorate/base";
 import {
   type ByteString,
   type LeaseRequest,
@@ -8,7 +16,7 @@ import {
   prefixRange,
   type ResponseBody,
 } from "@quorate/protocol";
-import type { NodeStatus, Steps, WorkQueue } from "@quorate/raft";
+import type { NodeStatus } from "@quorate/raft";
 import {
   type Applied,
   getLease,

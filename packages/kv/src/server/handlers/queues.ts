@@ -1,6 +1,6 @@
 /** Handles requests that read queues or wait for their messages. */
 
-import type { Cancel, Clock, QuorateError } from "@quorate/base";
+import type { Cancel, Clock, QuorateError, WorkQueue } from "@quorate/base";
 import {
   type ByteString,
   keyAfter,
@@ -8,7 +8,6 @@ import {
   type QueueRequest,
   type ResponseBody,
 } from "@quorate/protocol";
-import type { WorkQueue } from "@quorate/raft";
 import {
   type Applied,
   createOrderedMap,

@@ -1,6 +1,6 @@
-import { QuorateError } from "@quorate/base";
+import { QuorateError, type Steps } from "@quorate/base";
 import { hasSelection, type RequestBody, type ResponseBody, singleKeyRange } from "@quorate/protocol";
-import type { RaftNode, ReadPoint, Steps } from "@quorate/raft";
+import type { RaftNode, ReadPoint } from "@quorate/raft";
 import {
   getPair,
   listPairs,

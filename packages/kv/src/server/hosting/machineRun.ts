@@ -5,9 +5,8 @@
  * state is loaded, saved or hashed. Each image and digest is therefore of exactly one position, and only the machine's
  * own requests wait for it.
  */
-import { type Cancel, errorText } from "@quorate/base";
+import { type Cancel, errorText, type Steps } from "@quorate/base";
 import type { MachineResult } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import {
   bytesIn,
   commandsUpTo,

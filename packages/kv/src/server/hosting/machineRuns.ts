@@ -1,7 +1,7 @@
 /** Connects the application-defined machines that this node can run to the log and to the scheduler. */
-import type { Clock } from "@quorate/base";
+import type { Clock, Steps, WorkQueue } from "@quorate/base";
 import { decodeProposal, peekCommandKind } from "@quorate/protocol";
-import type { Entry, Steps, WorkQueue } from "@quorate/raft";
+import type { Entry } from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
 import { MachineRun } from "./machineRun.ts";
 

@@ -14,7 +14,7 @@
  * the keep-alive. A timer's command carries the Raft term and the lease term, so it cannot affect another grant.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, type WorkQueue } from "@quorate/base";
 import {
   type ByteString,
   type Command,
@@ -24,7 +24,7 @@ import {
   maxBatchedItems,
   type TimerProgress,
 } from "@quorate/protocol";
-import type { RaftNode, WorkQueue } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import { type Acquisition, canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
 import { nextRecordMs } from "./sessionTracker.ts";
 

@@ -20,9 +20,9 @@
  * `sessionTracker.ts` makes the decisions. This file only sets timers, checks the quorum and proposes.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError, yieldTurn } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, type WorkQueue, yieldTurn } from "@quorate/base";
 import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
-import type { NodeEvent, RaftNode, ReadPoint, WorkQueue } from "@quorate/raft";
+import type { NodeEvent, RaftNode, ReadPoint } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../../machine/index.ts";
 import { weightOf } from "../costs/weights.ts";
 import type { ExpiryAction, KeepAlive, KeepAliveResult, ProposalOutcome } from "./sessionTracker.ts";

@@ -1,7 +1,7 @@
 /** Groups the open sessions by their process or by their client, and ends such groups for the failure detectors. */
-import type { Clock, Logger } from "@quorate/base";
+import { type Clock, type Logger, type Steps, scheduled, type WorkQueue } from "@quorate/base";
 import { type CommandOf, type CommandResult, encodeProposal } from "@quorate/protocol";
-import { type RaftNode, type Steps, scheduled, type WorkQueue } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import type { SessionState, StoreState } from "../../machine/index.ts";
 import { weightOf } from "../costs/weights.ts";
 import type { ServerLimits } from "../limits.ts";

@@ -3,9 +3,9 @@
  * stall the nodes for longer than an election timeout, so the leader proposes one batch at a time.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, scheduled } from "@quorate/base";
 import { type CommandResult, encodeProposal } from "@quorate/protocol";
-import { type RaftNode, scheduled } from "@quorate/raft";
+import type { RaftNode } from "@quorate/raft";
 import { releasableSessions, removedOwners, type StoreState } from "../../machine/index.ts";
 
 export interface SessionReleaserPorts {

@@ -7,8 +7,15 @@
  * free descriptors also closes it. An absent lifeline proves nothing either, because it may be on another host. The
  * proof is that a lifeline is absent where it was once reached.
  */
-import { type Backoff, backoffMs, type Cancel, cancellable, QuorateError, sleep } from "@quorate/base";
-import type { WorkQueue } from "@quorate/raft";
+import {
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  cancellable,
+  QuorateError,
+  sleep,
+  type WorkQueue,
+} from "@quorate/base";
 import { isLimited, userById, userShare } from "../../machine/index.ts";
 import { type DetectorPorts, SessionGroups } from "./sessionGroups.ts";
 

@@ -8,7 +8,7 @@
  *
  * A watch never goes backwards. If its start revision is ahead of this node, the watch waits for the node to catch up.
  */
-import { partitionPoint } from "@quorate/base";
+import { partitionPoint, type Scheduler, type Steps, type WorkQueue } from "@quorate/base";
 import {
   changeBytes,
   isInRange,
@@ -23,7 +23,6 @@ import {
   type WatchRequest,
   watchWindowBytes,
 } from "@quorate/protocol";
-import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
 import {
   type Change,
   pairOf,

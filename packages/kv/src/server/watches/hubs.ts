@@ -3,8 +3,8 @@
  * watches of its hub. Only the first few watches of each user therefore share a hub. The rest get a hub of their own,
  * whose work counts towards that user's processor time.
  */
+import type { Steps } from "@quorate/base";
 import type { ResponseBody } from "@quorate/protocol";
-import type { Steps } from "@quorate/raft";
 import type { Account } from "../access/accounts.ts";
 import { type ServedWatch, WatchHub, type WatchHubPorts } from "./hub.ts";
 

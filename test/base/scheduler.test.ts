@@ -1,5 +1,5 @@
 /** The scheduler, on a clock that only its tasks advance. */
-import { Scheduler, type WorkClass } from "@quorate/raft";
+import { Scheduler, type WorkClass } from "@quorate/base";
 import { beforeEach, expect, it } from "vitest";
 
 let nowMs: number;

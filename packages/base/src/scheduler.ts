@@ -7,7 +7,8 @@
  * share of each class equally between that class's busy queues. All queues with the same owner together count as one.
  * The queue that has used the least time runs next (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
-import type { Clock } from "@quorate/base";
+import type { Clock } from "./ports.ts";
+import type { Steps } from "./pure/index.ts";
 
 /**
  * - `node`: applying entries, delivering watch events, and running leader tasks.
@@ -15,9 +16,6 @@ import type { Clock } from "@quorate/base";
  * - `client`: all other work for clients.
  */
 export type WorkClass = "node" | "io" | "client";
-
-/** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
-export type Steps<Result = void> = Generator<void, Result, void>;
 
 /** Runs its tasks in order. A task may start synchronously, during the call that adds the task. */
 export interface WorkQueue {
