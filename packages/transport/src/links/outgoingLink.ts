@@ -25,7 +25,7 @@ import {
   type PeerMessage,
   type PeerTarget,
 } from "@quorate/raft";
-import { FrameEncoder } from "../codec/frame.ts";
+import { encodeFrame } from "../codec/frame.ts";
 import { negotiate } from "../codec/hello.ts";
 import { type LinkContext, refusedRetryMs } from "./context.ts";
 import { readPeerHello, writePeerHello } from "./handshake.ts";
@@ -65,7 +65,6 @@ export class OutgoingLink {
   #failures = 0;
   /** The failure messages that have been logged since the link was last connected. */
   readonly #loggedFailures = new Set<string>();
-  readonly #encoder = new FrameEncoder();
 
   /** `advertisedAddress` is set if the peer has already connected to this node. */
   constructor(context: LinkContext, target: PeerTarget, advertisedAddress: string | undefined) {
@@ -148,7 +147,7 @@ export class OutgoingLink {
 
   /** Sends one frame. */
   send(sequence: number, messages: readonly PeerMessage[]): void {
-    if (this.#state.kind === "connected") this.#state.channel.send(this.#encoder.encode(sequence, messages));
+    if (this.#state.kind === "connected") this.#state.channel.send(encodeFrame(sequence, messages));
   }
 
   close(reason: string): void {

@@ -34,7 +34,7 @@ import {
   type Transport,
   type TransportHandlers,
 } from "@quorate/raft";
-import { FrameDecoder } from "../codec/frame.ts";
+import { decodeFrame } from "../codec/frame.ts";
 import { negotiate, peerVersions, type VersionRange } from "../codec/hello.ts";
 import { frameTargetBytes, maxIncomingPeers } from "../limits.ts";
 import { defaultLinkSettings, type LinkContext, type LinkSettings, OpenChannels } from "./context.ts";
@@ -305,9 +305,8 @@ class IncomingLinks {
     }
     this.#current.set(peer.member, { channel, peer, order });
     older?.channel.close("replaced by a newer connection");
-    const decoder = new FrameDecoder();
     this.#context.channels.open(channel, {
-      frame: (bytes) => this.#received(channel, peer, decoder, bytes),
+      frame: (bytes) => this.#received(channel, peer, bytes),
       progress: () => this.#context.handlers.receiving?.(peer.member),
       closed: (cause, reason) => this.#ended(channel, peer.member, cause, reason),
     });
@@ -315,8 +314,8 @@ class IncomingLinks {
     this.#onPeerConnected(peer);
   }
 
-  #received(channel: Channel, { member, runId }: PeerHello, decoder: FrameDecoder, bytes: Uint8Array): void {
-    const frame = decoder.decode(bytes);
+  #received(channel: Channel, { member, runId }: PeerHello, bytes: Uint8Array): void {
+    const frame = decodeFrame(bytes);
     if (frame === undefined) {
       const fields = { peer: member, bytes: bytes.length };
       this.#context.logger.warn(fields, `Closing the connection from ${member}: it sent a malformed frame.`);
