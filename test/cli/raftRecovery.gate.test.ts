@@ -42,9 +42,9 @@ async function start(id: string, dataDir: string, peers: Record<string, string>,
   return { node, dataDir, peers, restored, propose, letters: () => read().letters };
 }
 
-type Replica = Awaited<ReturnType<typeof start>>;
+type TestNode = Awaited<ReturnType<typeof start>>;
 
-async function startAlone(hasSnapshot: boolean): Promise<Replica> {
+async function startAlone(hasSnapshot: boolean): Promise<TestNode> {
   const a = await start("a", temporaryDirectory(), { a: await freeAddress() });
   await a.propose("ab");
   if (hasSnapshot) await a.node.snapshot();
@@ -52,7 +52,7 @@ async function startAlone(hasSnapshot: boolean): Promise<Replica> {
   return a;
 }
 
-async function addTo({ node }: Replica, address: string): Promise<Replica> {
+async function addTo({ node }: TestNode, address: string): Promise<TestNode> {
   const b = await start("b", temporaryDirectory(), { b: address }, node.status().clusterId);
   await node.changeMembers([{ kind: "add", member: { id: b.node.member, address }, promotes: true }]);
   await expect.poll(() => b.node.status().configuration?.voters, patiently).toHaveLength(2);
@@ -72,7 +72,7 @@ const rebuild = (dataDir: string, more = {}) =>
   outputOf(() => runRebuild([dataDir], { confirm: "a", ...more }));
 const save = (file: string, dataDir: string) =>
   outputOf(() => runSnapshot(["save", file], { "data-dir": dataDir }));
-const restore = (file: string, dataDir: string, { peers }: Replica, more = {}) =>
+const restore = (file: string, dataDir: string, { peers }: TestNode, more = {}) =>
   outputOf(() => runSnapshot(["restore", file], { "data-dir": dataDir, id: "a", listen: peers.a!, ...more }));
 
 it.each([true, false])("rebuilds a survivor, and keeps its machine (snapshot: %s)", async (hasSnapshot) => {

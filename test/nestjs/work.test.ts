@@ -15,17 +15,17 @@ import type { Lease, Queue, QueueMessage, ScheduleRun } from "quorate";
 import { describe, expect, it } from "vitest";
 import { start } from "./application.ts";
 
-type Replica = (
+type StartReplica = (
   name: string,
   providers: Provider[],
   options?: QuorateModuleOptions,
 ) => ReturnType<typeof start>;
 
-function inWorld(test: (world: VirtualWorld, replica: Replica, lines: string[]) => Promise<void>) {
+function inWorld(test: (world: VirtualWorld, replica: StartReplica, lines: string[]) => Promise<void>) {
   return () =>
     virtualCluster({ nodes: 1, seed: 1 }, (world) => {
       const lines: string[] = [];
-      const replica: Replica = (name, providers, options) => {
+      const replica: StartReplica = (name, providers, options) => {
         const root = QuorateModule.forRoot({ cluster: world.connect(name), ...options });
         const queue = QuorateModule.registerQueue({ name: "mail", maxAttempts: 2 });
         return start({ imports: [root, queue], providers }, lines);

@@ -73,7 +73,7 @@ export function shared<Options extends object, C extends Cluster>(
       if (typeof key !== "string" || typeof work !== "function")
         throw invalidArgument("register() takes a name and a function");
       slot.requireOpen();
-      slot.register(key, work as Work);
+      slot.register(key, work as SharedWork);
     },
     close: (stop) => slot.close(stop),
   };
@@ -97,13 +97,13 @@ export function onClose(cluster: Cluster, listener: () => void): void {
   }
 }
 
-type Work = (cluster: Cluster, signal: AbortSignal) => unknown;
+type SharedWork = (cluster: Cluster, signal: AbortSignal) => unknown;
 type Closable = { close?(): unknown };
 /** The JSON text of each option. */
 type Settings = Readonly<Record<string, string | undefined>>;
 
 interface Registration {
-  readonly work: Work;
+  readonly work: SharedWork;
   readonly replaced: AbortController;
   /** Resolves when this work, and all earlier work with its name, has stopped. */
   stopped: Promise<void>;
@@ -155,7 +155,7 @@ class Slot {
     return cluster;
   }
 
-  register(name: string, work: Work): void {
+  register(name: string, work: SharedWork): void {
     const previous = this.#registrations.get(name);
     previous?.replaced.abort();
     const stopped = previous?.stopped ?? Promise.resolve();

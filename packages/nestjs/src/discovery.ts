@@ -8,15 +8,15 @@ import { misuse, type RegisterQueueOptions } from "./options.ts";
 /** The token under which each `registerQueue()` module lists its queues. */
 export const registeredQueues = "QUORATE_REGISTERED_QUEUES";
 
-export type Work = Declaration & {
+export type DeclaredWork = Declaration & {
   /** Names the work in messages, as in `@Cron() on Reports.send in AppModule`. */
   readonly place: string;
   readonly call: (...args: unknown[]) => unknown;
 };
 
-export function discoverWork(modules: ModulesContainer): readonly Work[] {
+export function discoverWork(modules: ModulesContainer): readonly DeclaredWork[] {
   const seen = new Set<unknown>();
-  const found = new Map<string, Work>();
+  const found = new Map<string, DeclaredWork>();
   for (const module of modules.values()) {
     for (const wrapper of [...module.providers.values(), ...module.controllers.values()]) {
       const instance: unknown = wrapper.instance;
@@ -46,7 +46,7 @@ export function discoverWork(modules: ModulesContainer): readonly Work[] {
   return [...found.values()];
 }
 
-function bind(declaration: Declaration, instance: object, module: string): Work {
+function bind(declaration: Declaration, instance: object, module: string): DeclaredWork {
   const { kind, name, method } = declaration;
   const place = `@${kind}() on ${instance.constructor.name}.${String(method)} in ${module}`;
   if (typeof name !== "string" || name === "")

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Cluster, Lease } from "quorate";
-import type { Work } from "./discovery.ts";
+import type { DeclaredWork } from "./discovery.ts";
 import { clusterLogger, logFailure } from "./logging.ts";
 
 /** How long `close()` of a schedule or a queue worker waits beyond its timeout. */
@@ -16,7 +16,7 @@ export interface Running {
 /** Rejects if the name or an option is invalid. Otherwise, returns a function that starts the campaign. */
 export async function prepareLeader(
   cluster: Cluster,
-  { name, place, options, call }: Work & { readonly kind: "LeaderOnly" },
+  { name, place, options, call }: DeclaredWork & { readonly kind: "LeaderOnly" },
 ): Promise<() => Running> {
   const { maxAttempts = Infinity, exitOnLossMs, onError: given, ...electionOptions } = { ...options };
   const onError = given ?? ((error: unknown) => logFailure(`The election "${name}" failed`, error));

@@ -1,7 +1,7 @@
 import type { OnApplicationBootstrap, OnModuleDestroy } from "@nestjs/common";
 import type { ModulesContainer } from "@nestjs/core";
 import { type Cluster, type QueueOptions, QuorateError, type ScheduleControl } from "quorate";
-import { discoverQueues, discoverWork, type Work } from "./discovery.ts";
+import { type DeclaredWork, discoverQueues, discoverWork } from "./discovery.ts";
 import { prepareLeader, type Running } from "./leader.ts";
 import { logFailure } from "./logging.ts";
 import type { QuorateModuleOptions } from "./options.ts";
@@ -37,7 +37,7 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
     try {
       const [works, queues] = [discoverWork(this.#modules), discoverQueues(this.#modules)];
       if (this.#options.workers === false) return;
-      const starts = new Map<Work, () => Running | undefined>();
+      const starts = new Map<DeclaredWork, () => Running | undefined>();
       for (const work of works)
         starts.set(work, await this.#prepare(work, queues).catch((error) => rethrowAt(work, error)));
       // Nothing waits between the starts, so no work runs if one of them throws.
@@ -64,7 +64,10 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
     return Promise.all(this.#running.map((each) => each.close({ timeoutMs })));
   }
 
-  async #prepare(work: Work, queues: ReadonlyMap<string, QueueOptions>): Promise<() => Running | undefined> {
+  async #prepare(
+    work: DeclaredWork,
+    queues: ReadonlyMap<string, QueueOptions>,
+  ): Promise<() => Running | undefined> {
     const { name, call } = work;
     const failed = (subject: string) => (error: unknown, attempt: { readonly id: string } | undefined) =>
       logFailure(`The ${subject} "${name}" failed${attempt === undefined ? "" : ` on ${attempt.id}`}`, error);
@@ -86,7 +89,7 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
   }
 }
 
-function rethrowAt({ place }: Work, error: unknown): never {
+function rethrowAt({ place }: DeclaredWork, error: unknown): never {
   if (!(error instanceof QuorateError)) throw error;
   throw new QuorateError(error.code, `Cannot start ${place}. ${error.message}`, { cause: error });
 }

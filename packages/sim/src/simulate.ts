@@ -50,16 +50,16 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const given = "schedule" in options ? options.schedule : undefined;
   const settings = settingsOf(options);
   const simulation = openSimulation(settings);
-  const { cluster, replicas, world } = simulation;
-  if (replicas === undefined) return runPhases(simulation, settings, given);
+  const { cluster, instances, world } = simulation;
+  if (instances === undefined) return runPhases(simulation, settings, given);
   const restoreGlobals = virtualizeGlobals(socketReplacements, false);
   try {
     return await runPhases(simulation, settings, given);
   } finally {
-    for (const dispose of replicas.disposals) world.hold(dispose);
+    for (const dispose of instances.disposals) world.hold(dispose);
     for (const host of cluster.hosts) world.hold(() => host.machineStorage.wipe());
     await world.released().finally(() => {
-      replicas.run.isOver = true;
+      instances.run.isOver = true;
       restoreGlobals();
     });
   }

@@ -2,7 +2,7 @@ import { invalidArgument } from "@quorate/base";
 import { machineNodeFactory, raftNodeFactory } from "./cluster/nodeFactory.ts";
 import { resolveProfile, settingsOf } from "./faults/profile.ts";
 import { underTest } from "./machine/definitionUnderTest.ts";
-import { Replicas } from "./machine/replicas.ts";
+import { CheckedInstances } from "./machine/instances.ts";
 import type { WorldOptions } from "./options.ts";
 import { openStage, type Stage } from "./stage.ts";
 import { StoreWorkload } from "./workload/kv/clients.ts";
@@ -14,7 +14,7 @@ import type { Workload } from "./workload/workload.ts";
 export interface Simulation extends Stage {
   readonly workload: Workload;
   /** Set if the nodes run a custom state machine. */
-  readonly replicas?: Replicas;
+  readonly instances?: CheckedInstances;
 }
 
 /** Creates a simulation without starting its nodes. */
@@ -31,10 +31,10 @@ export function openSimulation(options: WorldOptions): Simulation {
     const stage = openStage(
       options,
       profile,
-      machineNodeFactory(profile.options, () => replicas),
+      machineNodeFactory(profile.options, () => instances),
     );
-    const replicas: Replicas = new Replicas(machine, stage.world, stage.history);
-    return { ...stage, replicas, workload: new CommandWorkload(stage.cluster, machine, replicas) };
+    const instances: CheckedInstances = new CheckedInstances(machine, stage.world, stage.history);
+    return { ...stage, instances, workload: new CommandWorkload(stage.cluster, machine, instances) };
   }
   if (layer === "raft") {
     const stage = openStage(options, profile, raftNodeFactory(profile.options));

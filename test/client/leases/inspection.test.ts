@@ -31,7 +31,7 @@ describe("the lease history", () => {
 });
 
 describe("a lease prefix watch", () => {
-  it("follows matching leases through node restarts and backlogs that exceed a page or the journal", () =>
+  it("follows matching leases through node restarts and backlogs that exceed a page or what a node remembers", () =>
     virtualCluster({}, async (world) => {
       const { lease } = world.connect("holder");
       await (await lease.acquire("p/idle")).release();

@@ -13,7 +13,7 @@ const { checkIntervalEntries } = defaultThresholds;
 
 type Proposing = ConstructorParameters<typeof CorruptionChecker>[0]["node"];
 
-interface Replica {
+interface TestNode {
   readonly host: MachineHost;
   readonly checker: CorruptionChecker;
   readonly proposed: Uint8Array[];
@@ -23,7 +23,7 @@ function replica(
   id: "a" | "b",
   role: "leader" | "follower",
   machines?: ReadonlyMap<string, MachineCode>,
-): Replica {
+): TestNode {
   const host = createMachineHost(undefined, machines);
   const proposed: Uint8Array[] = [];
   const node = {
@@ -50,7 +50,7 @@ function write(index: number, value = index): Entry {
   return entryOf(index, encodeProposal({ origin: { kind: "anonymous" }, command }));
 }
 
-function applyUpTo({ host }: Replica, first: number, last: number): void {
+function applyUpTo({ host }: TestNode, first: number, last: number): void {
   for (let index = first; index <= last; index += 1) host.machine.apply(write(index));
 }
 

@@ -8,7 +8,7 @@ export const schedules: readonly Mutant[] = [
     id: "schedule-trusts-clock",
     name: "a new runner continues from its own clock instead of the stored position",
     source: "each occurrence is completed once",
-    file: "packages/client/src/recipes/schedule/journal.ts",
+    file: "packages/client/src/recipes/schedule/stateWriter.ts",
     find: "Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1)",
     replace: "Math.min(nowMs, nextMs ?? nowMs) - 1",
     killedBy: "test/client/recipes/schedule.gate.test.ts",

@@ -25,10 +25,10 @@ class Store {
   };
 }
 
-type Work = (store: Remote<Store>, state: Store, name: string) => Promise<unknown>;
+type Scenario = (store: Remote<Store>, state: Store, name: string) => Promise<unknown>;
 
 /** Each replica does `work` about every two seconds, beside a poll that has nothing to do with the bug. */
-function storyOf(work: Work, options: Partial<ServiceOptions<Store>>): Promise<string> {
+function storyOf(work: Scenario, options: Partial<ServiceOptions<Store>>): Promise<string> {
   return checkService<Store>({
     timeline: false,
     withinMs: 20_000,
@@ -44,7 +44,7 @@ function storyOf(work: Work, options: Partial<ServiceOptions<Store>>): Promise<s
   }).then(String, ({ message }) => message);
 }
 
-const increment: Work = async (store, state) => {
+const increment: Scenario = async (store, state) => {
   await store.write((await store.read()) + 1);
   state.next += 1;
 };
@@ -65,12 +65,12 @@ it.each(["always", "eventually"])("shows the work that breaks %s during a pause"
 });
 
 it("tells concurrent work in one process apart", async () => {
-  const transaction: Work = async (store, ...rest) => {
+  const transaction: Scenario = async (store, ...rest) => {
     await store.accept(0);
     await increment(store, ...rest);
     await store.send(0);
   };
-  const work: Work = (store, state, name) => {
+  const work: Scenario = (store, state, name) => {
     const delaysMs = state.next === 8 ? [0, 5] : [0];
     return Promise.all(delaysMs.map((ms) => sleep(ms).then(() => transaction(store, state, name))));
   };
@@ -89,7 +89,7 @@ it("keeps the cause of a failure while idle polls fill the story", () => {
 });
 
 it("shows the retry of a call that took effect, and ends the load soon after the fault", async () => {
-  const work: Work = (store, state) => {
+  const work: Scenario = (store, state) => {
     const id = state.next++;
     return store.send(id).catch(() => sleep(3_000).then(() => store.send(id)));
   };
@@ -101,7 +101,7 @@ it("shows the retry of a call that took effect, and ends the load soon after the
 it("does not shrink a failure to a run that is merely slow", async () => {
   const startsAt = new Date(1e12);
   const isDone = ({ next }: Store): boolean => next === 0 && Date.now() > Number(startsAt) + 40_000;
-  const work: Work = (store, state) => store.read().catch(() => state.next++);
+  const work: Scenario = (store, state) => store.read().catch(() => state.next++);
   const story = await storyOf(work, {
     eventually: { isDone },
     faults: ["lostRequest"],
@@ -113,7 +113,7 @@ it("does not shrink a failure to a run that is merely slow", async () => {
 
 it("shows what a process had accepted before it died", async () => {
   let lost: readonly number[] = [];
-  const work: Work = async (store, state) => {
+  const work: Scenario = async (store, state) => {
     const id = state.next++;
     await store.accept(id);
     setTimeout(() => store.send(id), 2_000);

@@ -5,7 +5,7 @@ import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandle
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { type DiskPorts, type DiskProfile, healthyDisk } from "../disk/stores.ts";
 import type { Damage, MemberHistory } from "../invariants/history.ts";
-import type { Replica } from "../machine/replica.ts";
+import type { CheckedInstance } from "../machine/instance.ts";
 import { MachineStorage } from "../machine/storage.ts";
 import { addressOf } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -20,8 +20,8 @@ export interface RunningNode {
   close(options?: { readonly leave: boolean }): Promise<void>;
   /** The Raft node and its list machine. Only `raftNodeFactory` sets this field. */
   readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
-  /** The replica of the custom state machine. Only `machineNodeFactory` sets this field. */
-  readonly replica?: Replica;
+  /** The instance of the custom state machine. Only `machineNodeFactory` sets this field. */
+  readonly instance?: CheckedInstance;
   /** The key-value node. Only `storeNodeFactory` sets this field. */
   readonly store?: AssembledNode;
 }

@@ -27,8 +27,8 @@ import { createTransport } from "@quorate/transport/links";
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { openDirectory } from "../disk/stores.ts";
 import type { History, MemberHistory } from "../invariants/history.ts";
-import { Replica } from "../machine/replica.ts";
-import type { Replicas } from "../machine/replicas.ts";
+import { CheckedInstance } from "../machine/instance.ts";
+import type { CheckedInstances } from "../machine/instances.ts";
 import { addressOf, anyHost } from "../network/network.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world.ts";
@@ -186,19 +186,19 @@ export function raftNodeFactory(options: RaftOptions): NodeFactory {
   };
 }
 
-export function machineNodeFactory(options: RaftOptions, replicas: () => Replicas): NodeFactory {
+export function machineNodeFactory(options: RaftOptions, instances: () => CheckedInstances): NodeFactory {
   return {
     async start(cluster, host, process) {
       if (host.directory.isEmpty) host.machineStorage.wipe();
-      const replica = new Replica(replicas(), process, host.machineStorage);
+      const instance = new CheckedInstance(instances(), process, host.machineStorage);
       const bare = await startBare(cluster, host, process, options, async ({ log, logger, member }) => {
         const warn = (message: string): void => logger.warn({}, message);
-        const machine = await replica.open(host.starts, log.isRestoring);
+        const machine = await instance.open(host.starts, log.isRestoring);
         const adapter = new MachineAdapter(machine, { clock: process.clock, stallMs: 1_000, warn });
         await adapter.open(log);
-        return cluster.checks.adapter(adapter.port, member, replica);
+        return cluster.checks.adapter(adapter.port, member, instance);
       });
-      return { ...bare, replica, digest: () => replica.state };
+      return { ...bare, instance, digest: () => instance.state };
     },
   };
 }

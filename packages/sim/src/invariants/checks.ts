@@ -189,19 +189,19 @@ export class Checks {
     this.history.trace.observer?.sent(member.member, to, message);
   }
 
-  /** Wraps the port of a custom state machine, and updates `replica.appliedIndex`. `Replicas` compares results. */
+  /** Wraps the port of a custom state machine, and updates `instance.appliedIndex`. `CheckedInstances` compares results. */
   adapter(
     inner: MachinePort<unknown>,
     member: MemberHistory,
-    replica: { appliedIndex: number; readonly state: string },
+    instance: { appliedIndex: number; readonly state: string },
   ): MachinePort<unknown> {
     member.storedIndex = inner.storedIndex;
-    replica.appliedIndex = inner.storedIndex ?? 0;
+    instance.appliedIndex = inner.storedIndex ?? 0;
     const apply = (entry: Entry): unknown => {
       const applied = (result: unknown): unknown => {
-        member.appliedIndex = replica.appliedIndex;
+        member.appliedIndex = instance.appliedIndex;
         if (!this.history.isInLaterCluster(member)) this.application.applies(member, entry, undefined);
-        replica.appliedIndex = entry.index;
+        instance.appliedIndex = entry.index;
         return result;
       };
       const result = inner.apply(entry);
@@ -212,8 +212,8 @@ export class Checks {
       ...inner,
       apply,
       view: (index, signal) => {
-        member.appliedIndex = replica.appliedIndex;
-        this.snapshots.viewed(member, replica.state);
+        member.appliedIndex = instance.appliedIndex;
+        this.snapshots.viewed(member, instance.state);
         return inner.view(index, signal);
       },
       restore: (lastIncluded) => {
@@ -222,8 +222,8 @@ export class Checks {
           add,
           finish: async () => {
             await finish();
-            replica.appliedIndex = lastIncluded.index;
-            this.snapshots.restored(member, replica.state);
+            instance.appliedIndex = lastIncluded.index;
+            this.snapshots.restored(member, instance.state);
           },
         };
       },

@@ -5,7 +5,7 @@ import type { Statement } from "./sql.ts";
 import { isFlushed, message, sync } from "./wire.ts";
 
 /** A request as an engine gets it. */
-export interface Work {
+export interface EngineRequest {
   readonly messages: readonly Buffer[];
   readonly statements: readonly Statement[];
   /** Recreates the unnamed statement of an earlier request, which the engine's own queries destroy. It may be empty. */
@@ -35,7 +35,7 @@ export interface Engine {
   refusal(statement: Statement, peer: Peer): string | undefined;
   /** Returns false if the peer must wait for its turn. */
   admits(peer: Peer): boolean;
-  send(peer: Peer, work: Work): Promise<void>;
+  send(peer: Peer, work: EngineRequest): Promise<void>;
   /** Fails the work of a peer that waits for a lock. */
   interrupt?(peer: Peer, error: Buffer): Promise<void>;
   disconnect(peer: Peer): Promise<void>;
@@ -49,7 +49,7 @@ export interface Engine {
 export const abort: readonly Buffer[] = [message("P", "", "interrupted", Buffer.alloc(2)), sync];
 
 /** Returns work that fails in place of the given work. */
-export function failing({ messages }: Work): Work {
+export function failing({ messages }: EngineRequest): EngineRequest {
   return {
     messages: isFlushed(messages) ? abort.with(-1, message("H")) : abort,
     statements: [],

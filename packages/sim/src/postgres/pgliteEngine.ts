@@ -1,7 +1,15 @@
 /** Shares the one session of PGlite. Connections take turns by transaction. */
 import { type Cancel, invalidArgument } from "@quorate/base";
 import { brief, duration } from "../runtime/story.ts";
-import { abort, dropEverything, type Engine, type Peer, setSeed, type Work, wallMsOf } from "./engine.ts";
+import {
+  abort,
+  dropEverything,
+  type Engine,
+  type EngineRequest,
+  type Peer,
+  setSeed,
+  wallMsOf,
+} from "./engine.ts";
 import { type Exchange, startPglite } from "./pgliteInstance.ts";
 import { assignmentsOf, quoted, type Statement, unquoted } from "./sql.ts";
 import { createSubstitutes } from "./substitutes.ts";
@@ -109,7 +117,7 @@ export class PgliteEngine implements Engine {
     return false;
   }
 
-  async send(peer: Peer, { messages, preparation, statements }: Work): Promise<void> {
+  async send(peer: Peer, { messages, preparation, statements }: EngineRequest): Promise<void> {
     this.#wallMs = wallMsOf(peer.run);
     const session = this.#sessions.get(peer) ?? (await this.#open(peer));
     await this.#apply(session);

@@ -5,7 +5,7 @@
  * in the server. The others are withdrawn and sent again later, as if the network had delayed them.
  */
 import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
-import { abort, type Engine, failing, type Peer, setSeed, type Work, wallMsOf } from "./engine.ts";
+import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed, wallMsOf } from "./engine.ts";
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
 import type { Statement } from "./sql.ts";
 import { setClock, substituteClocks } from "./substitutes.ts";
@@ -23,7 +23,7 @@ interface ServerSession {
 interface Attempt {
   readonly session: ServerSession;
   readonly arrivalMs: number;
-  work: Work;
+  work: EngineRequest;
   /** Undefined while the work is not in the server. */
   reply: Reply | undefined;
   /** The SQL that undoes the work after it was cancelled, if it can be withdrawn. */
@@ -93,7 +93,7 @@ export class ServerEngine implements Engine {
     return true;
   }
 
-  async send(peer: Peer, work: Work): Promise<void> {
+  async send(peer: Peer, work: EngineRequest): Promise<void> {
     const session = this.#sessions.get(peer) ?? (await this.#open(peer));
     const arrivalMs = wallMsOf(peer.run);
     if (peer.status === "idle") session.transactionMs = arrivalMs;

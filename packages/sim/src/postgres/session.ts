@@ -3,7 +3,7 @@ import { type Cancel, invalidArgument, unreachable } from "@quorate/base";
 import type { Run } from "../runtime/run.ts";
 import { brief } from "../runtime/story.ts";
 import type { Endpoint } from "../sockets/endpoint.ts";
-import { type Engine, failing, type Peer, type Work } from "./engine.ts";
+import { type Engine, type EngineRequest, failing, type Peer } from "./engine.ts";
 import type { Statement } from "./sql.ts";
 import { hideSubstitutes, substituteChance } from "./substitutes.ts";
 import { substituteTimeouts, type Timeout, Timeouts, timeoutErrors, withoutTimeouts } from "./timeouts.ts";
@@ -29,7 +29,7 @@ export interface SessionSetup extends Pick<Peer, "id" | "run" | "isService"> {
 /** Work is `ready` when it waits only for its turn, and `sent` until the engine finishes it. */
 interface Current {
   phase: "sleeping" | "ready" | "sent";
-  work: Work;
+  work: EngineRequest;
   error?: Buffer;
   /** The session has added a Sync, whose answer the client must not get. */
   readonly hidesReady: boolean;

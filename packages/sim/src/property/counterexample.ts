@@ -1,7 +1,7 @@
 import { brandErrorClass, QuorateError } from "@quorate/base";
 import { describeFault } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
-import { formatCommand, formatValue } from "../machine/replicas.ts";
+import { formatCommand, formatValue } from "../machine/instances.ts";
 import { healthyLink } from "../network/paths.ts";
 import { counted } from "../runtime/story.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";

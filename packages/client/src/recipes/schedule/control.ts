@@ -20,7 +20,7 @@ import type { RunRecord, ScheduleControl, ScheduleInfo, TriggerOptions } from ".
 import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
 import type { RecipePorts } from "../recipe.ts";
-import { readState } from "./journal.ts";
+import { readState } from "./stateWriter.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
 

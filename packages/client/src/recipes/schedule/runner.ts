@@ -11,8 +11,8 @@ import {
 import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
 import { lastUntil } from "./cron.ts";
-import { Journal, readState } from "./journal.ts";
 import { Runs, type Term } from "./runs.ts";
+import { readState, StateWriter } from "./stateWriter.ts";
 
 const maxConcurrentRuns = 16;
 const maxSleepMs = 3_600_000;
@@ -36,10 +36,10 @@ export async function runTerm(
   const { signal } = stop;
   try {
     const stored = await ports.requests.run(signal, () => readState(ports, plan.name, { signal }));
-    const journal = new Journal(ports, plan, task, lease, stored);
-    await journal.adoptExpression();
+    const writer = new StateWriter(ports, plan, task, lease, stored);
+    await writer.adoptExpression();
     const changed = new Wakeup();
-    await new Runner({ ...base, journal, interrupt, stop, changed }).run(recovered);
+    await new Runner({ ...base, writer, interrupt, stop, changed }).run(recovered);
   } catch (error) {
     if (!(signal.aborted && errorCode(error) === "ABORTED")) throw error;
   }
@@ -48,7 +48,7 @@ export async function runTerm(
 class Runner {
   readonly #term: Term;
   readonly #runs: Runs;
-  /** The keys below `requestPrefix`. They can be out of date, so the journal checks them again. */
+  /** The keys below `requestPrefix`. They can be out of date, so the writer checks them again. */
   #requests: readonly KeyValue[] = [];
   #requestsRevision = 0;
   /** The latest trigger. `#requests` may still contain it after it was handled. */
@@ -62,7 +62,7 @@ class Runner {
   }
 
   async run(recovered: () => void): Promise<void> {
-    const { ports, plan, task, journal, interrupt, stop, changed } = this.#term;
+    const { ports, plan, task, writer, interrupt, stop, changed } = this.#term;
     await this.#readRequests();
     recovered();
     this.#followRequests().catch((error: unknown) => this.#runs.fail(error));
@@ -71,7 +71,7 @@ class Runner {
     });
     onAbort(stop.signal, () => changed.wake());
     const unsubscribe = ports.clockChanges.subscribe(() => changed.wake());
-    for (const run of journal.state.active) this.#runs.launch(run, "resumed", this.#isCancelled(run.id));
+    for (const run of writer.state.active) this.#runs.launch(run, "resumed", this.#isCancelled(run.id));
     while (!stop.ended || this.#runs.size > 0) {
       try {
         await (stop.ended ? this.#drain() : this.#step());
@@ -125,11 +125,11 @@ class Runner {
 
   /** Starts or drops the next run, or waits until that may be possible. */
   #step(): Promise<unknown> {
-    const { ports, plan, journal } = this.#term;
+    const { ports, plan, writer } = this.#term;
     const { overlap } = plan;
     const nowMs = ports.clock.wallMs();
-    const dueMs = journal.state.nextMs ?? Number.POSITIVE_INFINITY;
-    if (dueMs > journal.expressionEndMs) return journal.adoptExpression();
+    const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
+    if (dueMs > writer.expressionEndMs) return writer.adoptExpression();
     const hasRoom = this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
     const fresh = { startedMs: nowMs, attempts: 0, failures: 0, crashes: 0 };
     const trigger = this.#waitingTrigger(nowMs);
@@ -137,29 +137,29 @@ class Runner {
     if (trigger !== undefined) {
       const run = { id: trigger.id, scheduledMs: trigger.seenMs, ...fresh };
       if (this.#request(triggerKey(plan.name))?.value === cancelledTrigger)
-        return this.#handleTrigger(journal.dropTrigger(run));
+        return this.#handleTrigger(writer.dropTrigger(run));
       if (hasRoom && Math.min(trigger.seenMs, nowMs) < dueMs)
         return this.#handleTrigger(this.#start(run, true));
     }
     if (nowMs < dueMs) return this.#sleep(Math.min(dueMs - nowMs, hasProblem ? recheckMs : maxSleepMs));
     const run = { id: new Date(dueMs).toISOString(), scheduledMs: dueMs, ...fresh };
     const lastDue = (untilMs: number): number =>
-      lastUntil(journal.nextAfter, dueMs, Math.min(untilMs, journal.expressionEndMs));
+      lastUntil(writer.nextAfter, dueMs, Math.min(untilMs, writer.expressionEndMs));
     if (this.#request(pauseKey(plan.name)) !== undefined)
-      return this.#orReread(journal.dropPaused(run, lastDue(nowMs)));
+      return this.#orReread(writer.dropPaused(run, lastDue(nowMs)));
     if (hasRoom) {
       const oldestAllowedMs = Math.max(
         nowMs - plan.maxDelayMs,
         plan.missed === "all" ? dueMs : lastDue(nowMs),
       );
       return dueMs < oldestAllowedMs
-        ? journal.drop(run, "missed", lastDue(oldestAllowedMs - 1))
+        ? writer.drop(run, "missed", lastDue(oldestAllowedMs - 1))
         : this.#orReread(this.#start(run, false));
     }
     // Apply the "skip" or "cancel" overlap policy only if this occurrence became due during an active run. An
     // occurrence that was already overdue when the run started waits for the run to finish.
-    if (journal.state.active.some(({ startedMs }) => startedMs < dueMs)) {
-      if (overlap === "skip") return journal.drop(run, "skipped", lastDue(nowMs));
+    if (writer.state.active.some(({ startedMs }) => startedMs < dueMs)) {
+      if (overlap === "skip") return writer.drop(run, "skipped", lastDue(nowMs));
       if (overlap === "cancel") this.#runs.cancel(() => true);
     }
     return this.#sleep(recheckMs);
@@ -203,7 +203,7 @@ class Runner {
       isRunning: true,
       retryMs: null,
     };
-    const isStarted = await this.#term.journal.start(run, isManual);
+    const isStarted = await this.#term.writer.start(run, isManual);
     if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
     return isStarted;
   }
@@ -213,8 +213,8 @@ class Runner {
    * cursor back could repeat occurrences, so an operator must make that decision.
    */
   #checkClock(nowMs: number): boolean {
-    const { task, journal } = this.#term;
-    const { cursorMs } = journal.state;
+    const { task, writer } = this.#term;
+    const { cursorMs } = writer.state;
     const isStalled = cursorMs - nowMs > maxClockSkewMs;
     if (!isStalled) task.clearProblem("stalled");
     else {
@@ -229,8 +229,8 @@ class Runner {
 
   /** Reports runs that keep later runs from starting, unless a timeout will end them. */
   #checkBlocked(isFull: boolean, nowMs: number): boolean {
-    const { plan, task, journal } = this.#term;
-    const { active, nextMs } = journal.state;
+    const { plan, task, writer } = this.#term;
+    const { active, nextMs } = writer.state;
     const ids = active.flatMap(({ id, isRunning }) => (isRunning ? [id] : [])).join(", ");
     if (ids !== this.#blocking) {
       task.clearProblem("blocked");

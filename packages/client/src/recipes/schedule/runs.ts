@@ -9,9 +9,9 @@ import { copyValue, encodeValue } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.ts";
 import type { SupervisedTask } from "../../supervision/supervisor.ts";
-import type { Journal, RunResult } from "./journal.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
+import type { RunResult, StateWriter } from "./stateWriter.ts";
 
 const maxResultBytes = 1_024;
 /** After this many failed attempts in a row, a runner moves the schedule even if it must wait for other attempts. */
@@ -23,7 +23,7 @@ export interface Term {
   readonly plan: SchedulePlan;
   readonly task: SupervisedTask<ScheduleRun>;
   readonly lease: Lease;
-  readonly journal: Journal;
+  readonly writer: StateWriter;
   /** Aborts the signals of all attempts, and also ends `stop`. */
   readonly interrupt: AbortScope;
   /** Ends when no further attempt may start. */
@@ -78,7 +78,7 @@ export class Runs {
   }
 
   async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
-    const { ports, journal, stop } = this.#term;
+    const { ports, writer, stop } = this.#term;
     let run: ActiveRun | undefined = stored;
     if (!isResumed) run = await this.#attempt(stored, cancelled);
     else if (stored.isRunning) {
@@ -94,7 +94,7 @@ export class Runs {
       if (stop.ended) return;
       const attemptStartedMs = ports.clock.wallMs();
       run = { ...run, attempts: run.attempts + 1, attemptStartedMs, isRunning: true, retryMs: null };
-      await journal.update(run);
+      await writer.update(run);
       run = await this.#attempt(run, cancelled);
     }
   }
@@ -117,12 +117,12 @@ export class Runs {
 
   /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
   async #attempt(run: ActiveRun, cancelled: AbortSignal): Promise<ActiveRun | undefined> {
-    const { task, lease, journal, interrupt } = this.#term;
+    const { task, lease, writer, interrupt } = this.#term;
     const { end, context, isHandedOver } = await this.#callJob(run, cancelled);
     if (end.kind === "done") {
       this.#failuresInRow = 0;
       this.#cancelsInRow = 0;
-      return void (await journal.finish(run, resultOf(end.result)));
+      return void (await writer.finish(run, resultOf(end.result)));
     }
     if (end.kind === "failed") {
       // An error is expected after the deadline of the lease, which can pass before its signal aborts.
@@ -135,14 +135,14 @@ export class Runs {
     if (isHandedOver) return stopped;
     if ("error" in end && task.crash === undefined) {
       task.reportFailure(end.error, context);
-      await journal.update(stopped);
+      await writer.update(stopped);
       return stopped;
     }
     return this.#interrupted(run, task.crash?.error ?? interrupt.signal.reason, cancelled, context);
   }
 
   async #callJob(run: ActiveRun, cancelled: AbortSignal) {
-    const { plan, task, lease, journal, interrupt, abandoned } = this.#term;
+    const { plan, task, lease, writer, interrupt, abandoned } = this.#term;
     using unsettled = new AbortScope();
     using handover = new AbortScope(task.interrupted, lease.handoverSignal);
     let isHandedOver = false;
@@ -150,7 +150,7 @@ export class Runs {
     const recordHandover = (): void => {
       if (lease.remainingMs() === 0 || task.crash !== undefined) return;
       isHandedOver = true;
-      journal.update({ ...run, isRunning: false }).catch((error: unknown) => this.fail(error));
+      writer.update({ ...run, isRunning: false }).catch((error: unknown) => this.fail(error));
     };
     if (handover.ended) recordHandover();
     const removeListener = onAbort(handover.signal, recordHandover);
@@ -181,7 +181,7 @@ export class Runs {
   }
 
   async #failed(before: ActiveRun, error: unknown): Promise<ActiveRun | undefined> {
-    const { ports, plan, task, journal } = this.#term;
+    const { ports, plan, task, writer } = this.#term;
     const failed = { ...before, failures: before.failures + 1, isRunning: false };
     const run = {
       ...failed,
@@ -189,8 +189,8 @@ export class Runs {
     };
     const isFinal = run.failures >= plan.maxAttempts;
     await (isFinal
-      ? journal.finish(run, { status: "failed", error: failureText(error) })
-      : journal.update(run));
+      ? writer.finish(run, { status: "failed", error: failureText(error) })
+      : writer.update(run));
     if (!isFinal) task.meter.count("retried");
     await this.#moveAfterFailure(run);
     return isFinal ? undefined : run;
@@ -198,8 +198,8 @@ export class Runs {
 
   /** With the overlap policy `cancel`, a job that always hangs never fails, because each run cancels the one before. */
   async #cancelled(run: ActiveRun): Promise<void> {
-    const { plan, task, journal } = this.#term;
-    await journal.finish(run, { status: "cancelled" });
+    const { plan, task, writer } = this.#term;
+    await writer.finish(run, { status: "cancelled" });
     if (plan.overlap !== "cancel" || ++this.#cancelsInRow < maxFailuresInRow) return;
     const message = `${this.#cancelsInRow} runs were cancelled, and none completed. The job may hang or be too slow.`;
     task.reportFailure(new QuorateError("TIMED_OUT", message, { outcome: "unknown" }));
@@ -229,22 +229,20 @@ export class Runs {
     cancelled: AbortSignal,
     context: ScheduleRun | undefined,
   ): Promise<ActiveRun | undefined> {
-    const { ports, task, journal } = this.#term;
+    const { ports, task, writer } = this.#term;
     if (cancelled.aborted) return { ...before, isRunning: false };
     const crashed = { ...before, crashes: before.crashes + 1, isRunning: false };
     const run = { ...crashed, retryMs: ports.clock.wallMs() + this.#crashDelayMs(crashed) };
     const isFinal = run.crashes >= maxCrashes;
     const text = `The run crashed ${maxCrashes} times. ${failureText(error)}`;
-    await (isFinal
-      ? journal.finish(run, { status: "failed", error: failureText(text) })
-      : journal.update(run));
+    await (isFinal ? writer.finish(run, { status: "failed", error: failureText(text) }) : writer.update(run));
     task.meter.count("crashed");
     task.reportFailure(error, context);
     return isFinal ? undefined : run;
   }
 
   #runOf({ id, scheduledMs, attempts }: ActiveRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
-    const { lease, journal } = this.#term;
+    const { lease, writer } = this.#term;
     const check = ({ aborted, reason }: AbortSignal): void => {
       lease.check();
       if (aborted)
@@ -261,10 +259,10 @@ export class Runs {
       async checkpoint(data, options = {}) {
         // Check `settled` instead of `signal`, so that an interrupted job can still save a checkpoint.
         check(settled);
-        await journal.checkpoint(id, data, checkOptions("run.checkpoint", options));
+        await writer.checkpoint(id, data, checkOptions("run.checkpoint", options));
       },
       lastCheckpoint: async (options = {}) =>
-        journal.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
+        writer.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
     };
   }
 }

@@ -32,7 +32,7 @@ import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.
 import type { MachineHost } from "../stateMachine.ts";
 import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { KeepAliveResult } from "../tasks/sessionTracker.ts";
-import { LeaseJournal } from "../watches/leaseJournal.ts";
+import { RecentLeaseChanges } from "../watches/leaseChanges.ts";
 import { IntervalTree } from "../watches/watchIndex.ts";
 import type { RequestContext, Respond } from "./context.ts";
 import type { ReadBatch } from "./reads.ts";
@@ -189,11 +189,11 @@ export class LeaseRequests {
     const fail = (error: QuorateError): void => read(() => failed(error));
     const onEnd = (reason: WaitEnd): void => {
       if (reason === "leaderless") fail(leaderlessError());
-      else reads.add(() => read(() => waits.journal.changesAfter(host.store, changed, prefix)), fail);
+      else reads.add(() => read(() => waits.recent.changesAfter(host.store, changed, prefix)), fail);
     };
     // Respond before the client times out, even if nothing changed. The response gives the client a recent log index
-    // for its next poll. An older index might no longer be in the journal.
-    if (waits.journal.namesAfter(changed, prefix)?.size === 0)
+    // for its next poll. An older index might no longer be remembered.
+    if (waits.recent.namesAfter(changed, prefix)?.size === 0)
       return waits.forPrefix(prefix, timeoutMs / 2, onEnd);
     onEnd("changed");
     return undefined;
@@ -249,7 +249,7 @@ export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
  * from next. The scheduler ensures this: it applies an entry in one step, and ends the waits in later steps.
  */
 export class LeaseWaits {
-  readonly journal: LeaseJournal;
+  readonly recent: RecentLeaseChanges;
   readonly #queue: WorkQueue;
   readonly #clock: Clock;
   readonly #bySession: WaitList<number>;
@@ -262,7 +262,7 @@ export class LeaseWaits {
   #cancelCheck: Cancel | undefined;
 
   constructor(clock: Clock, queue: WorkQueue, status: () => NodeStatus) {
-    this.journal = new LeaseJournal(() => status().appliedIndex);
+    this.recent = new RecentLeaseChanges(() => status().appliedIndex);
     this.#queue = queue;
     this.#clock = clock;
     this.#leaderMonitor = new LeaderMonitor(() => status().leader !== undefined);
@@ -315,7 +315,7 @@ export class LeaseWaits {
   applied({ leases, sessions }: Applied, index: number): void {
     for (const session of sessions) this.#bySession.end(session, "changed");
     for (const name of leases) this.#byLease.end(name, "changed");
-    this.journal.record(index, leases);
+    this.recent.record(index, leases);
     if (!this.#byPrefix.isEmpty) this.#queue.run(this.#wakePrefixes(leases));
   }
 
@@ -330,7 +330,7 @@ export class LeaseWaits {
 
   /** Wakes all waiting requests, because a snapshot may have changed anything. */
   restored(): void {
-    this.journal.clear();
+    this.recent.clear();
     this.#bySession.endAll("changed");
     this.#byLease.endAll("changed");
     this.#byPrefix.endAll("changed");

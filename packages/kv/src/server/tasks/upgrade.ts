@@ -73,7 +73,7 @@ export class ClusterUpgrade {
   #members() {
     const { node, host } = this.#ports;
     const { configuration, peers } = node.status();
-    const own = { machine: host.store.supportedVersion, connected: true };
+    const own = { supportedVersion: host.store.supportedVersion, connected: true };
     return (configuration === undefined ? [] : membersOf(configuration)).map(({ id }) => {
       const peer = id === node.member ? own : peers.find(({ member }) => member === id);
       return {

@@ -1,7 +1,7 @@
 /** Draws one lane per replica of the application, with its leases, calls and faults. */
 
 import { drawHatched } from "./lanes.ts";
-import type { PlacedStep, Replica } from "./runIndex.ts";
+import type { PlacedStep, ReplicaLane } from "./runIndex.ts";
 import { replicaBox, type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
@@ -67,7 +67,7 @@ export function stepAt(scene: Scene, x: number, y: number): number | undefined {
   return undefined;
 }
 
-function lineTop({ geometry }: Scene, replica: Replica, line: number): number {
+function lineTop({ geometry }: Scene, replica: ReplicaLane, line: number): number {
   return replicaBox(geometry, replica).top + (line + 0.25) * geometry.stepHeight + 1;
 }
 

@@ -59,7 +59,7 @@ export interface Impairment extends Span {
 /** A step with its row. If the step did not end, `endMs` is the end of the run. */
 export type PlacedStep = RecordedStep & Span;
 
-export interface Replica {
+export interface ReplicaLane {
   readonly name: string;
   /** The distance from the first replica's lane, in lines. */
   readonly offset: number;
@@ -78,7 +78,7 @@ export class RunIndex {
   /** Each node's impairments, ordered by start time. */
   readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
-  readonly replicas: readonly Replica[];
+  readonly replicas: readonly ReplicaLane[];
   /** The steps that explain the failure, each with the time of its effect. */
   readonly story: readonly (PlacedStep & { readonly atMs: number })[];
   /** For each client operation, the line on which the timeline draws it. */
@@ -292,7 +292,7 @@ function placed({ steps, endMs }: RunRecording, row: number): PlacedStep {
   return { ...step, row, endMs: step.endMs < 0 ? endMs : step.endMs };
 }
 
-function replicasOf(recording: RunRecording): Replica[] {
+function replicasOf(recording: RunRecording): ReplicaLane[] {
   const sectionsOf = new Map<string, PlacedStep[][][]>();
   recording.steps?.forEach((recorded, row) => {
     if (recorded.process === "") return;

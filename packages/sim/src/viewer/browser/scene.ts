@@ -11,7 +11,7 @@
  */
 
 import type { Outcome, RecordedStep, roles } from "./recording.ts";
-import type { MessageGroup, Replica, RunEvent, RunIndex } from "./runIndex.ts";
+import type { MessageGroup, ReplicaLane, RunEvent, RunIndex } from "./runIndex.ts";
 import type { TimeScale } from "./timeScale.ts";
 
 export interface Geometry {
@@ -94,7 +94,7 @@ export interface Box {
   readonly height: number;
 }
 
-export function replicaBox({ replicasTop, stepHeight }: Geometry, { offset, size }: Replica): Box {
+export function replicaBox({ replicasTop, stepHeight }: Geometry, { offset, size }: ReplicaLane): Box {
   return { top: replicasTop + offset * stepHeight, height: size * stepHeight };
 }
 

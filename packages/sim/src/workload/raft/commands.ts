@@ -10,8 +10,8 @@ import { explain } from "../../checker/verdict.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import type { History } from "../../invariants/history.ts";
+import { type CheckedInstances, formatCommand } from "../../machine/instances.ts";
 import type { AnyMachineUnderTest } from "../../machine/machineUnderTest.ts";
-import { formatCommand, type Replicas } from "../../machine/replicas.ts";
 import type { ClientOperation } from "../operation.ts";
 import { emptyStats, type Workload, type WorkloadEvent, type WorkloadStats } from "../workload.ts";
 import { abortAfter, readAt } from "./reads.ts";
@@ -37,7 +37,7 @@ export class CommandWorkload implements Workload {
   private readonly cluster: SimulatedCluster;
   private readonly history: History;
   private readonly subject: AnyMachineUnderTest;
-  private readonly replicas: Replicas;
+  private readonly instances: CheckedInstances;
   private readonly recorder = new OperationRecorder<unknown, unknown>();
   /** The commands that were resent after an unknown outcome. */
   private readonly repeated: {
@@ -47,11 +47,11 @@ export class CommandWorkload implements Workload {
   }[] = [];
   private acknowledgedIndex = 0;
 
-  constructor(cluster: SimulatedCluster, subject: AnyMachineUnderTest, replicas: Replicas) {
+  constructor(cluster: SimulatedCluster, subject: AnyMachineUnderTest, instances: CheckedInstances) {
     this.cluster = cluster;
     this.history = cluster.checks.history;
     this.subject = subject;
-    this.replicas = replicas;
+    this.instances = instances;
   }
 
   /** Generates nothing, because custom commands come only from a schedule. */
@@ -61,7 +61,7 @@ export class CommandWorkload implements Workload {
 
   perform(operation: ClientOperation): void {
     // An error from the user's `encode` is thrown here and ends the run.
-    if (operation.kind === "command") void this.deliver(operation, this.replicas.encode(operation.command));
+    if (operation.kind === "command") void this.deliver(operation, this.instances.encode(operation.command));
     if (operation.kind !== "read") return;
     const host = this.cluster.hosts.find(({ name }) => name === operation.node);
     if (host?.running !== undefined && !host.isPaused) void this.read(host, operation.timeoutMs);
@@ -91,8 +91,8 @@ export class CommandWorkload implements Workload {
 
   retries(): readonly WorkloadEvent[] {
     return this.repeated.flatMap(({ client, copies, data }) => {
-      const command = formatCommand(this.replicas.sentAs(data));
-      const entries = this.replicas.entriesOf(data);
+      const command = formatCommand(this.instances.sentAs(data));
+      const entries = this.instances.entriesOf(data);
       return [
         ...copies.map(({ atMs, isRetry, node }) => ({
           atMs,
@@ -198,7 +198,7 @@ export class CommandWorkload implements Workload {
   private acknowledged(host: SimulatedHost, command: unknown, data: Uint8Array, index: number): void {
     this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
     this.history.require(
-      this.history.commitIndex >= index && this.replicas.isAppliedAt(index, data),
+      this.history.commitIndex >= index && this.instances.isAppliedAt(index, data),
       "durability",
       () =>
         `${host.name} acknowledges ${formatCommand(command)} at index ${index}, but that command was not committed and applied at that index`,

@@ -11,7 +11,7 @@ export async function readAt(
   acknowledged: number,
   stats: WorkloadStats,
 ): Promise<boolean> {
-  const machine = host.running?.list?.machine ?? host.running?.replica;
+  const machine = host.running?.list?.machine ?? host.running?.instance;
   if (host.running === undefined || machine === undefined) return false;
   const { history } = cluster.checks;
   // The read must see every entry that was committed or acknowledged when the read began.

@@ -1,5 +1,5 @@
 /**
- * Checks the replicas of a custom state machine. Each entry must produce the same result and state on every
+ * Checks the instances of a custom state machine. Each entry must produce the same result and state on every
  * node and in every replay. A restart or a snapshot must bring that state back.
  */
 
@@ -30,7 +30,7 @@ export interface AppliedAt {
   readonly atMs: number;
 }
 
-export class Replicas {
+export class CheckedInstances {
   readonly subject: AnyMachineUnderTest;
   readonly history: History;
   readonly run: Run;

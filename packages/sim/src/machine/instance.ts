@@ -1,7 +1,7 @@
 /**
  * The instance of a custom state machine in one process.
  *
- *   node ──▶ production adapter ──▶ Replica ──▶ the application's machine
+ *   node ──▶ production adapter ──▶ CheckedInstance ──▶ the application's machine
  *
  * Each call is a step: virtual time stands still while the machine works and is checked, and the node gets the result
  * after a seeded delay. The speed of real I/O therefore cannot change the run.
@@ -23,7 +23,7 @@ import type { DeterministicRandom } from "../world/random.ts";
 import { errorMessage } from "../world/trace.ts";
 import { type Call, MachineCalls } from "./calls.ts";
 import { detectNondeterminism } from "./determinism.ts";
-import { formatValue, type Replicas } from "./replicas.ts";
+import { type CheckedInstances, formatValue } from "./instances.ts";
 import type { Files, MachineStorage, WritingMethod } from "./storage.ts";
 
 const meanCallMs = 1;
@@ -36,11 +36,11 @@ const crashShare = 0.4;
 /** Ends a step whose violation has been reported. */
 const reported = Symbol("reported");
 
-export class Replica {
+export class CheckedInstance {
   appliedIndex = 0;
   /** The state after the last step, formatted for comparison. */
   state = "";
-  readonly #replicas: Replicas;
+  readonly #instances: CheckedInstances;
   readonly #process: SimulatedProcess;
   readonly #storage: MachineStorage;
   readonly #random: DeterministicRandom;
@@ -53,19 +53,19 @@ export class Replica {
   #files: Files | undefined;
   #snapshotting: { readonly call: Call; readonly controller: AbortController } | undefined;
 
-  constructor(replicas: Replicas, process: SimulatedProcess, storage: MachineStorage) {
-    this.#replicas = replicas;
+  constructor(instances: CheckedInstances, process: SimulatedProcess, storage: MachineStorage) {
+    this.#instances = instances;
     this.#process = process;
     this.#storage = storage;
-    this.#random = replicas.run.random(`calls of ${process.name}`);
-    this.#calls = new MachineCalls(replicas.run, process, (call) => this.#checkFiles(call));
+    this.#random = instances.run.random(`calls of ${process.name}`);
+    this.#calls = new MachineCalls(instances.run, process, (call) => this.#checkFiles(call));
     // A faulty machine may also fail to close, which must not hide the violation.
     const dispose = (): Promise<void> =>
       this.#dispose().catch((error: unknown) => {
-        if (replicas.history.violations.length === 0) throw error;
+        if (instances.history.violations.length === 0) throw error;
       });
-    replicas.disposals.add(dispose);
-    process.onExit(() => replicas.disposals.delete(dispose) && replicas.run.world.hold(dispose));
+    instances.disposals.add(dispose);
+    process.onExit(() => instances.disposals.delete(dispose) && instances.run.world.hold(dispose));
   }
 
   /** Creates the machine, and returns its stand-in for the adapter. */
@@ -74,7 +74,7 @@ export class Replica {
       const storage = this.#storage;
       const disk = storage.openDisk(this.#process, (write) => this.#wrote(write));
       const machine: StateMachine<unknown> = await this.#call("machine()", () =>
-        this.#replicas.subject.machine({
+        this.#instances.subject.machine({
           node: this.#process.name,
           start,
           get disk() {
@@ -109,7 +109,7 @@ export class Replica {
 
   /** Never settles if the process dies or the step finds a violation. */
   #step<T>(work: () => Promise<T>): Promise<T> {
-    const { world } = this.#replicas.run;
+    const { world } = this.#instances.run;
     const process = this.#process;
     return new Promise((resolve) => {
       const deliver = (value: T): void =>
@@ -133,7 +133,7 @@ export class Replica {
   /** Explains the failure of a machine that has not been read since its restart. */
   #likelyCause(): string {
     if (this.state !== "") return "";
-    const interruption = this.#replicas.interruptions.get(this.#process.name);
+    const interruption = this.#instances.interruptions.get(this.#process.name);
     const killed = interruption === undefined ? "" : `. The node was killed ${interruption}`;
     return this.#storage.isLeftOpen
       ? `${killed}. If the previous instance still holds its files, add close()`
@@ -141,12 +141,12 @@ export class Replica {
   }
 
   #fail(invariant: InvariantName, message: string, cause?: unknown): void {
-    this.#replicas.history.fail(invariant, `on ${this.#process.name}, ${message}`, cause);
+    this.#instances.history.fail(invariant, `on ${this.#process.name}, ${message}`, cause);
   }
 
   #readState(): Call<string> {
     return this.#calls.begin("state()", () => {
-      const state = this.#replicas.subject.state(this.#machine);
+      const state = this.#instances.subject.state(this.#machine);
       return isThenable(state) ? state.then(formatValue) : formatValue(state);
     });
   }
@@ -154,7 +154,7 @@ export class Replica {
   async #lastApplied(): Promise<string | null | undefined> {
     const position = await this.#call("lastApplied()", () => this.#machine?.lastApplied?.());
     this.state = await this.#finish(this.#readState());
-    this.#replicas.started(
+    this.#instances.started(
       this.#process.name,
       this.state,
       position,
@@ -168,7 +168,7 @@ export class Replica {
     const { result } = await this.#step(async () => {
       const call = this.#calls.begin("lastApplied()", () => this.#machine?.lastApplied?.());
       await this.#calls.advance(call);
-      this.#replicas.interruptions.delete(this.#process.name);
+      this.#instances.interruptions.delete(this.#process.name);
       return call;
     });
     return result;
@@ -226,15 +226,15 @@ export class Replica {
     const crash = this.#storage.crashes.get(method);
     if (crash === undefined || !this.#random.happens(crashShare)) return;
     this.#storage.crashes.delete(method);
-    this.#replicas.history.probe(`killed in a machine's ${method}`);
-    this.#replicas.interruptions.set(this.#process.name, where);
+    this.#instances.history.probe(`killed in a machine's ${method}`);
+    this.#instances.interruptions.set(this.#process.name, where);
     crash();
   }
 
   async #apply(entry: CommandEntry): Promise<unknown> {
-    const { history, subject } = this.#replicas;
+    const { history, subject } = this.#instances;
     const { name: node } = this.#process;
-    const where = this.#replicas.describe(entry);
+    const where = this.#instances.describe(entry);
     const used: string[] = [];
     const result = await this.#change("apply", `apply() of ${where}`, () => {
       const apply = (): unknown => this.#machine?.apply({ ...entry, data: Buffer.from(entry.data) });
@@ -245,9 +245,9 @@ export class Replica {
     });
     if (used.length > 0)
       history.fail("determinism", `${node} calls ${used[0]} while it applies entry ${entry.index}`);
-    this.#replicas.applied(node, entry, formatValue(result), this.state);
+    this.#instances.applied(node, entry, formatValue(result), this.state);
     if (subject.invariant === undefined) return result;
-    const commands = this.#replicas.commandsUpTo(entry.index);
+    const commands = this.#instances.commandsUpTo(entry.index);
     const applied = { command: commands.at(-1), result, index: entry.index, node, commands };
     const check = (): unknown => subject.invariant?.(this.#machine, applied);
     if ((await this.#call(`invariant() after ${where}`, check, "machine invariant")) === false)
@@ -281,7 +281,7 @@ export class Replica {
       });
       if (this.#snapshotting === undefined) signal.throwIfAborted();
       if (content !== undefined) {
-        if (this.state !== state) this.#replicas.overlapped(index, content);
+        if (this.state !== state) this.#instances.overlapped(index, content);
         return content;
       }
       resume();
@@ -323,7 +323,7 @@ export class Replica {
     const before = this.state;
     const name = `restore() at entry ${index}`;
     const source = Readable.from(slowly(cut(content, this.#random)), { objectMode: false, highWaterMark: 1 });
-    this.#replicas.positions.set(position, index);
+    this.#instances.positions.set(position, index);
     const context = { index, position, signal: this.#ending.signal };
     await this.#change("restore", name, () => {
       const check = (): void => {
@@ -335,7 +335,7 @@ export class Replica {
       };
       return Promise.resolve(this.#machine?.restore?.(source, context)).then(check);
     });
-    this.#replicas.restored(this.#process.name, { index, content }, before, this.state);
+    this.#instances.restored(this.#process.name, { index, content }, before, this.state);
   }
 
   async #dispose(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * Remembers which leases were changed by recent log entries, so that a watch on a prefix of lease names does not have
- * to scan all leases. The journal is local to a node. If the journal does not go back far enough, the client lists the
+ * to scan all leases. The list is local to a node. If the list does not go back far enough, the client lists the
  * leases instead.
  */
 import {
@@ -12,13 +12,13 @@ import {
 } from "@quorate/protocol";
 import { getLease, type StoreState } from "../../machine/index.ts";
 
-/** Bounds the memory of the journal and the work of one request. */
+/** Bounds the memory of the list and the work of one request. */
 const maxRecords = 16_384;
 
-export class LeaseJournal {
+export class RecentLeaseChanges {
   readonly #appliedIndex: () => number;
   #records: { readonly index: number; readonly name: ByteString }[] = [];
-  /** The journal has all changes after this index. Undefined until `record` or `namesAfter` is called. */
+  /** The list has all changes after this index. Undefined until `record` or `namesAfter` is called. */
   #floor: number | undefined;
 
   constructor(appliedIndex: () => number) {
@@ -40,7 +40,7 @@ export class LeaseJournal {
   }
 
   /**
-   * Returns the names of the leases that changed after `index`, or undefined if the journal does not go back that far.
+   * Returns the names of the leases that changed after `index`, or undefined if the list does not go back that far.
    * For a new watch, `index` is 0 and the result is undefined.
    */
   namesAfter(index: number, prefix: ByteString): ReadonlySet<ByteString> | undefined {

@@ -46,7 +46,7 @@ const trimmedIfFull = 8;
 const backoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
 const reportAfterMs = 3_000;
 
-export class Journal {
+export class StateWriter {
   state: ScheduleState;
   /** The occurrences of the stored expression, which may be that of an earlier runner. */
   nextAfter: NextAfter;
