@@ -3,6 +3,7 @@
  * starts from the current state and undoes the later changes. Each read is a generator that yields after a bounded
  * amount of work.
  */
+import type { Steps } from "@quorate/base/pure";
 import {
   type ByteString,
   isInRange,
@@ -59,7 +60,7 @@ export function visitsFor(bytes: number): number {
 }
 
 /** Reads a range in steps. If the store changes after the first step, the result is not affected. */
-export function* readRangeInSteps(state: StoreState, read: RangeRead): Generator<void, RangeResult, void> {
+export function* readRangeInSteps(state: StoreState, read: RangeRead): Steps<RangeResult> {
   // A clone makes later writes copy parts of the index, and a read that finishes in one step needs no clone. Most reads
   // do finish in one step, so make the first attempt on the original state.
   const attempt = readRange(state, read).next();
@@ -71,7 +72,7 @@ export function* readRange(
   view: ReadView,
   read: RangeRead,
   meter: Meter = { visits: 0 },
-): Generator<void, RangeResult, void> {
+): Steps<RangeResult> {
   const { range, revision = Number.POSITIVE_INFINITY } = read;
   if (range.to === keyAfter(range.from)) {
     const pair = yield* pairAt(view, range.from, revision);
@@ -87,18 +88,14 @@ function* pairAt(
   { pairs, history, pending }: ReadView,
   key: ByteString,
   revision: number,
-): Generator<void, PairRecord | undefined, void> {
+): Steps<PairRecord | undefined> {
   if (pending?.has(key)) return pending.get(key);
   const current = pairs.record(key);
   if (current !== undefined && current.modRevision <= revision) return current;
   return yield* replacedAfter(history, key, revision);
 }
 
-function* countAt(
-  { pairs, history, pending }: ReadView,
-  range: KeyRange,
-  revision: number,
-): Generator<void, number, void> {
+function* countAt({ pairs, history, pending }: ReadView, range: KeyRange, revision: number): Steps<number> {
   let count = pairs.count(range);
   for (const [key, pair] of pending ?? []) {
     if (isInRange(key, range)) count += pair === undefined ? -1 : Number(pair.version === 1);
@@ -111,7 +108,7 @@ function* select(
   read: RangeRead,
   revision: number,
   meter: Meter,
-): Generator<void, Iterable<PairRecord>, void> {
+): Steps<Iterable<PairRecord>> {
   const page = new PageCandidates(read);
   let pauseAt = meter.visits + visitsPerStep;
   for (const pair of candidates(view, read, revision, page)) {

@@ -374,7 +374,7 @@ export function draftOf(state: StoreState): StoreState {
   return Object.assign(view, { machines: state.machines, generation: state.generation });
 }
 
-/** Runs all steps. Commands pause after each `keysPerStep` keys, and the state is consistent only after the last step. */
+/** Runs all steps. A step covers `keysPerStep` keys, and the state is consistent only after the last step. */
 export function finish<Result>(steps: Steps<Result>): Result {
   let step = steps.next();
   while (!step.done) step = steps.next();

@@ -189,7 +189,7 @@ export class Checks {
     this.history.trace.observer?.sent(member.member, to, message);
   }
 
-  /** Wraps the port of a custom state machine, and updates `instance.appliedIndex`. `CheckedInstances` compares results. */
+  /** Wraps the port of a custom machine, and updates `instance.appliedIndex`. `CheckedInstances` compares results. */
   adapter(
     inner: MachinePort<unknown>,
     member: MemberHistory,

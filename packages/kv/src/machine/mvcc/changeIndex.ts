@@ -9,6 +9,7 @@
  * builds summaries for the lowest-level runs inside that run. Each later read merges existing summaries to build the
  * summaries of the next level. No result depends on which summaries exist.
  */
+import type { Steps } from "@quorate/base/pure";
 import { type ByteString, isInRange, type KeyRange } from "@quorate/protocol";
 import { lowerBound } from "../orderedMap.ts";
 import { type Change, changeAt, firstAfter, type History, shortestRun } from "./history.ts";
@@ -24,7 +25,7 @@ interface Summary {
 interface SummarySlot {
   summary?: Summary;
   /** Any reader may advance the generator that builds the summary, so a cancelled read does not stop the others. */
-  building?: Generator<void, Summary, void>;
+  building?: Steps<Summary>;
 }
 
 /**
@@ -48,7 +49,7 @@ export function* replacedAfter(
   history: History,
   key: ByteString,
   revision: number,
-): Generator<void, PairRecord | undefined, void> {
+): Steps<PairRecord | undefined> {
   let pair: PairRecord | undefined;
   yield* searchAfter(history, revision, {
     enters: ({ keys }) => keys[lowerBound(keys, key)] === key,
@@ -62,11 +63,7 @@ export function* replacedAfter(
 }
 
 /** Returns the number of keys in the range now, minus the number of keys in the range at `revision`. */
-export function* growthAfter(
-  history: History,
-  range: KeyRange,
-  revision: number,
-): Generator<void, number, void> {
+export function* growthAfter(history: History, range: KeyRange, revision: number): Steps<number> {
   let growth = 0;
   yield* searchAfter(history, revision, {
     enters({ keys, sums }) {
@@ -86,7 +83,7 @@ export function* growthAfter(
 }
 
 /** Searches the changes after `revision`. The generator yields only if a run has no summary yet. */
-function* searchAfter(history: History, revision: number, search: Search): Generator<void, void, void> {
+function* searchAfter(history: History, revision: number, search: Search): Steps {
   for (let first = firstAfter(history, revision); first < history.end; ) {
     const left = history.end - first;
     let length = Math.min(left, shortestRun - (first % shortestRun));
@@ -97,12 +94,7 @@ function* searchAfter(history: History, revision: number, search: Search): Gener
   }
 }
 
-function* searchRun(
-  history: History,
-  first: number,
-  length: number,
-  search: Search,
-): Generator<void, boolean, void> {
+function* searchRun(history: History, first: number, length: number, search: Search): Steps<boolean> {
   const summary = length < shortestRun ? undefined : yield* summaryOf(history, first, length);
   if (summary !== undefined && !search.enters(summary)) return false;
   if (length <= shortestRun) return scan(history, first, length, search.visit);
@@ -129,11 +121,7 @@ function slotOf(history: History, first: number, length: number): { slot: Summar
   return { slot, isNew };
 }
 
-function* summaryOf(
-  history: History,
-  first: number,
-  length: number,
-): Generator<void, Summary | undefined, void> {
+function* summaryOf(history: History, first: number, length: number): Steps<Summary | undefined> {
   const { slot, isNew } = slotOf(history, first, length);
   if (slot.summary !== undefined) return slot.summary;
   if (isNew || length === shortestRun) {
@@ -165,12 +153,12 @@ function summarize(history: History, first: number): Summary {
   return { keys, sums };
 }
 
-function* mergeAll(parts: Summary[]): Generator<void, Summary, void> {
+function* mergeAll(parts: Summary[]): Steps<Summary> {
   while (parts.length > 1) parts.push(yield* merge(parts.shift() as Summary, parts.shift() as Summary));
   return parts[0] as Summary;
 }
 
-function* merge(a: Summary, b: Summary): Generator<void, Summary, void> {
+function* merge(a: Summary, b: Summary): Steps<Summary> {
   const keys: ByteString[] = [];
   const sums = new Int32Array(a.keys.length + b.keys.length + 1);
   for (let inA = 0, inB = 0; inA < a.keys.length || inB < b.keys.length; ) {
