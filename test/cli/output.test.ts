@@ -114,7 +114,7 @@ const status: ClusterStatus = {
       endpoint: "ws://127.0.0.1:7102",
       notReadyReason: "This node does not respond.",
       machines: [],
-      warnings: ["It does not answer."],
+      warnings: [{ code: "NODE_UNREACHABLE", message: "It does not answer." }],
     },
   ],
 };

@@ -179,11 +179,13 @@ describe("a cluster that starts", () => {
     const recovering: NodeSummary = {
       ...follower,
       role: "recovering",
-      warnings: ["Entries 5 to 7 are gone."],
+      warnings: [{ code: "RECOVERING", message: "Entries 5 to 7 are gone." }],
     };
     world.send("c", { kind: "status", summary: recovering });
     world.send("c", { kind: "status", summary: { ...recovering, commitIndex: 8 } });
-    expect(world.of("warning")).toEqual([{ kind: "warning", id: "c", message: "Entries 5 to 7 are gone." }]);
+    expect(world.of("warning")).toEqual([
+      { kind: "warning", id: "c", code: "RECOVERING", message: "Entries 5 to 7 are gone." },
+    ]);
     for (const id of ["a", "c"])
       world.send(id, { kind: "status", summary: { ...follower, term: 4, leader: "a" } });
     world.send("b", { kind: "status", summary: follower });

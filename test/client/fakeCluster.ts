@@ -82,7 +82,7 @@ export class FakeNode {
   async stop(): Promise<void> {
     await this.#listener?.close();
     this.#listener = undefined;
-    for (const channel of [...this.#channels]) channel.close("stopped");
+    for (const channel of [...this.#channels]) channel.close("UNUSED", "stopped");
   }
 
   /** Counts the received commands, optionally of one kind. */
@@ -121,7 +121,7 @@ export class FakeNode {
   }
 
   #react(channel: Channel, { id }: Request, reaction: Reaction): void {
-    if (reaction === "hang up") channel.close("hung up");
+    if (reaction === "hang up") channel.close("UNUSED", "hung up");
     else if (reaction !== "silence") {
       for (const frame of responseFrames([{ id, body: reaction }])) channel.send(frame);
     }

@@ -151,7 +151,7 @@ describe("a write that definitely had no effect", () => {
   it.each([
     ["SECRET", "UNAUTHENTICATED"],
     ["VERSION", "PROTOCOL_MISMATCH"],
-  ])("fails immediately if every node refuses the client with %s", async (refusal, code) => {
+  ] as const)("fails immediately if every node refuses the client with %s", async (refusal, code) => {
     nodes = await FakeCluster.start(2);
     for (const node of nodes.nodes) {
       node.onHello = () => ({ kind: "refuse", code: refusal, reason: "You do not know the secret." });

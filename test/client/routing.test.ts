@@ -1,5 +1,7 @@
 /** Node discovery, failover and backoff, in virtual time. */
+
 import { afterEach, describe, expect, it } from "vitest";
+import { noticeWith } from "../harness/notices.ts";
 import { settle } from "../transport/harness.ts";
 import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
 
@@ -447,7 +449,7 @@ describe("status", () => {
       ["c", "unreachable"],
     ]);
     expect(status.nodes[2]).toMatchObject({ pid: null, endpoint: nodes.node("c").endpoint });
-    expect(status.nodes[2]?.warnings[0]).toContain("No listener");
+    expect(status.nodes[2]?.warnings).toEqual([noticeWith("NODE_UNREACHABLE", "No listener")]);
   });
 
   it("resolves within its timeout if no node responds", async () => {

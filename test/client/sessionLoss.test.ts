@@ -4,6 +4,7 @@ import { silentLogger } from "@quorate/base";
 import { type Cluster, connect, type SessionLostEvent } from "@quorate/client";
 import { successorId } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { toMessage } from "../harness/notices.ts";
 import { advance, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
@@ -29,7 +30,7 @@ beforeEach(async () => {
 afterEach(() => cluster.close());
 
 async function warnings(): Promise<string> {
-  return (await advance(nodes.clock, 2_000, cluster.health())).warnings.join();
+  return (await advance(nodes.clock, 2_000, cluster.health())).warnings.map(toMessage).join();
 }
 
 async function loseSession(): Promise<void> {

@@ -1,6 +1,7 @@
 import fs from "node:fs";
 import { join } from "@quorate/node";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { toMessage } from "../harness/notices.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { base64, RawClient } from "./client.ts";
 
@@ -28,7 +29,7 @@ it("a low disk refuses puts, lists an alarm and shows in the metrics, but allows
   const { revision } = await node.kv.put("k", 1);
 
   await setFree(80 * 2 ** 20, "tight");
-  expect((await node.health()).warnings.join()).toContain("will soon refuse");
+  expect((await node.health()).warnings.map(toMessage).join()).toContain("will soon refuse");
   await setFree(40 * 2 ** 20, "low");
   expect(await call("Put", { key: other })).toMatchObject({
     code: 8,

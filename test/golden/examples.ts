@@ -412,7 +412,7 @@ export const responseExamples = examples<ResponseBody>({
         jobs: "draining",
         notReadyReason: "no leader",
         members: [{ id: "a", endpoint }],
-        warnings: ["c"],
+        warnings: [{ code: "QUORUM_LOST", message: "c" }],
         release: "1.2.3",
         supportedVersion: 2,
         version: 1,

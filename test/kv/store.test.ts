@@ -6,6 +6,7 @@ import { join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";
+import { toMessage } from "../harness/notices.ts";
 import { until } from "../transport/harness.ts";
 
 const started: { close(): Promise<void> }[] = [];
@@ -166,7 +167,7 @@ describe("the store", () => {
     const error = await errorFrom(kv.put("b", new Uint8Array(6_000)));
     expect(error).toMatchObject({ code: "QUOTA_EXCEEDED", outcome: "none", retryable: false });
     const [node] = (await cluster.status()).nodes;
-    expect(node?.warnings.join()).toContain("of its quota of 65536");
+    expect(node?.warnings.map(toMessage).join()).toContain("of its quota of 65536");
     expect(await kv.deleteRange({ key: "a" })).toMatchObject({ deleted: 1 });
     await kv.put("b", new Uint8Array(6_000));
     expect((await cluster.status()).nodes[0]?.warnings).toEqual([]);

@@ -6,6 +6,7 @@ import type { NodeEvent } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import type { DiskPorts } from "../../packages/sim/src/disk/stores.ts";
+import { toMessage } from "../harness/notices.ts";
 import { Fleet, idleFleet } from "../harness/simulated/fleet.ts";
 import { metWithin, onStage } from "../harness/simulated/stage.ts";
 
@@ -107,9 +108,9 @@ describe("a cluster with a small disk", () => {
       await world.sleep(3_000);
       await expect(write(200)).rejects.toMatchObject(refused);
       const { nodes } = await app.status();
-      expect(nodes.filter(({ warnings }) => /Disk space is low/.test(warnings.join()))).toMatchObject([
-        { id: "n3" },
-      ]);
+      expect(
+        nodes.filter(({ warnings }) => /Disk space is low/.test(warnings.map(toMessage).join())),
+      ).toMatchObject([{ id: "n3" }]);
       await app.kv.deleteRange({ prefix: "k/" });
       const { revision } = await app.kv.delete("first");
       await app.kv.compact(revision);

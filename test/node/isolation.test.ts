@@ -42,7 +42,7 @@ describe("a link", () => {
     const { near, far, read } = pair();
     const [sender, receiver] = [near.channel(1), far.channel(1)];
     sender.send(new Uint8Array(1_000).subarray(5, 8));
-    sender.close("done");
+    sender.close("UNUSED", "done");
     await read();
     const events: unknown[] = [];
     receiver.open({
@@ -50,7 +50,7 @@ describe("a link", () => {
       closed: (...end) => events.push(end),
     });
     await nextTurn();
-    expect(events).toEqual([3, ["remote", "done"]]);
+    expect(events).toEqual([3, ["remote", "done", "UNUSED"]]);
   });
 
   it("keeps the class, fields and cause of an error", async () => {
@@ -104,7 +104,7 @@ describe("the delay monitor", () => {
     expect(logged).toEqual([]);
     tick(20, { lateMs: 400 });
     expect(logged).toEqual([expect.stringMatching(/400 ms.*"worker"/)]);
-    expect(monitor.warnings()).toEqual(logged);
+    expect(monitor.warnings()).toEqual([{ code: "EVENT_LOOP_DELAYED", message: logged[0] }]);
     tick(600);
     expect(monitor.warnings()).toEqual([]);
   });

@@ -136,7 +136,7 @@ describe("close", () => {
     await expect(first.node.closed).resolves.toBeUndefined();
     await until(() => others.every(({ host }) => host.store.sessions.size === 2), "the session has ended");
     expect(await errorFrom(first.kv.get("key"))).toMatchObject({ code: "CLOSED" });
-    const again = await network.listen(peers.a, () => ({ kind: "refuse", code: "TEST", reason: "A test." }));
+    const again = await network.listen(peers.a, () => ({ kind: "refuse", code: "ROLE", reason: "A test." }));
     await again.close();
   });
 });
@@ -254,7 +254,7 @@ describe("a node that is removed", () => {
       const late = await errorFrom(leaves.kv.get("key"));
       expect(late).toMatchObject({ code: "CLOSED", message: expect.stringContaining("was removed from") });
       const { lifecycle, removedAt, warnings } = leaves.node.status();
-      expect([lifecycle, warnings.at(-1)]).toEqual([
+      expect([lifecycle, warnings.at(-1)?.message]).toEqual([
         "closed",
         `Log entry ${removedAt} removed this node from the cluster.`,
       ]);

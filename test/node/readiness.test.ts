@@ -3,6 +3,7 @@ import { isJoint } from "@quorate/raft";
 import type { VirtualWorld } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { servicesOf, VirtualCall } from "../etcd/virtual.ts";
+import { noticeWith } from "../harness/notices.ts";
 import { type Replicas, withReplicas } from "../harness/simulated/autopilot.ts";
 
 function reasonOf(fleet: Replicas, name: string): string | undefined {
@@ -90,10 +91,10 @@ describe("a node is ready", () => {
       world.inject({ kind: "hangingDisk", node: follower, forMs: 5_000 });
       await writeSome(fleet, leader);
       await world.sleep(2_500);
-      const stalled = [expect.stringContaining("The disk of this node does not respond")];
+      const stalled = "The disk of this node does not respond";
       expect(await fleet.node(follower).health()).toMatchObject({
-        problems: stalled,
-        warnings: stalled,
+        problems: [noticeWith("NODE_NOT_READY", stalled)],
+        warnings: [noticeWith("DISK_STALLED", stalled)],
       });
       await untilReady(fleet, follower);
       expect(fleet.node(follower).raft.status().warnings).toEqual([]);

@@ -3,6 +3,7 @@
 import { hashState } from "@quorate/kv/machine";
 import { encodeProposal, latestClusterVersion, peekCommandKind } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
+import { toMessage } from "../harness/notices.ts";
 import { Fleet, idleFleet } from "../harness/simulated/fleet.ts";
 import { onStage } from "../harness/simulated/stage.ts";
 import { useNextVersion } from "../kv/machine/harness/nextVersion.ts";
@@ -90,7 +91,7 @@ describe("a rolling upgrade", () => {
 
       await fleet.start("n3", oldRelease);
       await fleet.until(() =>
-        /supports only cluster version 1/.test(fleet.node("n3").raft.status().warnings.join()),
+        /supports only cluster version 1/.test(fleet.node("n3").raft.status().warnings.map(toMessage).join()),
       );
       await fleet.stop("n3");
       fleet.wipe("n3");

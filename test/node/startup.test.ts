@@ -1,4 +1,5 @@
 /** Options from the environment, and the waits while a node starts. */
+
 import dns from "node:dns";
 import { mkdirSync, rmdirSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -12,6 +13,7 @@ import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { optionsFromEnvironment } from "../../packages/node/src/environment.ts";
 import { runNode } from "../../packages/node/src/join.ts";
 import { checkNodeOptions, type JoinSettings } from "../../packages/node/src/options.ts";
+import { toMessage } from "../harness/notices.ts";
 import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
@@ -156,7 +158,8 @@ it("warns while copies of old data accumulate in the data directory", async () =
   const dataDir = temporaryDirectory();
   for (const n of [1, 2, 3]) mkdirSync(`${dataDir}/before-rejoin-${n}`);
   await using cluster = await join({ id: "a", dataDir });
-  const warnings = async () => (await cluster.status({ timeoutMs: 30_000 })).nodes[0]?.warnings.join();
+  const warnings = async () =>
+    (await cluster.status({ timeoutMs: 30_000 })).nodes[0]?.warnings.map(toMessage).join();
   expect(await warnings()).toContain("3 copies of old data");
   rmdirSync(`${dataDir}/before-rejoin-1`);
   await expect.poll(warnings, { timeout: 30_000 }).not.toContain("copies of old data");

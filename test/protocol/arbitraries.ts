@@ -1,5 +1,6 @@
 /** Generators of protocol values for property tests. */
 
+import type { WarningCode } from "@quorate/base";
 import type {
   ByteString,
   Command,
@@ -385,7 +386,9 @@ const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   jobs: fc.constantFrom("none", "running", "draining", "closed"),
   notReadyReason: fc.string(),
   members: fc.array(fc.record({ id: fc.string(), endpoint: fc.webUrl() }), { maxLength: 5 }),
-  warnings: fc.array(fc.string(), { maxLength: 3 }),
+  warnings: fc.array(fc.record({ code: fc.string() as fc.Arbitrary<WarningCode>, message: fc.string() }), {
+    maxLength: 3,
+  }),
 });
 
 const responseBodies: fc.Arbitrary<ResponseBody> = fc.oneof(

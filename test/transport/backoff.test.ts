@@ -72,7 +72,7 @@ describe("reconnecting", () => {
       await at.clock.advance(uptimeMs);
       const endedMs = at.clock.nowMs();
       const dialled = at.dials.length;
-      channels.at(-1)?.close("go");
+      channels.at(-1)?.close("UNUSED", "go");
       await settle();
       while (at.dials.length === dialled) await at.clock.advance(1);
       return at.clock.nowMs() - endedMs;
@@ -143,7 +143,7 @@ describe("a link with a full send buffer", () => {
         hello: writePeerHello(peer, peerVersions),
         channel: {
           open: (handlers) => {
-            closed = () => handlers.closed("local", "closed");
+            closed = () => handlers.closed("local", "closed", "CLOSING");
           },
           send: () => {
             channel.sent += 1;
@@ -151,7 +151,7 @@ describe("a link with a full send buffer", () => {
           get bufferedBytes() {
             return channel.bufferedBytes;
           },
-          close: (reason) => {
+          close: (_code, reason) => {
             channel.closedWith = reason;
             closed();
           },

@@ -14,6 +14,7 @@ import {
   type Listener,
   type Network,
   QuorateError,
+  type RefusalCode,
 } from "@quorate/base";
 
 export interface NetworkUnderTest {
@@ -107,7 +108,7 @@ async function connect(subject: NetworkUnderTest): Promise<Connection> {
     dialled: new Side(near),
     accepted,
     async close() {
-      near.close("the case is over");
+      near.close("UNUSED", "the case is over");
       await subject.until(listener.close());
     },
   };
@@ -145,13 +146,13 @@ const handshakeCases: readonly NetworkCase[] = [
         return {
           kind: "accept",
           hello: { role: "answer", "with-dash": "a b" },
-          opened: (c) => c.close("done"),
+          opened: (c) => c.close("UNUSED", "done"),
         };
       };
       const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
       const hello = { role: "asks", empty: "", sign: 'a=b; "c"' };
       const answer = await subject.until(subject.network.dial(listener.address, hello, dialOptions));
-      answer.channel.close("done");
+      answer.channel.close("UNUSED", "done");
       await subject.until(listener.close());
       invariant(same(received, hello), "the listener sees the dialler's hello", { received });
       const expected = { role: "answer", "with-dash": "a b" };
@@ -200,7 +201,7 @@ const handshakeCases: readonly NetworkCase[] = [
   {
     name: "rejects a second listener on the same address",
     async run(subject) {
-      const accept = (): HandshakeResult => ({ kind: "refuse", code: "NO", reason: "No." });
+      const accept = (): HandshakeResult => ({ kind: "refuse", code: "NO" as RefusalCode, reason: "No." });
       const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
       const error = await subject.until(failure(subject.network.listen(listener.address, accept)));
       await subject.until(listener.close());
@@ -211,7 +212,7 @@ const handshakeCases: readonly NetworkCase[] = [
   {
     name: "frees the address of a closed listener",
     async run(subject) {
-      const accept = (): HandshakeResult => ({ kind: "refuse", code: "NO", reason: "No." });
+      const accept = (): HandshakeResult => ({ kind: "refuse", code: "NO" as RefusalCode, reason: "No." });
       const first = await subject.until(subject.network.listen(subject.listenAddress, accept));
       await subject.until(first.close());
       const second = await subject.until(subject.network.listen(first.address, accept));
@@ -284,7 +285,7 @@ const endCases: readonly NetworkCase[] = [
         dialled.open();
         accepted.open();
         dialled.channel.send(bytes(1));
-        dialled.channel.close("that was all");
+        dialled.channel.close("UNUSED", "that was all");
         const far = await subject.until(accepted.ended());
         const near = await subject.until(dialled.ended());
         invariant(accepted.frames.length === 1, "the frame arrives");
@@ -298,13 +299,13 @@ const endCases: readonly NetworkCase[] = [
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
         accepted.open();
-        dialled.channel.close("once");
-        dialled.channel.close("twice");
+        dialled.channel.close("UNUSED", "once");
+        dialled.channel.close("UNUSED", "twice");
         dialled.channel.send(bytes(1));
         await subject.until(Promise.all([dialled.ended(), accepted.ended()]));
         for (const side of [dialled, accepted]) {
           side.channel.send(bytes(2));
-          side.channel.close("again");
+          side.channel.close("UNUSED", "again");
         }
         invariant(accepted.frames.length === 0, "nothing that was sent after the close arrives");
         invariant(dialled.ends.length === 1 && accepted.ends.length === 1, "each side ends once");
@@ -317,7 +318,7 @@ const endCases: readonly NetworkCase[] = [
         dialled.open();
         accepted.open();
         for (let i = 0; i < 10; i += 1) accepted.channel.send(bytes(i));
-        dialled.channel.close("no more");
+        dialled.channel.close("UNUSED", "no more");
         const seen = dialled.frames.length;
         await subject.until(Promise.all([dialled.ended(), accepted.ended()]));
         invariant(dialled.frames.length === seen, "frames that arrive after a local close are dropped");
@@ -328,7 +329,7 @@ const endCases: readonly NetworkCase[] = [
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
-        accepted.channel.close("not wanted");
+        accepted.channel.close("UNUSED", "not wanted");
         const end = await subject.until(dialled.ended());
         invariant(end.cause === "remote", "the other side closed", { end });
       }),

@@ -62,7 +62,7 @@ describe("a connection", () => {
   it("closes even if the remote side never completes the closing handshake", async () => {
     const { port, accepted } = await listen({ closeTimeoutMs: 50 });
     const { closed } = await rawConnection(port);
-    accepted[0]?.channel.close("enough");
+    accepted[0]?.channel.close("UNUSED", "enough");
     await until(() => accepted[0]?.ends.length === 1, "our end");
     expect(accepted[0]?.ends).toEqual([{ cause: "local", reason: "enough" }]);
     await deadline(closed);
@@ -71,9 +71,9 @@ describe("a connection", () => {
   it("truncates and sanitizes the close reason", async () => {
     const { network, listener, accepted } = await listen();
     const near = await dialled(network, listener.address);
-    near.channel.close("ö".repeat(300));
+    near.channel.close("UNUSED", "ö".repeat(300));
     await until(() => accepted[0]?.ends.length === 1, "the end");
-    expect(accepted[0]?.ends[0]).toEqual({ cause: "remote", reason: "?".repeat(120) });
+    expect(accepted[0]?.ends[0]).toEqual({ cause: "remote", reason: "?".repeat(120 - "UNUSED: ".length) });
   });
 });
 

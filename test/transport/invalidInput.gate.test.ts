@@ -84,7 +84,7 @@ describe("a listener", () => {
       code: "BUSY",
       reason: /2 connections/ as never,
     });
-    first.channel.close("making room");
+    first.channel.close("UNUSED", "making room");
     await until(() => accepted[0]?.ends.length === 1, "the first connection's end");
     await dialled(network, listener.address);
   });

@@ -13,7 +13,7 @@ describe("an outgoing link", () => {
   it("ends its back-off when a new incarnation becomes a member, and only then", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b", 1, 2)];
-    a.refusals.set(b.hello.member, { kind: "refuse", code: "otherIncarnation", reason: "Not a member." });
+    a.refusals.set(b.hello.member, { kind: "refuse", code: "OTHER_INCARNATION", reason: "Not a member." });
     setIncarnations(a, [1]);
     await settle();
     setIncarnations(a, [1]);

@@ -138,13 +138,13 @@ describe("a channel that is read on demand", () => {
     const { state, socket } = await start();
     socket.write(Buffer.concat([header], 200_000));
     await until(() => (state.reads.at(-1) ?? 0) >= 200_000, "the input");
-    state.channel?.close("done");
+    state.channel?.close("UNUSED", "done");
     await until(() => state.isClosed, "the close");
   });
 
   it("discards large input while it is closing", async () => {
     const { state, socket } = await start();
-    state.channel?.close("done");
+    state.channel?.close("UNUSED", "done");
     // If the message were parsed, the close frame after it would end the connection.
     socket.write(Buffer.concat([Buffer.concat([header], header.length + 2 ** 20), frame(0x88, 0)]));
     await until(

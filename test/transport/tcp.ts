@@ -8,6 +8,7 @@ import {
   type Listener,
   type Network,
   QuorateError,
+  type RefusalCode,
 } from "@quorate/base";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { expect } from "vitest";
@@ -70,7 +71,7 @@ export async function listen(
 
 export async function dialled(network: Network, address: string): Promise<Side> {
   const { channel } = await network.dial(address, { role: "test" }, dialOptions);
-  open.push(() => channel.close("the test is over"));
+  open.push(() => channel.close("UNUSED", "the test is over"));
   return side(channel);
 }
 
@@ -135,7 +136,7 @@ export function closeCode(bytes: Buffer): number {
   return bytes[0] === 0x88 ? bytes.readUInt16BE(2) : -1;
 }
 
-export const never: HandshakeResult = { kind: "refuse", code: "NO", reason: "No." };
+export const never: HandshakeResult = { kind: "refuse", code: "NO" as RefusalCode, reason: "No." };
 
 export class WebSocketKey {
   readonly #key: string;

@@ -57,7 +57,7 @@ export const deployMachine: Nemesis = {
     for (const spare of cluster.nodes) spare.environment.MACHINE_VERSION = String(next);
     await eventually("the warnings about the machine to end", async () => {
       const warnings = (await admin.status()).nodes.flatMap((node) => node.warnings);
-      const warning = warnings.find((each) => each.includes('"counters"'));
+      const warning = warnings.find(({ code }) => code.startsWith("MACHINE_"))?.message;
       if (warning !== undefined) throw new Error(warning);
     });
     return {

@@ -4,6 +4,7 @@
  */
 
 import { brandErrorClass, type ErrorCode, QuorateError } from "./errors.ts";
+import type { CloseCode, RefusalCode } from "./pure/index.ts";
 
 /** Short ASCII fields that are exchanged in the handshake. Keys are lower case. */
 export type Hello = Readonly<Record<string, string>>;
@@ -31,8 +32,11 @@ export interface ChannelHandlers {
    * the other process still runs, because its kernel may be sending buffered bytes.
    */
   progress?(): void;
-  /** Called exactly once, after all frames. */
-  closed(cause: CloseCause, reason: string): void;
+  /**
+   * Called exactly once, after all frames. `code` is `BROKEN` if a FIN or RST ended the channel although neither side
+   * called `close`, as when a process dies.
+   */
+  closed(cause: CloseCause, reason: string, code: CloseCode): void;
 }
 
 /** A connection that delivers frames in order and at most once. */
@@ -45,10 +49,8 @@ export interface Channel {
   sendReceipt?(): void;
   /** Bytes passed to `send` that have not reached the operating system yet. */
   readonly bufferedBytes: number;
-  /** True once a FIN or RST has ended the channel although neither side called `close`, as when a process dies. */
-  readonly isBroken?: boolean;
-  /** Closes the channel and sends `reason` (at most 120 bytes) to the other side. Idempotent. */
-  close(reason: string): void;
+  /** Closes the channel and sends `code` and `reason` to the other side. `reason` may be truncated. Idempotent. */
+  close(code: CloseCode, reason: string): void;
   /** Call this after `close` to discard unsent frames at once, instead of waiting for the other side to read them. */
   abort?(): void;
 }
@@ -56,7 +58,7 @@ export interface Channel {
 /** A rejected handshake. `code` determines the retry delay, and `reason` is a human-readable message. */
 export interface Refusal {
   readonly kind: "refuse";
-  readonly code: string;
+  readonly code: RefusalCode;
   readonly reason: string;
 }
 
@@ -124,14 +126,14 @@ export interface Network {
  * The codes of transient handshake rejections. If a rejection has a code that is not listed here, the node keeps
  * rejecting the client until the configuration changes.
  */
-const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
+const transientRefusals: ReadonlySet<RefusalCode> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
 /** Refusals that the caller can fix by changing its credential or its release. */
-const refusalErrorCodes: ReadonlyMap<string, ErrorCode> = new Map([
-  ...["UNAUTHENTICATED", "SECRET", "CHALLENGE", "NOT_PEER", "HOST", "ORIGIN"].map(
+const refusalErrorCodes: ReadonlyMap<RefusalCode, ErrorCode> = new Map([
+  ...(["UNAUTHENTICATED", "SECRET", "CHALLENGE", "NOT_PEER", "HOST", "ORIGIN"] as const).map(
     (code) => [code, "UNAUTHENTICATED"] as const,
   ),
-  ...["VERSION", "HELLO", "ROLE"].map((code) => [code, "PROTOCOL_MISMATCH"] as const),
+  ...(["VERSION", "HELLO", "ROLE"] as const).map((code) => [code, "PROTOCOL_MISMATCH"] as const),
 ]);
 
 /** Thrown if the other side refuses the handshake. `refusal.code` identifies the reason. */

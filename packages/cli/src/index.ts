@@ -1,6 +1,14 @@
 /** `join()` runs a cluster node in this process. `connect()` creates a client. Both provide the `Cluster` API. */
 
-export { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/base";
+export {
+  type ErrorCode,
+  errorCodes,
+  type Notice,
+  type Outcome,
+  type ProblemCode,
+  QuorateError,
+  type WarningCode,
+} from "@quorate/base";
 export {
   type AcquireOptions,
   type ActiveRun,

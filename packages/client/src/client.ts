@@ -8,6 +8,7 @@ import {
   type Clock,
   type Logger,
   type Network,
+  notices,
   QuorateError,
   type Random,
   randomHex,
@@ -247,7 +248,10 @@ async function checkHealth(
     status,
     members,
     metrics: cluster.metrics(),
-    recentEvents: [...losses.warnings(), ...supervisor.failures()],
+    recentEvents: [
+      ...notices("SESSION_LOST", ...losses.warnings()),
+      ...notices("ATTEMPT_FAILED", ...supervisor.failures()),
+    ],
     blocked: (isWarning) => supervisor.problems(isWarning),
     ownEndpoint,
   });

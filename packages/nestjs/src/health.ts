@@ -1,9 +1,9 @@
-import { type Cluster, QuorateError, type RequestOptions } from "quorate";
+import { type Cluster, type Notice, type ProblemCode, QuorateError, type RequestOptions } from "quorate";
 
 /** The result format of `@nestjs/terminus`. `problems` and `warnings` are those of `cluster.health()`. */
 export type QuorateHealthResult<Key extends string = string> = Record<
   Key,
-  { status: "up" | "down"; problems: readonly string[]; warnings: readonly string[] }
+  { status: "up" | "down"; problems: readonly Notice<ProblemCode>[]; warnings: readonly Notice[] }
 >;
 
 /**
@@ -37,7 +37,9 @@ export class QuorateHealthIndicator {
       return { [key]: { status: isUp ? "up" : "down", problems, warnings } };
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== "CLOSED") throw error;
-      return { [key]: { status: "down", problems: [error.message], warnings: [] } };
+      return {
+        [key]: { status: "down", problems: [{ code: "CLOSED", message: error.message }], warnings: [] },
+      };
     }
   }
 }

@@ -9,17 +9,19 @@
  * `join()` passes real ports and the simulator passes simulated ones, so both run the same code.
  */
 
-import type {
-  Accept,
-  Caller,
-  Cancel,
-  Clock,
-  HandshakeResult,
-  Hello,
-  Listener,
-  Logger,
-  Network,
-  Random,
+import {
+  type Accept,
+  type Caller,
+  type Cancel,
+  type Clock,
+  type HandshakeResult,
+  type Hello,
+  type Listener,
+  type Logger,
+  type Network,
+  type Notice,
+  notices,
+  type Random,
 } from "@quorate/base";
 import type { Cluster, TransferResult } from "@quorate/client";
 import {
@@ -93,7 +95,7 @@ export interface NodePorts {
   /** The open etcd port, if any. It is closed when the node closes or fails to start. */
   readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
   /** Returns additional warnings for `status` and `health`. */
-  readonly warnings?: (quotaBytes: number) => readonly string[];
+  readonly warnings?: (quotaBytes: number) => readonly Notice[];
   readonly observer?: StartOptions<unknown>["observer"];
   /** The application-defined machines that this node runs, by name. */
   readonly machines?: ReadonlyMap<string, MachineCode>;
@@ -290,7 +292,7 @@ function startReplica(
       isVolatile: options.isVolatile,
       warnings: () => [
         ...(ports.warnings?.(host.store.limits.quotaBytes) ?? []),
-        ...(server.witness?.warnings() ?? []),
+        ...notices("WITNESS_FULL", ...(server.witness?.warnings() ?? [])),
       ],
       jobState: () => application.jobState,
       listAlarms: (guard) => alarms.list(guard),

@@ -6,6 +6,7 @@ import {
   isUrl,
   type Logger,
   type Network,
+  notices,
   QuorateError,
   type Random,
   systemClock,
@@ -159,7 +160,11 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       renewed: openRoutes,
       stopClient: host?.stopClient,
       lifeline: processLifeline,
-      warnings: (quota) => [...delays.warnings(), ...archives.warnings(), ...memoryWarnings(quota, memory)],
+      warnings: (quota) => [
+        ...delays.warnings(),
+        ...notices("TOO_MANY_ARCHIVES", ...archives.warnings()),
+        ...notices("MEMORY_LOW", ...memoryWarnings(quota, memory)),
+      ],
     },
     node,
   );

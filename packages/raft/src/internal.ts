@@ -5,4 +5,3 @@ export type { CoreObserver } from "./node/coreDriver.ts";
 export { isLow } from "./node/diskSpace.ts";
 export { removalMessage } from "./node/localMembership.ts";
 export { coreOptions, raftOptions, resolveRaftOptions } from "./node/options.ts";
-export { otherClusterAlarm, quorumLostWarning } from "./node/status.ts";

@@ -3,6 +3,7 @@ import { resolveClientOptions } from "@quorate/client/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { connectClient } from "../../../packages/sim/src/cluster/client.ts";
+import { toMessage } from "../../harness/notices.ts";
 import { onStage, type Stage } from "../../harness/simulated/stage.ts";
 
 const ends = async (cluster: Cluster, name = "job") =>
@@ -86,7 +87,7 @@ describe("a witness", () => {
 
   it("warns at its limit, and watches the next process when another one ends", async () => {
     await virtualCluster({ nodes: 1 }, async (world) => {
-      const warnings = async () => (await world.node("n1").health()).warnings.join();
+      const warnings = async () => (await world.node("n1").health()).warnings.map(toMessage).join();
       const acquire = (name: string) => world.connect(name).lease.acquire(name);
       await Promise.all(Array.from({ length: 256 }, (_, at) => acquire(`p${at}`)));
       expect(await warnings()).not.toContain("watches its limit");

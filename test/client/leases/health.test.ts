@@ -1,6 +1,7 @@
 import { prometheusText } from "@quorate/client";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import { fast, ttlMs, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin } from "../../harness/simulated/stage.ts";
 
@@ -26,12 +27,14 @@ describe("cluster.health()", () => {
       await world.sleep(1_000);
       const degraded = await a.health();
       expect(degraded).toMatchObject({ isHealthy: true, hasQuorum: true });
-      expect(degraded.warnings.join()).toMatch(/1 of 3 voters are unreachable/);
+      expect(degraded.warnings.map(toMessage).join()).toMatch(/1 of 3 voters are unreachable/);
       world.crash(second!);
       await world.sleep(2 * ttlMs);
       const gone = await a.health();
       expect(gone).toMatchObject({ isHealthy: false, hasQuorum: false });
-      expect(gone.problems.join("|")).toMatch(/Cannot reach a quorum: .*\|Session \d+ may have expired/);
+      expect(gone.problems.map(toMessage).join("|")).toMatch(
+        /Cannot reach a quorum: .*\|Session \d+ may have expired/,
+      );
       expect(a.metrics().sessions.open[0]?.remainingMs).toBe(0);
     }));
 
@@ -49,7 +52,7 @@ describe("cluster.health()", () => {
       await world.sleep(3 * ttlMs);
       const health = await a.health();
       expect(health).toMatchObject({ isHealthy: true, hasQuorum: true });
-      expect(health.warnings[0]).toMatch(
+      expect(health.warnings[0]?.message).toMatch(
         /^Work under lease "billing" \(term \d+\) is still running \d+ ms after the lease/,
       );
       settle();
@@ -71,7 +74,9 @@ describe("cluster.health()", () => {
       }
       const health = await a.health();
       expect(health.isHealthy).toBe(true);
-      expect(health.warnings.join()).toMatch(/The lease "x" was lost 5 times within 5 minutes/);
+      expect(health.warnings.map(toMessage).join()).toMatch(
+        /The lease "x" was lost 5 times within 5 minutes/,
+      );
       expect((await a.lease.history("x")).map(({ end }) => end)).toEqual(
         Array.from({ length: 5 }, () => "expired"),
       );
@@ -82,7 +87,7 @@ describe("cluster.health()", () => {
       }
       await world.sleep(100);
       const { warnings } = await a.health();
-      expect(warnings.join()).toMatch(/The lease "y" was lost 5 times within 5 minutes/);
+      expect(warnings.map(toMessage).join()).toMatch(/The lease "y" was lost 5 times within 5 minutes/);
     }));
 });
 

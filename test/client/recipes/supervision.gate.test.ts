@@ -2,6 +2,7 @@ import { errorCode, whenAborted } from "@quorate/base";
 import type { Cluster, LeadOptions, Lease, Shard, ShardRunOptions } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { noticeWith, toMessage } from "../../harness/notices.ts";
 
 const fast = { ttlMs: 3_000 };
 const never = () => new Promise<never>(() => {});
@@ -286,7 +287,7 @@ describe("shards", () => {
       for (const name of "bc") start(world, name, untilHandover);
       await world.sleep(20_000);
       expect(await a.owners()).toBe("bbbccc");
-      expect((await a.cluster.health()).warnings).toContainEqual(expect.stringContaining("no database"));
+      expect((await a.cluster.health()).warnings).toContainEqual(noticeWith("ATTEMPT_FAILED", "no database"));
       isBroken = false;
       await world.sleep(600_000);
       expect(await a.owners()).toBe("aabbcc");
@@ -325,7 +326,9 @@ describe("shards", () => {
       await other.close();
       const { cluster } = start(world, "a", () => other.kv.get("k"));
       await world.sleep(2_000);
-      expect((await cluster.health()).warnings).toContainEqual(expect.stringContaining("was closed"));
+      expect((await cluster.health()).warnings.map(toMessage)).toContainEqual(
+        expect.stringContaining("was closed"),
+      );
     }),
   );
 

@@ -28,7 +28,7 @@ function counted(channel: Channel, frames: FrameCount): Channel {
           frames.bytes += bytes.length;
           handlers.frame(bytes);
         },
-        closed: (cause, reason) => handlers.closed(cause, reason),
+        closed: (...end) => handlers.closed(...end),
       });
     },
     send(frame) {
@@ -36,6 +36,6 @@ function counted(channel: Channel, frames: FrameCount): Channel {
       frames.bytes += frame.length;
       channel.send(frame);
     },
-    close: (reason) => channel.close(reason),
+    close: (code, reason) => channel.close(code, reason),
   };
 }

@@ -24,7 +24,7 @@ function openSession(user: string, ids: Partial<CommandOf<"openSession">>): numb
 
 /** Returns a connection whose `hangUp` counts as a break. */
 function connect(user: string, clientId: string): ClientWire {
-  const wire = Object.assign(new ClientWire(), { isBroken: true });
+  const wire = new ClientWire();
   const answer = fixture.server.accept({ ...clientHello(), "client-id": clientId }, fixture.caller(user));
   if (answer.kind === "refuse") throw new Error(answer.reason);
   answer.opened(wire);
@@ -40,21 +40,21 @@ async function areOpenLater(...sessions: number[]): Promise<boolean[]> {
 describe("a connection with the client id of another user", () => {
   it("ends only the sessions of its own user when it breaks", async () => {
     const sessions = ["writer", "backup"].map((user) => openSession(user, { clientId: "ab" }));
-    connect("backup", "ab").hangUp();
+    connect("backup", "ab").hangUp("BROKEN");
     expect(await areOpenLater(...sessions)).toEqual([true, false]);
   });
 
   it("does not stand in for that user's connection", async () => {
     const session = openSession("writer", { clientId: "ab" });
     connect("backup", "ab");
-    connect("writer", "ab").hangUp();
+    connect("writer", "ab").hangUp("BROKEN");
     expect(await areOpenLater(session)).toEqual([false]);
   });
 
   it("does not hide the return of that user", async () => {
     const session = openSession("writer", { clientId: "ab" });
     openSession("backup", { clientId: "ab" });
-    for (const wire of [connect("writer", "ab"), connect("backup", "ab")]) wire.hangUp();
+    for (const wire of [connect("writer", "ab"), connect("backup", "ab")]) wire.hangUp("BROKEN");
     connect("writer", "ab");
     expect(await areOpenLater(session)).toEqual([true]);
   });
@@ -65,7 +65,7 @@ it("many broken connections cause only a few entries at a time, and a few log re
   fixture.node.onPropose = () => gate.promise;
   for (let at = 0; at < 30; at += 1) {
     openSession("reader", { clientId: String(at) });
-    connect("reader", String(at)).hangUp();
+    connect("reader", String(at)).hangUp("BROKEN");
   }
   await areOpenLater();
   expect(fixture.node.proposed).toHaveLength(defaultServerLimits.maxBatchesInFlight);

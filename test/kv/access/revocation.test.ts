@@ -105,7 +105,7 @@ it("only a monitor sees status warnings, and no one sees token hashes", async ()
   fixture.host.store.graceMs = 1_000;
   expect(await fixture.send("writer", { kind: "status" })).toMatchObject([{ status: { warnings: [] } }]);
   expect(await fixture.send("monitor", { kind: "status" })).toMatchObject([
-    { status: { warnings: [expect.any(String)] } },
+    { status: { warnings: [{ message: expect.any(String) }] } },
   ]);
   const [body] = await fixture.send("admin", { kind: "listAccess" });
   expect(body?.kind === "access" && body.listing.users[0]?.tokens).toEqual([{ id: 2, hash: "" }]);

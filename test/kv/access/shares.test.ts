@@ -10,6 +10,7 @@ import { asPrincipal, type Command, type CommandResult, type Origin } from "@quo
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Account, Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { UnsentResponses } from "../../../packages/kv/src/server/connections/unsentResponses.ts";
+import { noticeWith } from "../../harness/notices.ts";
 import { acquireOf } from "../../harness/real/hostileUser.ts";
 import { settle } from "../../transport/harness.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
@@ -218,7 +219,10 @@ describe("on a node", () => {
   it("long ranges count as several watches, and the status names the user before it reaches its share", async () => {
     const warnings = async (): Promise<unknown> => {
       const [response] = await fixture.send("monitor", { kind: "status" });
-      return response?.kind === "status" && response.status.warnings.filter((each) => each.includes("share"));
+      return (
+        response?.kind === "status" &&
+        response.status.warnings.filter(({ message }) => message.includes("share"))
+      );
     };
     const wire = fixture.connect("reader");
     const from = "app/".padEnd(4_000, "k");
@@ -229,7 +233,7 @@ describe("on a node", () => {
     await watch(819);
     expect(await warnings()).toEqual([]);
     await watch(1);
-    expect(await warnings()).toEqual([expect.stringContaining('"reader" holds 26240 watches')]);
+    expect(await warnings()).toEqual([noticeWith("LIMIT_NEAR", '"reader" holds 26240 watches')]);
     for (let round = 0; round < 2; round += 1) {
       await fixture.clock.pass(5_000);
       await warnings();

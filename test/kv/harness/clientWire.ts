@@ -5,6 +5,7 @@ import {
   type Channel,
   type ChannelHandlers,
   type Clock,
+  type CloseCode,
   type Logger,
   silentLogger,
 } from "@quorate/base";
@@ -39,7 +40,7 @@ export class ClientWire implements Channel {
     this.responses.push(...(readResponses(frame) ?? []));
   }
 
-  close(reason: string): void {
+  close(_code: CloseCode, reason: string): void {
     this.closeReason ??= reason;
     this.hangUp();
   }
@@ -60,10 +61,10 @@ export class ClientWire implements Channel {
     return first;
   }
 
-  hangUp(): void {
+  hangUp(code: CloseCode = "CLOSING"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#handlers?.closed("remote", "the client is gone");
+    this.#handlers?.closed("remote", "the client is gone", code);
   }
 
   codes(): (string | undefined)[] {

@@ -1,4 +1,5 @@
 /** Application-defined machines inside the store's state machine. */
+
 import { inspect } from "node:util";
 import { silentLogger, systemClock } from "@quorate/base";
 import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
@@ -11,6 +12,7 @@ import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
 import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
+import { toMessage } from "../../harness/notices.ts";
 
 const list = defineMachine({
   name: "list",
@@ -184,7 +186,9 @@ describe("cluster.machine()", () => {
     await using cluster = await join({ id: "a", machines: [machine] });
     await cluster.machine(machine).propose(undefined);
     await cluster.machine(machine).query("read");
-    expect((await cluster.status()).nodes[0]?.warnings.join()).toMatch(/"m" started asynchronous.*No audit/);
+    expect((await cluster.status()).nodes[0]?.warnings.map(toMessage).join()).toMatch(
+      /"m" started asynchronous.*No audit/,
+    );
     expect(listeners()).toEqual(before);
   });
 
@@ -195,7 +199,11 @@ describe("cluster.machine()", () => {
       apply: (state, isPlain: boolean) => void state.splice(0, 1, isPlain ? 1 : Buffer.of(1)),
     });
     await using cluster = await join({ id: "a", machines: [machine] });
-    const warnings = async () => (await cluster.status()).nodes.flatMap((node) => node.warnings).join();
+    const warnings = async () =>
+      (await cluster.status()).nodes
+        .flatMap((node) => node.warnings)
+        .map(toMessage)
+        .join();
     await cluster.machine(machine).propose(false);
     await cluster.snapshot();
     expect(await warnings()).toMatch(/Cannot save the machine "m".*Buffer/);

@@ -286,7 +286,7 @@ describe("the memory bounds", () => {
     events?.readable?.(() => 5_000_000);
     await settle();
     expect(server.connections).toBe(1);
-    events?.closed("local", "closed");
+    events?.closed("local", "closed", "CLOSING");
     expect(server.connections).toBe(0);
   });
 

@@ -162,7 +162,7 @@ it.each(["reachable", "unreachable"])(
     await relays.open(client, network, to, {}, node);
     relays.close("closing");
     expect([client.isClosed, node.held.connections]).toEqual([true, 2]);
-    for (const { handlers } of [client, member]) handlers?.closed("local", "closing");
+    for (const { handlers } of [client, member]) handlers?.closed("local", "closing", "CLOSING");
     expect(node.held.connections).toBe(0);
   },
 );

@@ -135,7 +135,7 @@ describe("a node", () => {
         near.frames.some((frame) => readResponses(frame)?.some(({ id }) => id === 1_000));
       await until(() => near.ends.length > 0 || isServed(), "a response or a close");
       if (isServed()) served += 1;
-      near.channel.close("done");
+      near.channel.close("UNUSED", "done");
     }
     expect(served).toBeGreaterThan(runs.numRuns / 4);
     expect(cluster.node.status().role).toBe("leader");

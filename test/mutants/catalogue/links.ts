@@ -9,9 +9,9 @@ export const links: readonly Mutant[] = [
     name: "a wiped node is accepted as its old incarnation",
     source: "openraft's wipe, redisraft#2, nexus#3939",
     file: "packages/raft/src/node/peerRegistry.ts",
-    find: '    return refuse(\n      "otherIncarnation",',
+    find: '    return refuse(\n      "OTHER_INCARNATION",',
     replace:
-      '    if (known.id !== peer.member) return undefined;\n    return refuse(\n      "otherIncarnation",',
+      '    if (known.id !== peer.member) return undefined;\n    return refuse(\n      "OTHER_INCARNATION",',
     killedBy: registry,
     search: unsearched("the core ignores an incarnation that is not a member"),
   },

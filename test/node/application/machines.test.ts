@@ -1,4 +1,5 @@
 /** The contract between a node of quorate/raft and its state machine. */
+
 import { createReadStream, rmSync } from "node:fs";
 import { Readable } from "node:stream";
 import { buffer, json } from "node:stream/consumers";
@@ -16,6 +17,7 @@ import {
   startNode,
 } from "quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import { until, within } from "../../harness/real/waiting.ts";
 import { copyOf, filesEnding, flipByte, temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 
@@ -129,7 +131,7 @@ describe("an asynchronous machine", () => {
     hanging = leader;
     const pending = write(leader).catch((error) => error);
     await until("the other node serves", () => write(nodes.find((node) => node !== leader)!));
-    expect(leader.status().warnings.join()).toMatch(/apply\(\) of entry \d+ has not finished/);
+    expect(leader.status().warnings.map(toMessage).join()).toMatch(/apply\(\) of entry \d+ has not finished/);
     expect(leader.status().notReadyReason).toBeDefined();
     await expect(leader.readIndex()).rejects.toMatchObject({ code: "UNAVAILABLE", retryable: true });
     const handingBack = nodes.find((node) => node !== leader)?.transferLeadership();
@@ -151,7 +153,7 @@ describe("an asynchronous machine", () => {
     const machine = { apply: () => finish.promise };
     const node = await ready(machine, { raft: { diskStallMs: 20 } });
     const pending = write(node).catch((error) => error);
-    await until("apply has stalled", () => node.status().warnings.join().includes("apply()"));
+    await until("apply has stalled", () => node.status().warnings.map(toMessage).join().includes("apply()"));
     await Promise.all([node.close(), pending]);
     await expect(start(machine)).rejects.toMatchObject({ code: "IN_USE" });
     finish.resolve();
@@ -230,7 +232,7 @@ describe("a snapshot", () => {
     const machine = withSnapshot(wrong as never);
     const node = await ready(machine);
     await expect(node.snapshot()).rejects.toMatchObject(failed(message));
-    expect(node.status().warnings.join()).toContain(message);
+    expect(node.status().warnings.map(toMessage).join()).toContain(message);
     await write(node);
     machine.snapshot = () => "{}";
     await node.snapshot();

@@ -5,6 +5,7 @@ import { defineMachine } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it, vi } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 
 const addressOf = (host: string): string => `ws://${host}:7101`;
@@ -66,7 +67,7 @@ class Hosts {
 
 const isReady = ({ node }: NodeCluster): boolean => node.status().notReadyReason === undefined;
 const clusterOf = ({ node }: NodeCluster): string | undefined => node.status().clusterId;
-const warningsOf = ({ node }: NodeCluster): string => node.status().warnings.join("\n");
+const warningsOf = ({ node }: NodeCluster): string => node.status().warnings.map(toMessage).join("\n");
 
 describe("the bootstrap delay", () => {
   it("starts when the node is reachable, so that its cluster can contact it first", async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { noticeWith } from "../../harness/notices.ts";
 import { deadAfterMs, type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
 async function expectStable(fleet: Replicas, members: string): Promise<void> {
@@ -24,7 +25,7 @@ describe("one configuration", () => {
       await fleet.deploy(name);
       await world.sleep(100);
       const health = () => fleet.node(name).health();
-      expect((await health()).problems).toEqual([expect.stringContaining("is not ready")]);
+      expect((await health()).problems).toEqual([noticeWith("NODE_NOT_READY", "is not ready")]);
       await fleet.reaches("123");
       await fleet.until(() => fleet.node(name).raft.status().notReadyReason === undefined);
       expect((await health()).problems).toEqual([]);
@@ -166,7 +167,7 @@ describe("autopilot", () => {
         expect(world.nowMs - startMs).toBeLessThan(serial === 2 ? 4_000 : 100);
         await world.sleep(2_000);
       }
-      expect((await app.health()).problems).toEqual([expect.stringContaining("is not a member")]);
+      expect((await app.health()).problems).toEqual([noticeWith("NODE_NOT_READY", "is not a member")]);
       world.heal();
       await fleet.reaches("123+4");
       expect(lease.signal.reason).toBeUndefined();

@@ -4,6 +4,7 @@ import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { nodeOptions } from "../../../packages/cli/src/node/options.ts";
+import { toMessage } from "../../harness/notices.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 
 const patiently = { timeout: 30_000 };
@@ -52,7 +53,7 @@ describe.each([true, false])("bootstrap: false with autopilot: %s", (autopilot) 
   it("makes no promise to a coordinator", async () => {
     const { start } = await setUp("ab", autopilot);
     const [a, b] = [await start("a"), await start("b", { bootstrap: false })];
-    await expect.poll(() => a.node.status().warnings.join(), patiently).toContain(ruledOut);
+    await expect.poll(() => a.node.status().warnings.map(toMessage).join(), patiently).toContain(ruledOut);
     await b.close();
     await (await start("b")).kv.put("k", 1);
   });
@@ -67,7 +68,7 @@ it("lets a node with bootstrap: false join a running cluster", async () => {
   const { node } = await start("a", { bootstrap: false, dataDir: `${directory}/new` });
   await expect.poll(() => node.status().membership, patiently).not.toBe("none");
   expect(node.status().clusterId).toBe(b.node.status().clusterId);
-  expect(node.status().warnings.join()).not.toContain(ruledOut);
+  expect(node.status().warnings.map(toMessage).join()).not.toContain(ruledOut);
   expect(log()).not.toContain(`${directory}/new`);
 });
 

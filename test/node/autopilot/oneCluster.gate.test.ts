@@ -1,6 +1,8 @@
 /** Ordinary operations that must neither create a second cluster nor leave the cluster without a quorum. */
+
 import { isJoint } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import { type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
 const started: typeof withReplicas = (given, script) =>
@@ -8,7 +10,10 @@ const started: typeof withReplicas = (given, script) =>
 
 async function warningsOf(fleet: Replicas, name: string): Promise<string> {
   const { nodes } = await fleet.node(name).status();
-  return nodes.find(({ id }) => id === name)!.warnings.join("\n");
+  return nodes
+    .find(({ id }) => id === name)!
+    .warnings.map(toMessage)
+    .join("\n");
 }
 
 describe("a second cluster", () => {

@@ -41,7 +41,7 @@ class Deployment extends Fleet {
 
   async warnings(): Promise<string[]> {
     const { nodes } = await this.client.status();
-    return nodes.flatMap(({ id, warnings }) => warnings.map((warning) => `${id}: ${warning}`));
+    return nodes.flatMap(({ id, warnings }) => warnings.map(({ message }) => `${id}: ${message}`));
   }
 
   /** Expects that leadership settles and that all nodes keep serving keys. Returns the leader. */

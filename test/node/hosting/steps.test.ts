@@ -1,4 +1,5 @@
 /** A large application-defined machine, whose steps the tests run one by one. */
+
 import { isDeepStrictEqual, types } from "node:util";
 import { type Steps, silentLogger, type WorkQueue } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
@@ -13,6 +14,7 @@ import { describe, expect, it } from "vitest";
 import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
 import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { hashMachineState, loadState, saveState } from "../../../packages/node/src/hosting/savedState.ts";
+import { toMessage } from "../../harness/notices.ts";
 import { until } from "../../harness/real/waiting.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
@@ -72,7 +74,7 @@ async function replica(thresholds = defaultThresholds) {
     run,
     apply,
     stored,
-    warnings: () => code.get("records")?.warnings().join(),
+    warnings: () => code.get("records")?.warnings().map(toMessage).join(),
     query: (name: string) => textOf(run.query(stored().position, name, new Uint8Array())),
     propose: (sequence: number) =>
       apply(

@@ -2,9 +2,11 @@
  * Corrupts one node's files while it is down. The node must either regain everything that it acknowledged, or
  * refuse to participate and explain why. The other nodes must keep working.
  */
+
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import { damages } from "../../harness/real/damage.ts";
 import { Load } from "../../harness/real/load.ts";
 import type { NodeProcess } from "../../harness/real/nodeProcess.ts";
@@ -39,7 +41,7 @@ async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdi
       const isOut =
         later !== undefined && (later.recovering || later.lifecycle !== "initialized" || later.leader === "");
       if (!isOut || later.warnings.length === 0) return undefined;
-      return { kind: "out", message: later.warnings.join("\n") } as const;
+      return { kind: "out", message: later.warnings.map(toMessage).join("\n") } as const;
     },
     { withinMs: 20_000 },
   );

@@ -1,4 +1,5 @@
 /** Misconfigured nodes and invalid connections are refused without disturbing the cluster. */
+
 import { createHash } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { pack } from "msgpackr";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
+import { toMessage } from "../../harness/notices.ts";
 import { withChecksum } from "../../harness/real/directClient.ts";
 import { NodeProcess } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
@@ -121,7 +123,7 @@ describe("the cluster is unaffected by", () => {
     foreignNode.start();
     try {
       const message = await until("the node reports the cluster mismatch", async () => {
-        const warnings = (await cluster.view("c"))?.warnings.join(" ") ?? "";
+        const warnings = (await cluster.view("c"))?.warnings.map(toMessage).join(" ") ?? "";
         const output = foreignNode.isRunning ? warnings : foreignNode.log;
         return /cluster/.test(output) ? output : undefined;
       });

@@ -1,4 +1,5 @@
 /** Embedded nodes in worker threads and child processes, and what happens if either side hangs or dies. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -7,6 +8,7 @@ import type { Worker } from "node:worker_threads";
 import { connect, type JoinOptions, join, QuorateError } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import { isRunning } from "../../harness/real/running.ts";
 import { until, within } from "../../harness/real/waiting.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
@@ -109,7 +111,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     const machine = cluster.machine({ name: "m", initial: () => ({}), apply() {} });
     await machine.propose(undefined);
     await until("the node warns", async () =>
-      /asynchronous work.*deliberate/.test(`${(await cluster.status()).nodes[0]?.warnings}`),
+      /asynchronous work.*deliberate/.test(`${(await cluster.status()).nodes[0]?.warnings.map(toMessage)}`),
     );
     await machine.propose(undefined);
     await cluster.kv.put("key", 1);
@@ -225,7 +227,9 @@ it("runs a node with peers in a worker by default, and warns if an inline one is
   await using _b = await join({ id: "b", peers, memory: true, isolation: "inline" });
   const warnings = await until("health has a warning", async () => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250);
-    const found = (await a.health()).warnings.filter((warning) => warning.includes("isolation"));
+    const found = (await a.health()).warnings
+      .map(toMessage)
+      .filter((warning) => warning.includes("isolation"));
     return found.length > 0 && found;
   });
   expect(warnings).toEqual([expect.stringMatching(/^b: The event loop .* isolation: "worker"/)]);
@@ -239,6 +243,6 @@ it("warns if the host fills the thread pool of a worker", async () => {
   );
   await using client = connect({ endpoints: [host.address] });
   await until("health has a warning", async () =>
-    (await client.health()).warnings.join().includes('isolation: "process"'),
+    (await client.health()).warnings.map(toMessage).join().includes('isolation: "process"'),
   );
 });

@@ -91,7 +91,9 @@ async function expectSameDigests(cluster: RealCluster): Promise<void> {
   await until("the digests are compared", async () => (await applied()) > checkedAt + 100, {
     withinMs: 180_000,
   });
-  expect((await cluster.views()).flatMap(({ warnings }) => warnings).join()).not.toMatch(/differed/);
+  expect((await cluster.views()).flatMap(({ warnings }) => warnings.map(({ code }) => code))).not.toContain(
+    "STATE_DIVERGED",
+  );
 }
 
 it("rolls forward, back and forward again, until something new is used", { timeout: 900_000 }, async () => {

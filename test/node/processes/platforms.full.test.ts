@@ -55,7 +55,7 @@ it("warns until the quota fits the container", async () => {
     const cluster = await join({ id: "a" });
     for (const MiB of [64, 32]) {
       await cluster.kv.limit({ quotaBytes: MiB * 2 ** 20 });
-      console.log((await cluster.health()).warnings.filter((each) => each.includes("quota")).join());
+      console.log((await cluster.health()).warnings.map((each) => each.message).filter((each) => each.includes("quota")).join());
     }
     await cluster.close();`);
   expect(stdout).toMatch(/^a: .* needs 384 MiB of memory, .* has 256 MiB.*\n\n$/);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 import {
   converge,
   followerOf,
@@ -25,7 +26,7 @@ describe("a directory that was wiped", () => {
     await sim.runFor(simulation, 8_000);
     const status = victim.running?.raft.status();
     expect(status?.lifecycle).toBe("uninitialized");
-    expect(status?.warnings.join()).toMatch(/wiped/);
+    expect(status?.warnings.map(toMessage).join()).toMatch(/wiped/);
     expect(await outcomeOf(simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(true);
     await converge(simulation);
   });
@@ -74,7 +75,7 @@ describe("an older copy of a directory", () => {
     cluster.crash(reporter, false);
     await restart(other);
     await restart(victim);
-    expect(victim.running?.raft.status().warnings.join()).toMatch(/suspended/);
+    expect(victim.running?.raft.status().warnings.map(toMessage).join()).toMatch(/suspended/);
     expect(other.running?.raft.status()).toMatchObject({ leader: undefined });
     expect(verdict(simulation)).toBe("nothing violated");
   });

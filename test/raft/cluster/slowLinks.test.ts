@@ -1,5 +1,6 @@
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
 
 const large = new Uint8Array(1e6);
 const patient = { timeoutMs: 20_000 };
@@ -71,7 +72,11 @@ it("serves a client whose round trip is longer than its limits on dials and sile
 it("raises an alarm for repeated elections, but not for transfers", () =>
   virtualCluster({ seed: 1, withinMs: 600_000 }, async (world) => {
     const app = world.connect("app");
-    const warnings = async () => (await app.status()).nodes.flatMap((node) => node.warnings).join();
+    const warnings = async () =>
+      (await app.status()).nodes
+        .flatMap((node) => node.warnings)
+        .map(toMessage)
+        .join();
     for (let round = 0; round < 12; round += 1) await app.transferLeadership();
     expect(await warnings()).toBe("");
     for (let round = 0; round < 8; round += 1) {

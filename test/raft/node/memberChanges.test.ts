@@ -103,9 +103,7 @@ describe("a node that joins a running cluster", () => {
     await until("both writes", () => (b.applied.length === 2 && c.applied.length === 2 ? true : undefined));
     await becomes(b, "bc");
     await until("a warning on the removed node", () =>
-      a!.node.status().warnings.some((text) => text.includes("removed this node from the cluster"))
-        ? true
-        : undefined,
+      a!.node.status().warnings.some(({ code }) => code === "REMOVED") ? true : undefined,
     );
   });
 

@@ -89,11 +89,11 @@ describe("a peer", () => {
     required = 2;
     const message = "b supports only cluster version 1";
     expect(peers.validate(older)).toMatchObject({
-      code: "oldMachine",
+      code: "OUTDATED",
       reason: expect.stringContaining(message),
     });
     expect(peers.validate(hello({ member: wipedB, clusterId: undefined, supportedVersion: 1 }))?.code).toBe(
-      "otherIncarnation",
+      "OTHER_INCARNATION",
     );
     // Existing connections are no longer used.
     expect([peers.isOutdated(b), peers.isOutdated(outsider), peers.isOutdated(wipedB)]).toEqual([
@@ -116,20 +116,20 @@ describe("a peer", () => {
     [
       "of another cluster",
       { clusterId: "d".repeat(32) },
-      "otherCluster",
+      "OTHER_CLUSTER",
       "Both clusters can grant the same lock",
     ],
-    ["that was wiped", { member: wipedB, clusterId: undefined }, "otherIncarnation", "is new or was wiped"],
-    ["that is not a member", { member: outsider, clusterId: undefined }, "notMember", "z is not a member"],
-    ["that is this node", { member: a }, "self", "its own address is listed"],
-    ["with a lower boot count", { bootCount: 2, sequence: 20 }, "rolledBack", "older copy"],
+    ["that was wiped", { member: wipedB, clusterId: undefined }, "OTHER_INCARNATION", "is new or was wiped"],
+    ["that is not a member", { member: outsider, clusterId: undefined }, "NOT_MEMBER", "z is not a member"],
+    ["that is this node", { member: a }, "SELF", "its own address is listed"],
+    ["with a lower boot count", { bootCount: 2, sequence: 20 }, "ROLLED_BACK", "older copy"],
     [
       "with an older write",
       { bootCount: 4, sequence: 8 },
-      "rolledBack",
+      "ROLLED_BACK",
       "an earlier run reached boot count 3 and write sequence 9",
     ],
-    ["with the boot count of another run", { bootCount: 3, sequence: 20 }, "rolledBack", "older copy"],
+    ["with the boot count of another run", { bootCount: 3, sequence: 20 }, "ROLLED_BACK", "older copy"],
   ] as const)("%s is refused with a reason", (_, info, code, text) => {
     const refusal = registry(initialized, [[b, { runId: "old", bootCount: 3, sequence: 9 }]]).validate(
       hello(info),
@@ -154,7 +154,7 @@ describe("a peer", () => {
 
   it("with this node's id is refused", () => {
     const twin = memberId("a" as NodeId, "00000000000000a2");
-    expect(registry(initialized).validate(hello({ member: twin }))?.code).toBe("sameName");
+    expect(registry(initialized).validate(hello({ member: twin }))?.code).toBe("SAME_ID");
   });
 
   it("is dialled at its configured address, with the member id from the log", () => {

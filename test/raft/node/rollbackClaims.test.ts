@@ -40,12 +40,12 @@ function forgedHello(node: string, to: string, address = addressOf(node)): Hello
   };
 }
 
-const accuse: Accept = () => ({ kind: "refuse", code: "rolledBack", reason: "False claim." });
+const accuse: Accept = () => ({ kind: "refuse", code: "ROLLED_BACK", reason: "False claim." });
 const accused = (id: string) =>
   until("the claim", () =>
     at(id)
       .node.status()
-      .warnings.find((text) => text.includes("False claim")),
+      .warnings.find(({ message }) => message.includes("False claim")),
   );
 
 /** Stops a, and restarts b while an impostor listens at the address of a. */

@@ -4,6 +4,7 @@ export * from "./codec/bytes.ts";
 export * from "./codec/field.ts";
 export * from "./codec/table.ts";
 export * from "./codec/values.ts";
+export * from "./codes.ts";
 export * from "./histogram.ts";
 export * from "./invariant.ts";
 export * from "./search.ts";

@@ -2,6 +2,7 @@
  * Supervisor events. `--json` prints them with `kind` renamed to `event`, so their fields are a public
  * interface.
  */
+import type { WarningCode } from "@quorate/base";
 import type { NodeRole } from "../node/supervisorLink.ts";
 
 export interface StartedNode {
@@ -34,7 +35,7 @@ export type SupervisorEvent =
   | { readonly kind: "leader"; readonly id: string; readonly term: number }
   | { readonly kind: "status"; readonly nodes: readonly NodeView[] }
   /** A problem that prevents a running node from participating. */
-  | { readonly kind: "warning"; readonly id: string; readonly message: string }
+  | { readonly kind: "warning"; readonly id: string; readonly code: WarningCode; readonly message: string }
   | { readonly kind: "log"; readonly id: string; readonly line: string }
   | {
       readonly kind: "exit";

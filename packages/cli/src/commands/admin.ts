@@ -110,7 +110,8 @@ export function statusLines(status: ClusterStatus): readonly string[] {
   const machineHeadings = ["MACHINE", "NODE", "VERSION", "IMAGE BYTES", "COMMAND BYTES"];
   const warnings = status.nodes.flatMap(({ id, role, warnings, notReadyReason }) => {
     const reasons = notReadyReason === null || role === "unreachable" ? [] : [notReadyReason];
-    return [...new Set([...reasons, ...warnings])].map((text) => `${id}: ${escapeControls(text)}`);
+    const texts = new Set([...reasons, ...warnings.map(({ message }) => message)]);
+    return [...texts].map((text) => `${id}: ${escapeControls(text)}`);
   });
   return [
     `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +

@@ -18,7 +18,7 @@ export class Partition {
   /** Replaces the set of isolated nodes, and closes their connections. */
   isolate(nodes: readonly string[]): void {
     this.#isolated = nodes;
-    for (const [channel, ends] of this.#channels) if (this.#separates(ends)) channel.close(reason);
+    for (const [channel, ends] of this.#channels) if (this.#separates(ends)) channel.close("REFUSED", reason);
   }
 
   wrap(network: Network, id: string, peers: Readonly<Record<string, string>>): Network {
@@ -63,7 +63,7 @@ export class Partition {
         },
       });
       // The partition may have started during the handshake.
-      if (this.#separates(ends)) channel.close(reason);
+      if (this.#separates(ends)) channel.close("REFUSED", reason);
     };
     return channel;
   }

@@ -3,7 +3,7 @@
  * for any reason, the channel closes and the node stops. Status reporting must use little CPU time in an idle node.
  */
 
-import type { Clock } from "@quorate/base";
+import type { Clock, Notice } from "@quorate/base";
 import {
   type ProcessAction,
   type SupervisedNode,
@@ -88,7 +88,7 @@ export interface NodeSummary {
   readonly leader: string | null;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Notice[];
 }
 
 /** The message from the supervisor: the state of each process, by node id. On Windows, "SIGTERM" is one too. */

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Network, Random } from "@quorate/base";
+import type { Clock, Logger, Network, Notice, Random } from "@quorate/base";
 import type { MembershipChange } from "@quorate/protocol";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
@@ -50,7 +50,7 @@ export interface NodeReport {
   /** Why the node is not ready, or null if it is. Once a restarted node is ready, you may stop the next node. */
   readonly notReadyReason: string | null;
   /** Problems that prevent the node from working normally. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Notice[];
   /** The application-defined machines that the node stores. Empty if the caller lacks `monitor` access. */
   readonly machines: readonly {
     readonly name: string;

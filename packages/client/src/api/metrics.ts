@@ -1,3 +1,4 @@
+import type { Notice, ProblemCode } from "@quorate/base";
 import type { RequestKind, RequestMetrics } from "@quorate/protocol";
 import type { LossReason } from "../errors.ts";
 import type { LeaseStatus } from "./lease.ts";
@@ -80,9 +81,9 @@ export interface ClusterHealth {
   /** True if `problems` is empty. */
   readonly isHealthy: boolean;
   /** Current failures and hazards, such as work that is still running after its lease was lost. */
-  readonly problems: readonly string[];
+  readonly problems: readonly Notice<ProblemCode>[];
   /** Conditions that need attention, but do not make the client unhealthy. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Notice[];
   /** True if a linearizable read succeeded during the check. */
   readonly hasQuorum: boolean;
   /**

@@ -1,5 +1,6 @@
 /** Builds the results of `cluster.status()` and `cluster.health()` from the responses of the nodes. */
 
+import { type Notice, notice, type ProblemCode } from "@quorate/base";
 import type { ReportedMember, ReportedStatus } from "@quorate/protocol";
 import type { ClusterStatus, MemberList, NodeReport } from "../api/cluster.ts";
 import type { ClusterHealth, ClusterMetrics, RecipeProblem, SessionMetrics } from "../api/metrics.ts";
@@ -10,7 +11,7 @@ export interface HealthSources {
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
   /** Recent losses of sessions and failures of work. */
-  readonly recentEvents: readonly string[];
+  readonly recentEvents: readonly Notice[];
   readonly blocked: (isWarning: boolean) => readonly RecipeProblem[];
   /** The address of the embedded node, if there is one. */
   readonly ownEndpoint: string | undefined;
@@ -26,27 +27,33 @@ export function healthOf({
 }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
   const problems = [
-    ...("problem" in members ? [`Cannot reach a quorum: ${members.problem}`] : []),
+    ...("problem" in members ? [notice("NO_QUORUM", `Cannot reach a quorum: ${members.problem}`)] : []),
     ...status.nodes
       .filter(({ endpoint, notReadyReason }) => endpoint === ownEndpoint && notReadyReason !== null)
-      .map(({ id, notReadyReason }) => `The embedded node ${id} is not ready. ${notReadyReason}`),
+      .map(({ id, notReadyReason }) =>
+        notice("NODE_NOT_READY", `The embedded node ${id} is not ready. ${notReadyReason}`),
+      ),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
-    ...blocked(false).map(recipeProblem),
+    ...blocked(false).map((each) => notice("RECIPE_BLOCKED", recipeProblem(each))),
   ];
   const warnings = [
     ...recentEvents,
-    ...metrics.overdueWork.map(
-      ({ name, term, overdueMs }) =>
+    ...metrics.overdueWork.map(({ name, term, overdueMs }) =>
+      notice(
+        "WORK_OVERDUE",
         `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` +
-        "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
+          "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
+      ),
     ),
-    ...blocked(true).map(recipeProblem),
+    ...blocked(true).map((each) => notice("JOB_BLOCKED", recipeProblem(each))),
     ...nodeWarnings(status, members),
     ...metrics.leases.held
       .filter((lease) => lease.status === "jeopardy")
-      .map(
-        ({ name, remainingMs }) =>
+      .map(({ name, remainingMs }) =>
+        notice(
+          "LEASE_IN_JEOPARDY",
           `The lease ${JSON.stringify(name)} is in jeopardy: ${Math.round(remainingMs)} ms remain.`,
+        ),
       ),
   ];
   return {
@@ -65,11 +72,14 @@ function recipeProblem({ recipe, name, message }: RecipeProblem): string {
   return `The ${recipe} ${JSON.stringify(name)} cannot work: ${message}`;
 }
 
-function sessionProblem({ id, ttlMs }: SessionMetrics): string {
-  return `Session ${id} may have expired: no renewal was confirmed within its TTL of ${ttlMs} ms.`;
+function sessionProblem({ id, ttlMs }: SessionMetrics): Notice<ProblemCode> {
+  return notice(
+    "SESSION_UNCONFIRMED",
+    `Session ${id} may have expired: no renewal was confirmed within its TTL of ${ttlMs} ms.`,
+  );
 }
 
-function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"]): readonly string[] {
+function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"]): readonly Notice[] {
   const voters = "problem" in members ? [] : members.members.filter(({ role }) => role === "voter");
   const unreachableCount = voters.filter(({ id }) =>
     nodes.some((node) => node.id === id && node.role === "unreachable"),
@@ -78,12 +88,17 @@ function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"
   const quorumWarnings =
     unreachableCount > 0 && spare <= 0
       ? [
-          `${unreachableCount} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`,
+          notice(
+            "QUORUM_AT_RISK",
+            `${unreachableCount} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`,
+          ),
         ]
       : [];
   return [
     ...quorumWarnings,
-    ...nodes.flatMap(({ id, warnings }) => warnings.map((message) => `${id}: ${message}`)),
+    ...nodes.flatMap(({ id, warnings }) =>
+      warnings.map(({ code, message }) => notice(code, `${id}: ${message}`)),
+    ),
   ];
 }
 
@@ -191,7 +206,7 @@ function unreachableReport(id: string, endpoint: string, problem: string): NodeR
     supportedVersion: null,
     endpoint,
     notReadyReason: "This node does not respond.",
-    warnings: [problem],
+    warnings: [notice("NODE_UNREACHABLE", problem)],
     machines: [],
   };
 }

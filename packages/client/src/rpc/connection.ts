@@ -7,7 +7,14 @@
  * there is still no response.
  */
 
-import { type Cancel, type Channel, type Clock, InFlightMap, type Network } from "@quorate/base";
+import {
+  type Cancel,
+  type Channel,
+  type Clock,
+  type CloseCode,
+  InFlightMap,
+  type Network,
+} from "@quorate/base";
 import {
   longPollKinds,
   maxRequestTimeoutMs,
@@ -99,7 +106,8 @@ export async function dialNode(
   const negotiated = validateServerHello(hello);
   const connection = new Connection(ports.clock, endpoint, channel, limits, ports.clock.nowMs() - startMs);
   connection.clusterId = hello.cluster ?? "";
-  if (typeof negotiated === "string") connection.close(`${endpoint} is incompatible: ${negotiated}`);
+  if (typeof negotiated === "string")
+    connection.close("REFUSED", `${endpoint} is incompatible: ${negotiated}`);
   return connection;
 }
 
@@ -218,10 +226,10 @@ export class Connection {
     this.#deferFlush();
   }
 
-  close(reason: string): void {
+  close(code: CloseCode, reason: string): void {
     if (this.#closeReason !== undefined) return;
     this.#end(reason);
-    this.#channel.close(reason.slice(0, 120));
+    this.#channel.close(code, reason);
   }
 
   #enqueue(body: RequestBody, bytes: number, context: CallContext): Promise<Attempt> {
@@ -295,7 +303,7 @@ export class Connection {
     this.#recordActivity();
     const responses = readResponses(bytes);
     if (responses === undefined) {
-      this.close(`${this.endpoint} sent a malformed frame`);
+      this.close("PROTOCOL_ERROR", `${this.endpoint} sent a malformed frame`);
       return;
     }
     for (const { id, body } of responses) {
@@ -362,7 +370,7 @@ export class Connection {
 
   #probeOrClose(): void {
     if (this.#probed) {
-      this.close(`${this.endpoint} did not respond for ${this.#silenceMs} ms`);
+      this.close("TIMED_OUT", `${this.endpoint} did not respond for ${this.#silenceMs} ms`);
       return;
     }
     this.#probed = true;

@@ -82,7 +82,7 @@ export class Dialer {
     void Promise.allSettled(
       attempts.map(async (attempt) => {
         const connection = await attempt;
-        if (connection !== first) connection.close("another connection opened first");
+        if (connection !== first) connection.close("REPLACED", "another connection opened first");
       }),
     );
     return first;
@@ -145,7 +145,7 @@ export class Dialer {
       connection.clusterId = status.clusterId;
       return connection;
     }
-    connection.close("the member did not respond");
+    connection.close("TIMED_OUT", "the member did not respond");
     throw new QuorateError("UNAVAILABLE", `Cannot reach ${endpoint} through ${relay}.`, {
       retryable: true,
     });

@@ -276,7 +276,7 @@ export class Router {
       const isInUse =
         connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
       if (!isInUse && connection.requestsInFlight === 0)
-        connection.close("the client closed an idle connection");
+        connection.close("UNUSED", "the client closed an idle connection");
     }
   }
 
@@ -284,7 +284,7 @@ export class Router {
     this.#dials.abort();
     this.#warmConnections.stop();
     this.#leaderCheckDelay.wake();
-    for (const connection of [...this.#open.values()]) connection.close("the client closed");
+    for (const connection of [...this.#open.values()]) connection.close("CLOSING", "the client closed");
   }
 
   async #requestStatus(endpoint: string): Promise<StatusResult> {
@@ -407,7 +407,7 @@ export class Router {
     );
     for (const listener of this.#changeListeners) listener();
     for (const open of [...this.#open.values()]) {
-      if (open.clusterId === previous) open.close("the client switched to another cluster");
+      if (open.clusterId === previous) open.close("UNUSED", "the client switched to another cluster");
     }
   }
 
@@ -480,6 +480,7 @@ export class Router {
         const { endpoint } = this.#follow(found);
         const { term } = found.status;
         suspect.close(
+          "TIMED_OUT",
           `${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`,
         );
       } else
@@ -609,10 +610,10 @@ export class Router {
     const { signal } = this.#dials;
     try {
       const connection = await this.#dialer.dial(endpoint, signal, timeoutMs);
-      if (signal.aborted) connection.close("the client closed");
+      if (signal.aborted) connection.close("CLOSING", "the client closed");
       const open = this.#open.get(endpoint);
       if (open === undefined) this.#adopt(connection);
-      else connection.close("another connection opened first");
+      else connection.close("REPLACED", "another connection opened first");
       return open ?? connection;
     } catch (error) {
       const refusal = error instanceof ConnectionRefusedError && !error.retryable ? error : undefined;
@@ -682,7 +683,7 @@ function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }
 /** Summarizes a node's status for error messages. */
 function formatStatus(status: ReportedStatus): string {
   const { role, term, leader, lifecycle } = status;
-  const warning = status.warnings.at(-1);
+  const warning = status.warnings.at(-1)?.message;
   const why = warning === undefined ? "" : ` (${warning})`;
   if (lifecycle === "uninitialized") return `the cluster is not bootstrapped yet${why}`;
   if (lifecycle === "client") return "not a member";

@@ -6,6 +6,7 @@
  * loads such a snapshot. Offline rebuilds and backups also only store these commands. The leader writes images to
  * the log, which replace the stored commands.
  */
+import { type Notice, notice } from "@quorate/base/pure";
 import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
 import { bytesIn, emptyMachine, type HostedMachine, replaceBase, storeCommand } from "./hostedState.ts";
@@ -27,7 +28,7 @@ export function runMachineCommand(
   const command = { version, maxResultBytes, data, index, session, sequence };
   const machine = hostedMachine(state, name);
   machine.version = Math.max(machine.version, version);
-  const result = unknownResult(maxResultBytes, machineProblem(state, name, version));
+  const result = unknownResult(maxResultBytes, machineProblem(state, name, version)?.message);
   storeCommand(machine, command, result);
   return result;
 }
@@ -67,11 +68,17 @@ export function hostedMachine({ machines }: StoreState, name: string): HostedMac
 }
 
 /** Returns a message if this node cannot serve `version` of the machine. */
-export function machineProblem(state: StoreState, name: string, version: number): string | undefined {
+export function machineProblem(state: StoreState, name: string, version: number): Notice | undefined {
   const machine = state.machines.get(name);
   const needed = Math.max(version, machine?.version ?? 1);
   if ((state.machineCode.get(name)?.version ?? 0) < needed)
-    return `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that version in its "machines" option.`;
+    return notice(
+      "MACHINE_MISSING",
+      `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that version in its "machines" option.`,
+    );
   if (machine?.failure === undefined) return undefined;
-  return `This node halted the machine ${JSON.stringify(name)}. ${machine.failure} Correct the code and restart the node.`;
+  return notice(
+    "MACHINE_HALTED",
+    `This node halted the machine ${JSON.stringify(name)}. ${machine.failure} Correct the code and restart the node.`,
+  );
 }

@@ -1,5 +1,5 @@
 /** The state of the application-defined machines that run inside the store. */
-import type { Steps } from "@quorate/base/pure";
+import type { Notice, Steps } from "@quorate/base/pure";
 import type { CommandOf, MachineResult } from "@quorate/protocol";
 
 export interface LoggedCommand
@@ -33,7 +33,7 @@ export interface MachineCode {
   /** Reports that a running state differed from what its commands produce. */
   reportChange(): void;
   /** Describes the trouble that the code has caused on this node. */
-  warnings(): readonly string[];
+  warnings(): readonly Notice[];
 }
 
 /** This node has no time for the query now. */

@@ -33,7 +33,7 @@ import { AccessControl } from "./access/accessControl.ts";
 import { type Account, Accounts } from "./access/accounts.ts";
 import { AuditLog } from "./access/audit.ts";
 import { ClientConnection } from "./connections/clientConnection.ts";
-import { brokenBeforeRelay, Relays } from "./connections/relays.ts";
+import { Relays } from "./connections/relays.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
 import { WatchService } from "./connections/watchService.ts";
 import { type HandlerOptions, RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
@@ -332,18 +332,18 @@ class Server implements ClientServer {
             logger: this.#ports.logger,
             scheduler: this.#ports.node.scheduler,
             expect: () => this.#watchDeadlines(),
-            closed: (closed, reason) => {
+            closed: (closed, code, reason) => {
               this.#connections.delete(closed);
               // The end of a relay says nothing about its client.
-              const isBroken = hello.relayed ? reason === brokenBeforeRelay : channel.isBroken === true;
+              const isBroken = code === (hello.relayed ? "BROKEN_BEFORE_RELAY" : "BROKEN");
               if (clientId !== undefined) this.#disconnections.closed(guard.owner, clientId, isBroken);
-              this.#ports.logger.debug({ reason }, "Client connection closed.");
+              this.#ports.logger.debug({ code, reason }, "Client connection closed.");
             },
           },
           channel,
         );
         this.#connections.add(connection);
-        if (this.#isClosed) connection.close("this node is closing");
+        if (this.#isClosed) connection.close("CLOSING", "this node is closing");
       },
     };
   }
@@ -360,7 +360,7 @@ class Server implements ClientServer {
       kind: "accept",
       hello: serverHello(nodeIdOf(status.member), undefined),
       opened: (channel) => {
-        if (this.#isClosed) channel.close("this node is closing");
+        if (this.#isClosed) channel.close("CLOSING", "this node is closing");
         else
           void this.#relays.open(channel, onBehalfOf(this.#ports.network, client), endpoint, hello, account);
       },
@@ -382,7 +382,7 @@ class Server implements ClientServer {
     this.#ports.membership.autopilot.stop();
     this.#leaseTimers.end();
     this.#cancelDeadlines?.();
-    for (const connection of [...this.#connections]) connection.close(reason);
+    for (const connection of [...this.#connections]) connection.close("CLOSING", reason);
     this.#relays.close(reason);
     this.witness?.stop();
     this.#disconnections.stop();

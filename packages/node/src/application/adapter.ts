@@ -9,6 +9,8 @@ import {
   invalidArgument,
   invariant,
   isThenable,
+  type Notice,
+  notices,
   QuorateError,
   showValue,
   within,
@@ -84,9 +86,11 @@ export class MachineAdapter<Result> {
     return this.#opened.log;
   }
 
-  get warnings(): readonly string[] {
-    const { warnings } = this.#calls;
-    return this.#snapshotFailure === undefined ? warnings : [this.#snapshotFailure, ...warnings];
+  get warnings(): readonly Notice[] {
+    return [
+      ...notices("MACHINE_SAVE_FAILED", this.#snapshotFailure),
+      ...notices("MACHINE_SLOW", ...this.#calls.warnings),
+    ];
   }
 
   get notReadyReason(): string | undefined {

@@ -1,6 +1,6 @@
 /** The requests with which a node joins and leaves its cluster. */
 
-import { type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
+import { type Clock, type Logger, type Notice, QuorateError, sleep } from "@quorate/base";
 import type { MemberList, NodeReport } from "@quorate/client";
 import type { createCluster } from "@quorate/client/internal";
 import { departureTimeoutMs, isSameLineage } from "@quorate/protocol";
@@ -12,7 +12,6 @@ import {
   nodeIdOf,
   type RaftNode,
 } from "@quorate/raft";
-import { quorumLostWarning } from "@quorate/raft/internal";
 import { isConnected } from "./autopilot.ts";
 import { sparesOf } from "./policy.ts";
 
@@ -180,8 +179,10 @@ export class Joiner {
    */
   #checkQuorum(members: readonly NodeReport[]): void {
     const { node, clock } = this.#ports;
-    const survivors = members.filter(({ warnings }) => warnings.includes(quorumLostWarning));
-    if (survivors.length === 0 || this.#wasClient) {
+    const isQuorumLost = ({ code }: Notice): boolean => code === "QUORUM_LOST";
+    const survivors = members.filter(({ warnings }) => warnings.some(isQuorumLost));
+    const cause = survivors[0]?.warnings.find(isQuorumLost);
+    if (cause === undefined || this.#wasClient) {
       this.#quorumLostSinceMs = undefined;
       return;
     }
@@ -190,8 +191,10 @@ export class Joiner {
       return;
     throw new QuorateError(
       "DATA_LOST",
-      `Node ${nodeIdOf(node.member)} has no data and cannot join. ${quorumLostWarning} ` +
+      `Node ${nodeIdOf(node.member)} has no data and cannot join. ${cause.message} ` +
         `Reported by: ${survivors.map(({ id }) => id).join(", ")}.`,
+      // The simulator tells this failure from a damaged directory by its cause.
+      { cause },
     );
   }
 

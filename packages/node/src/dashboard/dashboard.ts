@@ -250,7 +250,7 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
     ...nodes.flatMap(({ id, role, warnings }) => {
       if (role === "unreachable") return `Node ${id} is unreachable.`;
       // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
-      return isMonitor ? warnings.map((warning) => `Node ${id}: ${warning}`) : [];
+      return isMonitor ? warnings.map(({ message }) => `Node ${id}: ${message}`) : [];
     }),
   ];
   const user = guard.principal?.user;

@@ -1,6 +1,6 @@
 /** Limits the harm that one machine's code can do to this node. Unlike an instance, it lasts as long as the node. */
 
-import { type Clock, type Logger, limitLogger, type Steps } from "@quorate/base";
+import { type Clock, type Logger, limitLogger, type Notice, notices, type Steps } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
 import type { QueryRefusal } from "@quorate/kv/machine";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
@@ -41,11 +41,16 @@ export class MachineSupervisor {
     this.clock = clock;
   }
 
-  warnings(): readonly string[] {
+  warnings(): readonly Notice[] {
     const pause = this.clock.nowMs() < (this.#pause?.untilMs ?? 0) ? this.#pause?.warning : undefined;
-    return [this.#strayWarning, this.#changeWarning, this.#queryWarning() ?? pause].filter(
-      (each) => each !== undefined,
-    );
+    const limited = this.#queryWarning();
+    return [
+      ...notices("MACHINE_ASYNC_FAILED", this.#strayWarning),
+      ...notices("MACHINE_STATE_CHANGED", this.#changeWarning),
+      ...(limited === undefined
+        ? notices("MACHINE_SLOW", pause)
+        : notices("MACHINE_QUERIES_LIMITED", limited)),
+    ];
   }
 
   /** Calls the machine's code. */

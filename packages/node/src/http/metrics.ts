@@ -20,7 +20,6 @@ import {
   textOfByteString,
 } from "@quorate/protocol";
 import { type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
-import { otherClusterAlarm } from "@quorate/raft/internal";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
 import { memoryLimitBytes, neededMemoryBytes } from "../isolation/tuning.ts";
@@ -158,7 +157,7 @@ export class NodeMetrics {
       gauge(
         "raft_other_cluster",
         "1 if this node has recently met a node of another cluster at a member's address",
-        Number(status.warnings.some((warning) => warning.startsWith(otherClusterAlarm))),
+        Number(status.warnings.some(({ code }) => code === "OTHER_CLUSTER")),
       ),
     ];
   }

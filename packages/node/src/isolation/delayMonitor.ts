@@ -1,6 +1,6 @@
 /** Measures how long a node waits for its event loop and for libuv's thread pool, which runs the node's disk writes. */
 import { randomFill } from "node:crypto";
-import type { Cancel, Clock, Logger } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, type Notice, notices } from "@quorate/base";
 
 export type Resource = "eventLoop" | "threadPool";
 
@@ -74,8 +74,11 @@ export class DelayMonitor {
     return Math.round(Math.max(this.#current[resource].longestMs, this.#previous[resource].longestMs));
   }
 
-  warnings(): string[] {
-    return [this.#warning("eventLoop"), this.#warning("threadPool")].filter((each) => each !== undefined);
+  warnings(): Notice[] {
+    return [
+      ...notices("EVENT_LOOP_DELAYED", this.#warning("eventLoop")),
+      ...notices("THREAD_POOL_DELAYED", this.#warning("threadPool")),
+    ];
   }
 
   /**

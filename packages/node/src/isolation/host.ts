@@ -134,7 +134,7 @@ class IsolatedNode {
     if (result?.kind === "accept") return { channel, hello: result.hello };
     // The node may still accept the channel. Wait for the node's response before closing the channel, because the node
     // ignores the close message for a channel that it has not accepted yet.
-    void accepted.then(() => channel.close("the connection attempt ended"));
+    void accepted.then(() => channel.close("UNUSED", "the connection attempt ended"));
     if (result?.kind === "refuse") throw new ConnectionRefusedError(address, result);
     if (signal.aborted) throw new QuorateError("ABORTED", "The connection attempt was aborted.");
     throw new QuorateError("UNAVAILABLE", "The embedded node did not respond.", { retryable: true });

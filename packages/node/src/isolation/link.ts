@@ -8,6 +8,7 @@ import {
   type Channel,
   type ChannelHandlers,
   type CloseCause,
+  type CloseCode,
   ConnectionRefusedError,
   invalidArgument,
   isError,
@@ -25,7 +26,7 @@ export type Message =
   | { kind: "resolve"; id: number; value: unknown }
   | { kind: "reject"; id: number; value: Encoded }
   | { kind: "frame"; id: number; bytes: Uint8Array }
-  | { kind: "close"; id: number; reason: string }
+  | { kind: "close"; id: number; code: CloseCode; reason: string }
   | { kind: "ack"; bytes: number; messages: number };
 
 export type Methods = Record<string, (...args: never[]) => unknown>;
@@ -125,7 +126,7 @@ export class Link<Remote extends Methods> {
       reject(new QuorateError("CLOSED", reason, { outcome: "unknown" }));
     }
     this.#outgoingCalls.clear();
-    for (const channel of this.#channels.values()) channel.end("remote", reason);
+    for (const channel of this.#channels.values()) channel.end("remote", "CLOSING", reason);
   }
 
   #send(message: Message): void {
@@ -160,7 +161,7 @@ export class Link<Remote extends Methods> {
         this.#channels.get(message.id)?.deliver((handlers) => handlers.frame(message.bytes));
         break;
       case "close":
-        this.#channels.get(message.id)?.end("remote", message.reason);
+        this.#channels.get(message.id)?.end("remote", message.code, message.reason);
         break;
       case "ack":
         this.#unread.bytes -= message.bytes;
@@ -223,10 +224,10 @@ class LinkChannel implements Channel {
     if (this.#cause === undefined) this.#ports.send({ kind: "frame", id: this.#id, bytes });
   }
 
-  close(reason: string): void {
+  close(code: CloseCode, reason: string): void {
     if (this.#cause !== undefined) return;
-    this.#ports.send({ kind: "close", id: this.#id, reason });
-    this.end("local", reason);
+    this.#ports.send({ kind: "close", id: this.#id, code, reason });
+    this.end("local", code, reason);
   }
 
   /**
@@ -237,10 +238,10 @@ class LinkChannel implements Channel {
     void this.#opened.then((handlers) => this.#cause === "local" || event(handlers));
   }
 
-  end(cause: CloseCause, reason: string): void {
+  end(cause: CloseCause, code: CloseCode, reason: string): void {
     this.#cause = cause;
     this.#ports.ended();
-    void this.#opened.then((handlers) => handlers.closed(cause, reason));
+    void this.#opened.then((handlers) => handlers.closed(cause, reason, code));
   }
 }
 

@@ -12,6 +12,7 @@ import {
   text,
   union,
   type ValueOf,
+  type WarningCode,
 } from "@quorate/base/pure";
 import { maxEndpointChars, maxIdChars, maxMessageChars, maxReportedMembers, maxWarnings } from "../limits.ts";
 import { truncatedText } from "../types.ts";
@@ -98,6 +99,9 @@ const reportedMachine = struct({
   commandBytes: nonNegative,
 });
 
+/** The code is text, so that a client accepts the codes of a newer release. */
+const warning = struct({ code: idField as Field<WarningCode>, message: truncatedText(maxMessageChars) });
+
 export const reportedStatus = struct({
   id: idField,
   pid: nonNegative,
@@ -117,7 +121,7 @@ export const reportedStatus = struct({
   /** Empty if the node is ready. */
   notReadyReason: truncatedText(maxMessageChars),
   members: truncatedList(reportedMember, maxReportedMembers),
-  warnings: truncatedList(truncatedText(maxMessageChars), maxWarnings),
+  warnings: truncatedList(warning, maxWarnings),
   release: idField,
   /** The newest cluster version that `release` supports. */
   supportedVersion: positive,

@@ -162,7 +162,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       options.configuredPeers,
       {
         required: () => options.machine.versions?.required ?? 1,
-        warn: (message, peer) => this.#warnings.add(message, peer),
+        warn: (message, peer) => this.#warnings.add("PEER_OUTDATED", message, peer),
       },
       options.autoJoin !== undefined,
     );
@@ -199,7 +199,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       isMember: (member) => this.#peers.isMember(member),
       send: (to, message) => options.transport.send(to, [message]),
       initialized: (bootstrap) => this.#onInitialized(bootstrap),
-      warn: (message, peer) => this.#warnings.add(message, peer),
+      warn: (message, peer) => this.#warnings.add("BOOTSTRAP_REJECTED", message, peer),
       failed: (error) => this.#fail(error),
     });
     const intervalMs = options.resolved.electionTimeoutMaxMs;
@@ -212,8 +212,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#followFeatures();
     this.#disk.refresh();
     const { lifecycle } = log;
-    this.#warnings.add(this.#rollback.warning, this.member);
-    if (lifecycle.kind === "metadataLost") this.#warnings.add(dataLossWarning(lifecycle));
+    this.#warnings.add("ROLLED_BACK", this.#rollback.warning, this.member);
+    if (lifecycle.kind === "metadataLost") this.#warnings.add("RECOVERING", dataLossWarning(lifecycle));
     if (lifecycle.kind === "initialized") this.#run();
     else transport.setPeers(this.#peers.targets());
     this.#bootstrapper.start();
@@ -321,7 +321,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       own: this.#localMembership,
       join: this.#join ?? (this.#greetsItself ? { reason: unreached, members: [] } : undefined),
       disk: this.#disk,
-      warnings: this.#warnings.messages,
+      warnings: this.#warnings.all,
       closed: this.#closing !== undefined,
       isStopping: this.#isStopping,
       isSuspended: this.#rollback.suspension !== undefined,
@@ -393,12 +393,12 @@ class RunningNode<Result> implements RaftNode<Result> {
     const refusal = this.#peers.validate(peer);
     if (refusal !== undefined && this.#precedesJoin(refusal)) return refusal;
     if (refusal !== undefined) {
-      if (refusal.code === "otherCluster") this.#warnings.metOtherCluster(refusal);
+      if (refusal.code === "OTHER_CLUSTER") this.#warnings.metOtherCluster(refusal);
       this.#options.logger.warn(
         { peer: peer.member, code: refusal.code },
         `Refused a peer: ${refusal.reason}`,
       );
-      if (refusal.code === "rolledBack") this.#rollback.refused(peer.member);
+      if (refusal.code === "ROLLED_BACK") this.#rollback.refused(peer.member);
       return refusal;
     }
     this.#peers.recordHello(peer);
@@ -410,7 +410,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   /** Returns true for a refusal that needs no warning, because the refused node is about to join. */
   #precedesJoin({ code }: Refusal): boolean {
-    return this.#options.autoJoin !== undefined && (code === "notMember" || code === "otherIncarnation");
+    return this.#options.autoJoin !== undefined && (code === "NOT_MEMBER" || code === "OTHER_INCARNATION");
   }
 
   /** A hello from a member proves that the cluster exists, and may be the only way to learn a member's address. */
@@ -487,14 +487,14 @@ class RunningNode<Result> implements RaftNode<Result> {
     const isNew = this.#options.log.lifecycle.kind === "uninitialized";
     // A member's address may lead to another node for a while, for example until a cached DNS record expires.
     if (isTransient(refusal) || (isNew ? this.#precedesJoin(refusal) : refusal.code === "WRONG_NODE")) return;
-    if (refusal.code === "otherCluster") {
+    if (refusal.code === "OTHER_CLUSTER") {
       this.#warnings.metOtherCluster(refusal);
       return;
     }
-    this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
-    if (refusal.code !== "rolledBack") return;
+    this.#warnings.add("REFUSED_BY_PEER", `${node} refused this node: ${refusal.reason}`, node);
+    if (refusal.code !== "ROLLED_BACK") return;
     this.#rollback.reportedBy(node, refusal.reason);
-    this.#warnings.add(this.#rollback.warning, this.member);
+    this.#warnings.add("ROLLED_BACK", this.#rollback.warning, this.member);
   }
 
   #onInitialized(bootstrap: BootstrapRecord): void {
@@ -549,7 +549,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       logger.info(difference, "The peers option differs from the log. Using the members in the log.");
     }
     transport.setPeers(this.#peers.targets());
-    this.#warnings.add(dataLossWarning(log.lifecycle));
+    this.#warnings.add("RECOVERING", dataLossWarning(log.lifecycle));
   }
 
   #roleChanged(change: RoleChange): void {

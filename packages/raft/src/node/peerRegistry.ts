@@ -4,7 +4,7 @@
  * `validate` checks a hello before any frame from the peer is decoded. It has no side effects.
  */
 
-import type { Refusal } from "@quorate/base";
+import type { Refusal, RefusalCode } from "@quorate/base";
 import type { MembershipView } from "../core/contract.ts";
 import { hasQuorum, isMember, membersOf } from "../core/quorum.ts";
 import {
@@ -98,9 +98,9 @@ export class PeerRegistry {
   validate(peer: PeerHello): Refusal | undefined {
     const name = nodeIdOf(peer.member);
     if (peer.member === this.#self)
-      return refuse("self", `${name} connected to itself, because its own address is listed for a peer`);
+      return refuse("SELF", `${name} connected to itself, because its own address is listed for a peer`);
     if (name === nodeIdOf(this.#self) && !this.#isOtherCluster(peer.clusterId)) {
-      return refuse("sameName", `both nodes have the id ${name}. Node ids must be unique within a cluster`);
+      return refuse("SAME_ID", `both nodes have the id ${name}. Node ids must be unique within a cluster`);
     }
     return (
       this.#validateCluster(peer, name) ??
@@ -113,7 +113,7 @@ export class PeerRegistry {
     const required = this.#gate.required();
     return supportedVersion >= required
       ? undefined
-      : refuse("oldMachine", outdatedMessage(name, supportedVersion, required));
+      : refuse("OUTDATED", outdatedMessage(name, supportedVersion, required));
   }
 
   /**
@@ -148,7 +148,7 @@ export class PeerRegistry {
     if (peer.clusterId !== undefined) {
       if (peer.clusterId === clusterId) return undefined;
       return refuse(
-        "otherCluster",
+        "OTHER_CLUSTER",
         `${name} at ${peer.address} belongs to cluster ${peer.clusterId}, but ${nodeIdOf(this.#self)} belongs to ` +
           `cluster ${clusterId}. Both clusters can grant the same lock`,
       );
@@ -157,12 +157,12 @@ export class PeerRegistry {
     const known = this.#members.find((member) => nodeIdOf(member.id) === name);
     if (known === undefined) {
       return refuse(
-        "notMember",
+        "NOT_MEMBER",
         `${name} is not a member of cluster ${clusterId}. It must first join the cluster through an existing member`,
       );
     }
     return refuse(
-      "otherIncarnation",
+      "OTHER_INCARNATION",
       `the data directory of ${name} is new or was wiped (incarnation ${incarnationOf(peer.member)}, expected ` +
         `${incarnationOf(known.id)}), so it lacks the member's votes and log entries. Restore the original directory, ` +
         "or let the node join through another member. Joining replaces the old incarnation",
@@ -181,7 +181,7 @@ export class PeerRegistry {
     if (watermark === undefined || watermark.runId === peer.runId) return undefined;
     if (peer.bootCount > watermark.bootCount && peer.sequence > watermark.sequence) return undefined;
     return refuse(
-      "rolledBack",
+      "ROLLED_BACK",
       `the data directory of ${name} is an older copy and may lack votes and log entries. The node restarted with ` +
         `boot count ${peer.bootCount} and write sequence ${peer.sequence}, but an earlier run reached ` +
         `boot count ${watermark.bootCount} and write sequence ${watermark.sequence}. ` +
@@ -362,6 +362,6 @@ function outdatedMessage(name: NodeId, known: number, required: number): string 
   );
 }
 
-function refuse(code: string, message: string): Refusal {
+function refuse(code: RefusalCode, message: string): Refusal {
   return { kind: "refuse", code, reason: `${message}.` };
 }

@@ -1,6 +1,6 @@
 /** The interface of a node, as returned by `startNode`. */
 
-import type { Latencies, Scheduler } from "@quorate/base";
+import type { Latencies, Notice, Scheduler } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
 import type {
@@ -139,7 +139,7 @@ export interface RaftStatus {
   /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
   readonly configurationIndex: Index;
   /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Notice[];
 }
 
 /** A node's local status, with its peers and its disk. */

@@ -1,7 +1,14 @@
 /** A node's status, warnings and role logging. */
 
-import type { Clock, Logger, Refusal } from "@quorate/base";
-import { QuorateError } from "@quorate/base";
+import {
+  type Clock,
+  type Logger,
+  type Notice,
+  notice,
+  QuorateError,
+  type Refusal,
+  type WarningCode,
+} from "@quorate/base";
 import type { Role, RoleChange } from "../core/contract.ts";
 import {
   asIndex,
@@ -32,7 +39,7 @@ export interface StatusSources<Result> {
   readonly peers: PeerRegistry;
   readonly ownAddress: string;
   readonly own: Pick<LocalMembership, "removedAt">;
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Notice[];
   readonly closed: boolean;
   readonly isStopping: boolean;
   /** True while peers report the data directory as an older copy. */
@@ -41,17 +48,15 @@ export interface StatusSources<Result> {
   readonly disk: Pick<DiskMonitor, "status" | "hasReportedLow">;
 }
 
-/** A node that is joining looks for this exact text in the status of the members. */
-export const quorumLostWarning: string =
+const quorumLost = notice(
+  "QUORUM_LOST",
   "The cluster cannot elect a leader, because too many voters have lost their data. Restore their data directories, " +
-  'or stop all nodes and run "quorate rebuild" on the most up-to-date remaining member.';
+    'or stop all nodes and run "quorate rebuild" on the most up-to-date remaining member.',
+);
 
 const notInConfiguration =
   "The latest configuration in the local log does not include this node. " +
   "The node was removed, or has not yet received the entry that adds it.";
-
-/** The metrics count the warnings that start with this text. */
-export const otherClusterAlarm = "Two clusters share an address: ";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   const { member, log, driver, warnings, closed, join } = sources;
@@ -68,7 +73,8 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     return {
       ...common,
       notReadyReason: notReadyReason(sources),
-      warnings: join === undefined || join.isClient ? warnings : [...warnings, join.reason],
+      warnings:
+        join === undefined || join.isClient ? warnings : [...warnings, notice("JOINING", join.reason)],
       membership: join?.isClient ? "client" : "none",
       discovered: join?.members ?? [],
       initialVoters: 0,
@@ -156,19 +162,20 @@ function warningsOf<Result>(
   sources: StatusSources<Result>,
   configuration: Configuration,
   leader: MemberId | undefined,
-): readonly string[] {
+): readonly Notice[] {
   const { member, peers, readiness } = sources;
   const diskWarning = readiness?.diskWarning;
-  const warnings = diskWarning === undefined ? sources.warnings : [...sources.warnings, diskWarning];
+  const warnings =
+    diskWarning === undefined ? sources.warnings : [...sources.warnings, notice("DISK_STALLED", diskWarning)];
   if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
-  return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLostWarning] : warnings;
+  return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLost] : warnings;
 }
 
 /** The warning does not tell the operator to act, because a later log entry may add the node again. */
-function nonMemberWarning<Result>({ own }: StatusSources<Result>): string {
+function nonMemberWarning<Result>({ own }: StatusSources<Result>): Notice {
   return own.removedAt === undefined
-    ? notInConfiguration
-    : `Log entry ${own.removedAt} removed this node from the cluster.`;
+    ? notice("NOT_MEMBER", notInConfiguration)
+    : notice("REMOVED", `Log entry ${own.removedAt} removed this node from the cluster.`);
 }
 
 function candidateAddress<Result>(
@@ -276,7 +283,11 @@ const electionsAlarm =
 
 /** Keeps the most recent distinct warnings for the status, and logs them. */
 export class Warnings {
-  #entries: readonly { readonly message: string; readonly peer: string | undefined }[] = [];
+  #entries: readonly {
+    readonly code: WarningCode;
+    readonly message: string;
+    readonly peer: string | undefined;
+  }[] = [];
   #alarm: { readonly message: string; readonly untilMs: number } | undefined;
   /** The latest term in which this node knew a leader. */
   #ledTerm: number | undefined;
@@ -289,12 +300,12 @@ export class Warnings {
     this.#log = log;
   }
 
-  /** The warning messages, from oldest to newest, followed by the alarm about another cluster. */
-  get messages(): readonly string[] {
-    const messages = this.#entries.map(({ message }) => message);
-    if (this.#repeatsElections) messages.unshift(electionsAlarm);
+  /** The warnings, from oldest to newest, followed by the alarm about another cluster. */
+  get all(): readonly Notice[] {
+    const all = this.#entries.map(({ code, message }) => notice(code, message));
+    if (this.#repeatsElections) all.unshift(notice("ELECTIONS_REPEATING", electionsAlarm));
     const alarm = this.#activeAlarm();
-    return alarm === undefined ? messages : [...messages, alarm];
+    return alarm === undefined ? all : [...all, notice("OTHER_CLUSTER", alarm)];
   }
 
   get #repeatsElections(): boolean {
@@ -319,17 +330,17 @@ export class Warnings {
 
   /** Raises the alarm on the node that refused and on the node that was refused. It ends when the meetings end. */
   metOtherCluster({ reason }: Refusal): void {
-    const message = `${otherClusterAlarm}${reason} ${otherClusterRemedy}`;
+    const message = `Two clusters share an address: ${reason} ${otherClusterRemedy}`;
     if (this.#activeAlarm() === undefined) this.#log(message, "error");
     this.#alarm = { message, untilMs: this.#clock.nowMs() + otherClusterAlarmMs };
   }
 
   /** `peer` is the id of the node that the warning is about, if any. */
-  add(message: string | undefined, peer?: string): void {
+  add(code: WarningCode, message: string | undefined, peer?: string): void {
     if (message === undefined || this.#entries.at(-1)?.message === message) return;
     const others = this.#entries.filter((entry) => entry.message !== message);
     if (others.length === this.#entries.length) this.#log(message, "warn");
-    this.#entries = [...others, { message, peer }].slice(-maxWarnings);
+    this.#entries = [...others, { code, message, peer }].slice(-maxWarnings);
   }
 
   /** Removes the warnings about a peer. */

@@ -190,9 +190,9 @@ export class SimulatedCluster {
           running.closed.then(
             async () => {
               if (host.application && host.stopping === undefined) await host.application.idle(process);
-              this.exit(host, process, "closed");
+              this.exit(host, process);
             },
-            (error: unknown) => this.exit(host, process, errorMessage(error)),
+            (error: unknown) => this.exit(host, process, error),
           );
         },
         (error: unknown) => this.startFailed(host, process, error),
@@ -407,16 +407,17 @@ export class SimulatedCluster {
     const isRefused =
       error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED" && !error.retryable;
     const isSpareAgain = isRefused && host.isJoining;
-    this.exit(host, process, errorMessage(error));
+    this.exit(host, process, error);
     if (isSpareAgain) host.isSpare = true;
   }
 
-  private exit(host: SimulatedHost, process: SimulatedProcess, reason: string): void {
+  private exit(host: SimulatedHost, process: SimulatedProcess, error?: unknown): void {
     if (!process.isAlive) return;
+    const reason = error === undefined ? "closed" : errorMessage(error);
     this.world.trace.note(host.name, `process exits: ${reason}`);
     host.stopReason = reason;
     if (host.damage === "rolledBack") this.checks.history.probe("older directory refused");
-    if (!this.exits.isExpected(host, reason)) {
+    if (error !== undefined && !this.exits.isExpected(host, error)) {
       this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
     } else if (host.isJoining && host.joins !== undefined) {
       // A fault prevented the join, so restart the node, as a process supervisor would.

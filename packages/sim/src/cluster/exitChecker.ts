@@ -5,8 +5,9 @@
  * derived from the simulated hosts and network. The nodes' own view of their connections is not used, because the code
  * that tracks connections is under test.
  */
+
+import { type Notice, QuorateError } from "@quorate/base";
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
-import { quorumLostWarning } from "@quorate/raft/internal";
 import { defaultLinkSettings } from "@quorate/transport/links";
 import type { World } from "../world.ts";
 import type { SimulatedHost } from "./host.ts";
@@ -41,11 +42,9 @@ export class ExitChecker {
     });
   }
 
-  /** `reason` is "closed", or an error in the form "CODE: message". */
-  isExpected(host: SimulatedHost, reason: string): boolean {
-    switch (reason.split(":", 1)[0]) {
-      case "closed":
-        return true;
+  isExpected(host: SimulatedHost, error: unknown): boolean {
+    if (!(error instanceof QuorateError)) return false;
+    switch (error.code) {
       case "REMOVED":
         return host.autopilot === undefined ? !belongs(this.cluster, host) : isDismissed(this.cluster, host);
       case "TIMED_OUT":
@@ -55,15 +54,13 @@ export class ExitChecker {
       case "UNSUPPORTED_VERSION":
         return host.supportedVersion !== undefined;
       case "WRONG_DIRECTORY":
-        // A rollback does not include the files of a custom state machine.
-        return (
-          host.isForeign ||
-          (host.damage === "rolledBack" && reason.startsWith("WRONG_DIRECTORY: The state machine"))
-        );
+        // A rollback does not include the files of a custom state machine, which are checked once the log is open.
+        return host.isForeign || (host.damage === "rolledBack" && host.log !== undefined);
       case "STORAGE_FAILED":
         return host.diskProfile.hasFailed || (host.diskProfile.hasSnapshotFailed && host.log === undefined);
       case "DATA_LOST":
-        if (reason.includes(quorumLostWarning)) return !areQuorum(this.cluster, () => true);
+        if ((error.cause as Notice | undefined)?.code === "QUORUM_LOST")
+          return !areQuorum(this.cluster, () => true);
         return host.damage === "rot" || host.damage === "rolledBack";
       default:
         return false;

@@ -5,7 +5,7 @@
  * tolerate. A received buffer is overwritten after its handler returns, to expose code that keeps a reference to the
  * buffer.
  */
-import type { Channel, ChannelHandlers, CloseCause } from "@quorate/base";
+import type { Channel, ChannelHandlers, CloseCause, CloseCode } from "@quorate/base";
 import { addChecksum, verifyChecksum } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../world/process.ts";
 import { quantised, type Scheduler } from "../world/scheduler.ts";
@@ -20,7 +20,13 @@ export interface NetworkContext {
 
 type Packet =
   | { readonly kind: "frame"; readonly bytes: Uint8Array; readonly place: number }
-  | { readonly kind: "end"; readonly cause: CloseCause; readonly reason: string; readonly place: number };
+  | {
+      readonly kind: "end";
+      readonly cause: CloseCause;
+      readonly code: CloseCode;
+      readonly reason: string;
+      readonly place: number;
+    };
 
 /** The longest time for which a frame is held back so that the next frame can overtake it. */
 const swapWithinMs = 20;
@@ -29,8 +35,6 @@ const swapWithinMs = 20;
 const minProgressMs = 10;
 const segmentBytes = 1_460;
 
-const processEnded = "the process ended";
-
 /** The byte that overwrites a frame after its handler returns. */
 const poisonByte = 0xa5;
 
@@ -38,7 +42,6 @@ export class ChannelEnd implements Channel {
   readonly process: SimulatedProcess;
   readonly host: string;
   isClosed = false;
-  isBroken = false;
   /** Set when the connection is made. */
   peer!: ChannelEnd;
   /** The listener that accepted the connection, or undefined if this end dialled. */
@@ -93,12 +96,12 @@ export class ChannelEnd implements Channel {
     this.post({ kind: "frame", bytes: frame, place: this.nextPlace() });
   }
 
-  close(reason: string): void {
+  close(code: CloseCode, reason: string): void {
     if (this.isClosed) return;
     this.isClosed = true;
     this.isClosedHere = true;
-    this.endSoon("local", reason);
-    this.post({ kind: "end", cause: "remote", reason, place: this.nextPlace() });
+    this.endSoon("local", code, reason);
+    this.post({ kind: "end", cause: "remote", code, reason, place: this.nextPlace() });
   }
 
   /** Called when the process dies. If `isSilent` is true, the other end is not notified. */
@@ -106,18 +109,20 @@ export class ChannelEnd implements Channel {
     if (this.isClosed) return;
     this.isClosed = true;
     if (isSilent) return;
-    this.post({ kind: "end", cause: "remote", reason: processEnded, place: this.nextPlace() });
+    this.post({
+      kind: "end",
+      cause: "remote",
+      code: "BROKEN",
+      reason: "the process ended",
+      place: this.nextPlace(),
+    });
   }
 
-  /**
-   * Closes this end without notifying the other end. `cause` is `remote` for a reset and `failed` for a timeout or
-   * error.
-   */
-  break(cause: "remote" | "failed", reason: string): void {
+  /** Closes this end without notifying the other end, after a reset, a timeout or an error. */
+  break(code: CloseCode, reason: string): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    this.isBroken = cause === "remote";
-    this.endSoon(cause, reason);
+    this.endSoon(code === "BROKEN" ? "remote" : "failed", code, reason);
   }
 
   /** Called when the path to the peer has been healed. */
@@ -133,8 +138,8 @@ export class ChannelEnd implements Channel {
         for (const packet of stuck) if (packet.kind === "end") this.post(packet);
         return;
       case "reset":
-        this.break("remote", "the connection was reset");
-        this.peer.break("remote", "the connection was reset");
+        this.break("BROKEN", "the connection was reset");
+        this.peer.break("BROKEN", "the connection was reset");
     }
   }
 
@@ -253,9 +258,9 @@ export class ChannelEnd implements Channel {
     } else to.receive(packet);
   }
 
-  private endSoon(cause: CloseCause, reason: string): void {
+  private endSoon(cause: CloseCause, code: CloseCode, reason: string): void {
     this.wire.scheduler.schedule(0, this.process, () =>
-      this.deliver({ kind: "end", cause, reason, place: -1 }),
+      this.deliver({ kind: "end", cause, code, reason, place: -1 }),
     );
   }
 
@@ -276,7 +281,7 @@ export class ChannelEnd implements Channel {
 
   private take(packet: Packet): void {
     if (this.isClosed) return;
-    if (packet.kind === "end") [this.isClosed, this.isBroken] = [true, packet.reason === processEnded];
+    if (packet.kind === "end") this.isClosed = true;
     this.deliver(packet);
   }
 
@@ -301,7 +306,7 @@ export class ChannelEnd implements Channel {
     if (this.hasEnded) return;
     if (packet.kind === "end") {
       this.hasEnded = true;
-      handlers.closed(packet.cause, packet.reason);
+      handlers.closed(packet.cause, packet.reason, packet.code);
       return;
     }
     if (this.isClosedHere) return;
@@ -328,8 +333,9 @@ export class ChannelEnd implements Channel {
   private refuseDamaged(): void {
     if (this.isClosed) return;
     const reason = "received a corrupt frame";
-    this.break("failed", reason);
-    this.post({ kind: "end", cause: "remote", reason, place: this.nextPlace() });
+    const code = "PROTOCOL_ERROR";
+    this.break(code, reason);
+    this.post({ kind: "end", cause: "remote", code, reason, place: this.nextPlace() });
   }
 }
 

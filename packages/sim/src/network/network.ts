@@ -89,9 +89,9 @@ export class SimulatedNetwork {
     this.lifelines.disconnect(process);
     for (const end of this.ends) {
       if (end.process !== process) continue;
-      end.peer.break("remote", "the connection was reset");
+      end.peer.break("BROKEN", "the connection was reset");
       this.wire.scheduler.schedule(this.wire.paths.link.silenceMs, undefined, () =>
-        end.break("failed", "keep-alive timed out"),
+        end.break("TIMED_OUT", "keep-alive timed out"),
       );
     }
   }
@@ -109,7 +109,7 @@ export class SimulatedNetwork {
       if (!isSilent) continue;
       const { peer } = end;
       this.wire.scheduler.schedule(this.wire.paths.link.silenceMs, undefined, () =>
-        peer.break("failed", "keep-alive timed out"),
+        peer.break("TIMED_OUT", "keep-alive timed out"),
       );
     }
     this.prune();
@@ -143,7 +143,8 @@ export class SimulatedNetwork {
         const close = (): Promise<void> =>
           new Promise((closed) => {
             if (this.listeners.get(actual) === listening) this.listeners.delete(actual);
-            for (const end of this.ends) if (end.acceptedBy === listening) end.close("the listener closed");
+            for (const end of this.ends)
+              if (end.acceptedBy === listening) end.close("CLOSING", "the listener closed");
             this.wire.scheduler.schedule(0, process, closed);
           });
         resolve({ address: bound, close });
@@ -229,7 +230,7 @@ export class SimulatedNetwork {
       else
         back(() => {
           if (outcome.isWanted()) outcome.connected(near, response.hello);
-          else near.close("the dial was cancelled");
+          else near.close("UNUSED", "the dial was cancelled");
         });
     });
   }
@@ -250,7 +251,7 @@ export class SimulatedNetwork {
     for (const end of this.ends) {
       const isBetween =
         (end.host === from && end.peer.host === to) || (end.host === to && end.peer.host === from);
-      if (isBetween) end.break("failed", "keep-alive timed out");
+      if (isBetween) end.break("TIMED_OUT", "keep-alive timed out");
     }
     this.prune();
   }

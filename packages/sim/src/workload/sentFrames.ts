@@ -15,7 +15,7 @@ export function observeSends(network: Network, sent: (frame: Uint8Array) => void
       sent(frame);
       channel.send(frame);
     },
-    close: (reason) => channel.close(reason),
+    close: (code, reason) => channel.close(code, reason),
   });
   return {
     async dial(address, hello, options) {

@@ -76,9 +76,9 @@ export class OpenChannels {
     this.#open.add(channel);
     channel.open({
       ...handlers,
-      closed: (cause, reason) => {
+      closed: (...end) => {
         this.#open.delete(channel);
-        handlers.closed(cause, reason);
+        handlers.closed(...end);
         if (this.#open.size === 0) this.#allClosed.wake();
       },
     });

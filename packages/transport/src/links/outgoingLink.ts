@@ -12,10 +12,12 @@ import {
   type Cancel,
   type Channel,
   type CloseCause,
+  type CloseCode,
   ConnectionRefusedError,
   errorText,
   type Hello,
   QuorateError,
+  type RefusalCode,
 } from "@quorate/base";
 import {
   type MemberId,
@@ -48,10 +50,10 @@ type State =
 type Attempt = "linked" | "unreachable" | "refused";
 
 /** These refusals are temporary, so the link dials again as quickly as it does for an unreachable peer. */
-const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
+const transientRefusals: ReadonlySet<RefusalCode> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
 
 /** These refusals precede every ordinary join. The node logs a warning itself if it does not expect a join. */
-const joinRefusals: ReadonlySet<string> = new Set(["notMember", "otherIncarnation"]);
+const joinRefusals: ReadonlySet<RefusalCode> = new Set(["NOT_MEMBER", "OTHER_INCARNATION"]);
 
 const maxLoggedFailures = 32;
 
@@ -94,7 +96,7 @@ export class OutgoingLink {
     const hasNewMember = added.length > 0 && !added.some((member) => member === this.member);
     const hasNewAddress = target.addresses.some((address) => !previous.addresses.includes(address));
     if (hasNewMember || (hasNewAddress && this.member === undefined)) {
-      this.close("the peer has a new incarnation");
+      this.close("REPLACED", "the peer has a new incarnation");
       this.#failures = 0;
       this.#dial();
     }
@@ -110,7 +112,7 @@ export class OutgoingLink {
     if (state.kind !== "connected") this.#dialNow();
     else if (state.peer.member !== peer.member || state.peer.bootCount < peer.bootCount) {
       // The peer restarted without closing the old connection, for example after a power failure.
-      state.channel.close("the peer restarted");
+      state.channel.close("REPLACED", "the peer restarted");
       this.#dial();
     }
   }
@@ -150,7 +152,7 @@ export class OutgoingLink {
     if (this.#state.kind === "connected") this.#state.channel.send(encodeFrame(sequence, messages));
   }
 
-  close(reason: string): void {
+  close(code: CloseCode, reason: string): void {
     const state = this.#state;
     this.#state = { kind: "closed" };
     switch (state.kind) {
@@ -162,7 +164,7 @@ export class OutgoingLink {
         break;
       case "connected":
         state.cancelCongestionTimer?.();
-        state.channel.close(reason);
+        state.channel.close(code, reason);
         break;
       default:
     }
@@ -181,7 +183,7 @@ export class OutgoingLink {
         buffered,
       },
     );
-    state.channel.close("send buffer full");
+    state.channel.close("OVERLOADED", "send buffer full");
   }
 
   #dial(): void {
@@ -232,7 +234,7 @@ export class OutgoingLink {
       return signal.aborted ? "unreachable" : this.#dialFailed(address, error);
     }
     if (signal.aborted) {
-      response.channel.close("dial cancelled");
+      response.channel.close("UNUSED", "dial cancelled");
       return "unreachable";
     }
     try {
@@ -241,7 +243,7 @@ export class OutgoingLink {
       this.#context.logger.error({ err: error, peer: this.#node }, "A connection handler failed.");
       // If the link is already established, its close handler schedules the next attempt.
       const attempt = this.#state.kind === "dialling" ? "unreachable" : "linked";
-      response.channel.close("internal error");
+      response.channel.close("FAILED", "internal error");
       return attempt;
     }
   }
@@ -281,7 +283,7 @@ export class OutgoingLink {
   }
 
   #reject(address: string, channel: Channel, reason: string, attempt: Attempt): Attempt {
-    channel.close(reason.slice(0, 120));
+    channel.close("REFUSED", reason);
     this.#logOnce("warn", `Rejected peer ${this.#node} at ${address}: ${reason}`, {});
     return attempt;
   }
@@ -295,23 +297,23 @@ export class OutgoingLink {
     channels.open(channel, {
       frame: () => {
         this.#log("warn", `Closing the link to ${peer.member}: received a frame on a send-only connection.`);
-        channel.close("unexpected frame on a send-only connection");
+        channel.close("PROTOCOL_ERROR", "unexpected frame on a send-only connection");
       },
-      closed: (cause, reason) => this.#ended(state, cause, reason),
+      closed: (...end) => this.#ended(state, ...end),
     });
     if (this.#state !== state) return;
     this.#log("info", `Connected to ${peer.member}.`, { address: peer.address });
     handlers.connected(peer, this.#target.addresses.includes(address));
   }
 
-  #ended(state: Connected, cause: CloseCause, reason: string): void {
+  #ended(state: Connected, cause: CloseCause, reason: string, code: CloseCode): void {
     state.cancelCongestionTimer?.();
     const { clock, handlers, linkSettings } = this.#context;
     if (this.#state === state) {
       if (clock.nowMs() - state.sinceMs >= linkSettings.stableAfterMs) this.#failures = 0;
       this.#wait("unreachable");
     }
-    this.#log("info", `Disconnected from ${state.peer.member}.`, { cause, reason });
+    this.#log("info", `Disconnected from ${state.peer.member}.`, { cause, code, reason });
     if (this.member !== state.peer.member) handlers.disconnected(state.peer.member);
     handlers.lost(state.peer.member, cause);
   }

@@ -13,6 +13,7 @@ import {
   type Channel,
   type Clock,
   type CloseCause,
+  type CloseCode,
   guardLogger,
   type HandshakeResult,
   type Hello,
@@ -21,6 +22,7 @@ import {
   type Network,
   type Random,
   type Refusal,
+  type RefusalCode,
   TaskSet,
   withTimeout,
 } from "@quorate/base";
@@ -121,7 +123,7 @@ class Links implements PeerTransport {
     for (const [node, link] of [...this.#outgoing]) {
       if (wanted.has(node)) continue;
       this.#outgoing.delete(node);
-      link.close("removed from the peer list");
+      link.close("UNUSED", "removed from the peer list");
     }
     for (const [node, target] of wanted) {
       const link = this.#outgoing.get(node);
@@ -140,7 +142,7 @@ class Links implements PeerTransport {
           signal,
           timeoutMs: linkSettings.dialTimeoutMs,
         });
-        channel.close("the greeting is complete");
+        channel.close("UNUSED", "the greeting is complete");
       });
       // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
       greeting.catch(() => {});
@@ -165,7 +167,7 @@ class Links implements PeerTransport {
     this.#isClosing = true;
     this.#incoming?.close();
     this.#greetings.cancel("this node is closing");
-    for (const link of this.#outgoing.values()) link.close("this node is closing");
+    for (const link of this.#outgoing.values()) link.close("CLOSING", "this node is closing");
     this.#outgoing.clear();
     await withTimeout(this.#options.clock, this.#settings.closeTimeoutMs, this.#channels.allClosed());
   }
@@ -270,7 +272,7 @@ class IncomingLinks {
 
   close(): void {
     this.#isClosed = true;
-    for (const { channel } of [...this.#current.values()]) channel.close("this node is closing");
+    for (const { channel } of [...this.#current.values()]) channel.close("CLOSING", "this node is closing");
   }
 
   #validate(hello: Hello): PeerHello | Refusal {
@@ -300,15 +302,16 @@ class IncomingLinks {
   #opened(channel: Channel, peer: PeerHello, order: number): void {
     const older = this.#current.get(peer.member);
     if (this.#isClosed || (older !== undefined && older.order > order)) {
-      channel.close(this.#isClosed ? "this node is closing" : "replaced by a newer connection");
+      if (this.#isClosed) channel.close("CLOSING", "this node is closing");
+      else channel.close("REPLACED", "replaced by a newer connection");
       return;
     }
     this.#current.set(peer.member, { channel, peer, order });
-    older?.channel.close("replaced by a newer connection");
+    older?.channel.close("REPLACED", "replaced by a newer connection");
     this.#context.channels.open(channel, {
       frame: (bytes) => this.#received(channel, peer, bytes),
       progress: () => this.#context.handlers.receiving?.(peer.member),
-      closed: (cause, reason) => this.#ended(channel, peer.member, cause, reason),
+      closed: (...end) => this.#ended(channel, peer.member, ...end),
     });
     this.#context.logger.debug({ peer: peer.member, address: peer.address }, `${peer.member} has connected.`);
     this.#onPeerConnected(peer);
@@ -319,19 +322,22 @@ class IncomingLinks {
     if (frame === undefined) {
       const fields = { peer: member, bytes: bytes.length };
       this.#context.logger.warn(fields, `Closing the connection from ${member}: it sent a malformed frame.`);
-      channel.close("malformed frame");
+      channel.close("PROTOCOL_ERROR", "malformed frame");
       return;
     }
     this.#context.handlers.received(member, frame.sequence, frame.messages, runId);
   }
 
-  #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string): void {
+  #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string, code: CloseCode): void {
     if (this.#current.get(member)?.channel === channel) this.#current.delete(member);
-    this.#context.logger.debug({ peer: member, cause, reason }, `The connection from ${member} closed.`);
+    this.#context.logger.debug(
+      { peer: member, cause, code, reason },
+      `The connection from ${member} closed.`,
+    );
     this.#context.handlers.lost(member, cause);
   }
 }
 
-function refuse(code: string, reason: string): Refusal {
+function refuse(code: RefusalCode, reason: string): Refusal {
   return { kind: "refuse", code, reason };
 }

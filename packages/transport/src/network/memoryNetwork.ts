@@ -7,6 +7,7 @@ import {
   type Channel,
   type ChannelHandlers,
   type CloseCause,
+  type CloseCode,
   ConnectionRefusedError,
   type DialOptions,
   type Listener,
@@ -69,7 +70,7 @@ export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
         address: real,
         async close() {
           if (listening.get(real)?.channels === channels) listening.delete(real);
-          for (const channel of [...channels]) channel.close("the listener was closed");
+          for (const channel of [...channels]) channel.close("CLOSING", "the listener was closed");
         },
       };
     },
@@ -96,7 +97,7 @@ function pair(defer: (fn: () => void) => void): [MemoryChannel, MemoryChannel] {
 
 type Arrival =
   | { readonly kind: "frame"; readonly frame: Uint8Array }
-  | { readonly kind: "end"; readonly cause: CloseCause; readonly reason: string };
+  | { readonly kind: "end"; readonly cause: CloseCause; readonly code: CloseCode; readonly reason: string };
 
 class MemoryChannel implements Channel {
   other: MemoryChannel | undefined;
@@ -126,11 +127,11 @@ class MemoryChannel implements Channel {
     this.other?.take({ kind: "frame", frame });
   }
 
-  close(reason: string): void {
+  close(code: CloseCode, reason: string): void {
     if (this.#ending) return;
     this.#arrivals = []; // A local close discards unread frames.
-    this.take({ kind: "end", cause: "local", reason });
-    this.other?.take({ kind: "end", cause: "remote", reason });
+    this.take({ kind: "end", cause: "local", code, reason });
+    this.other?.take({ kind: "end", cause: "remote", code, reason });
   }
 
   take(arrival: Arrival): void {
@@ -154,7 +155,7 @@ class MemoryChannel implements Channel {
     for (let next = this.#arrivals.shift(); next !== undefined; next = this.#arrivals.shift()) {
       if (next.kind === "end") {
         this.bufferedBytes = 0;
-        this.#handlers?.closed(next.cause, next.reason);
+        this.#handlers?.closed(next.cause, next.reason, next.code);
       } else {
         if (this.other !== undefined) this.other.bufferedBytes -= next.frame.length;
         this.#handlers?.frame(next.frame);

@@ -9,6 +9,7 @@ import {
   type Channel,
   type ChannelHandlers,
   type CloseCause,
+  type CloseCode,
   type Logger,
   microtask,
   timers,
@@ -47,11 +48,18 @@ const remoteErrors: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
 
 interface End {
   readonly cause: CloseCause;
+  readonly code: CloseCode;
   readonly reason: string;
 }
 
+/** The text of a close frame is "CODE: reason", unless another program, such as a proxy, has sent the frame. */
+function remoteEnd(status: number, text: string): End {
+  const fallback = status === abnormalClosure ? "BROKEN" : "UNSPECIFIED";
+  const [, code = fallback, reason = text] = /^([A-Z\d_]+): (.*)$/s.exec(text) ?? [];
+  return { cause: "remote", code: code as CloseCode, reason: reason || `closed with code ${status}` };
+}
+
 export class WebSocketChannel implements Channel, Monitored {
-  isBroken = false;
   readonly #webSocket: WebSocket;
   readonly #socket: Socket;
   readonly #logger: Logger;
@@ -86,18 +94,21 @@ export class WebSocketChannel implements Channel, Monitored {
       if (!this.#hasFrame && length > maxControlBytes) this.#receivedPart();
       this.#hasFrame = false;
     });
-    webSocket.on("error", (error) => this.#setCloseCause({ cause: "failed", reason: error.message }));
-    webSocket.on("close", (code, reason) => {
+    webSocket.on("error", (error) =>
+      this.#setCloseCause({ cause: "failed", code: "FAILED", reason: error.message }),
+    );
+    webSocket.on("close", (status, text) => {
       keepAlive.forget(this);
-      this.#setCloseCause({ cause: "remote", reason: reason.toString() || `closed with code ${code}` });
-      this.isBroken = this.#end?.cause === "remote" && code === abnormalClosure;
+      // A reset may follow a close frame, which then still tells why the other side closed.
+      if (this.#end?.code === "BROKEN" && status !== abnormalClosure) this.#end = undefined;
+      this.#setCloseCause(remoteEnd(status, text.toString()));
       this.#isClosed = true;
       ended();
       this.#notifyClosed();
     });
     socket.on("error", (error: NodeJS.ErrnoException) => {
       const cause = remoteErrors.has(error.code ?? "") ? "remote" : "failed";
-      this.#setCloseCause({ cause, reason: error.message });
+      this.#setCloseCause({ cause, code: cause === "remote" ? "BROKEN" : "FAILED", reason: error.message });
     });
     keepAlive.watch(this);
   }
@@ -161,8 +172,8 @@ export class WebSocketChannel implements Channel, Monitored {
     return this.#webSocket.bufferedAmount;
   }
 
-  close(reason: string): void {
-    this.#finish({ cause: "local", reason }, normalClosure);
+  close(code: CloseCode, reason: string): void {
+    this.#finish({ cause: "local", code, reason }, normalClosure);
   }
 
   get bytesRead(): number {
@@ -180,7 +191,7 @@ export class WebSocketChannel implements Channel, Monitored {
   timeOut(): void {
     // Input that the owner has not read yet counts as activity.
     if (this.#handlers?.readable !== undefined && this.#socket.readableLength > 0) return;
-    this.#setCloseCause({ cause: "failed", reason: "keep-alive timed out" });
+    this.#setCloseCause({ cause: "failed", code: "TIMED_OUT", reason: "keep-alive timed out" });
     this.#webSocket.terminate();
   }
 
@@ -190,7 +201,7 @@ export class WebSocketChannel implements Channel, Monitored {
       handler();
     } catch (error) {
       this.#logger.error({ err: error, from: this.#socket.remoteAddress }, "A connection handler failed.");
-      this.#finish({ cause: "failed", reason: "internal error" }, internalError);
+      this.#finish({ cause: "failed", code: "FAILED", reason: "internal error" }, internalError);
     }
   }
 
@@ -209,18 +220,25 @@ export class WebSocketChannel implements Channel, Monitored {
     this.#hasFrame = true;
     if (this.#end !== undefined) return;
     if (!isBinary) {
-      this.#finish({ cause: "failed", reason: "unexpected text frame" }, unsupportedData);
+      this.#finish(
+        { cause: "failed", code: "PROTOCOL_ERROR", reason: "unexpected text frame" },
+        unsupportedData,
+      );
       return;
     }
     const frame = verifyChecksum(data as Buffer);
     if (frame !== undefined) this.#handlers?.frame(frame);
-    else this.#finish({ cause: "failed", reason: "frame checksum mismatch" }, protocolError);
+    else
+      this.#finish(
+        { cause: "failed", code: "PROTOCOL_ERROR", reason: "frame checksum mismatch" },
+        protocolError,
+      );
   }
 
-  #finish(end: End, code: number): void {
+  #finish(end: End, status: number): void {
     if (this.#end !== undefined) return;
     this.#end = end;
-    this.#webSocket.close(code, asText(end.reason, maxCloseReasonBytes));
+    this.#webSocket.close(status, asText(`${end.code}: ${end.reason}`, maxCloseReasonBytes));
     this.#webSocket.resume(); // Read the remote close frame, even if the channel was never opened.
     // The owner no longer counts this channel's input, so free a large frame now, and do not parse another one.
     if (this.#partialBytes > maxClosingBytes) microtask(() => this.abort());
@@ -239,8 +257,8 @@ export class WebSocketChannel implements Channel, Monitored {
     const handlers = this.#handlers;
     if (handlers === undefined || this.#end === undefined || !this.#isClosed) return;
     this.#handlers = undefined;
-    const { cause, reason } = this.#end;
-    this.guard(() => handlers.closed(cause, reason));
+    const { cause, code, reason } = this.#end;
+    this.guard(() => handlers.closed(cause, reason, code));
   }
 }
 

@@ -184,7 +184,9 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
       }
       signal.removeEventListener("abort", aborted);
       webSocket.removeAllListeners("error");
-      const stopWatching = options.credentials.onRevoked(anchors, (reason) => channel.close(reason));
+      const stopWatching = options.credentials.onRevoked(anchors, (reason) =>
+        channel.close("REVOKED", reason),
+      );
       const channel = new WebSocketChannel(
         webSocket,
         response.socket as Socket,

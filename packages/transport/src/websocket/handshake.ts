@@ -19,7 +19,7 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import type { Hello, Refusal } from "@quorate/base";
+import type { Hello, Refusal, RefusalCode } from "@quorate/base";
 import { asText, isText } from "../codec/fields.ts";
 import { maxReasonLength, maxSecrets } from "../limits.ts";
 
@@ -143,5 +143,5 @@ export function headerOf(headers: IncomingHttpHeaders, name: string): string | u
 export function readRefusal(headers: IncomingHttpHeaders, body: string): Refusal | undefined {
   const code = headerOf(headers, refusalHeader);
   if (code === undefined || !isText(code, 64)) return undefined;
-  return { kind: "refuse", code, reason: asText(body.trim(), maxReasonLength) };
+  return { kind: "refuse", code: code as RefusalCode, reason: asText(body.trim(), maxReasonLength) };
 }

@@ -17,6 +17,7 @@ import {
   invalidArgument,
   type Listener,
   type Refusal,
+  type RefusalCode,
 } from "@quorate/base";
 import { WebSocketServer } from "ws";
 import { peerRole } from "../codec/hello.ts";
@@ -155,7 +156,7 @@ class WebSocketListener implements Listener {
   close(): Promise<void> {
     this.#closed ??= new Promise((resolve) => {
       this.#server.close(() => resolve());
-      for (const channel of [...this.#channels]) channel.close("the listener was closed");
+      for (const channel of [...this.#channels]) channel.close("CLOSING", "the listener was closed");
       this.#server.closeAllConnections();
       this.#budget.close();
       this.#stopReloading?.();
@@ -197,7 +198,7 @@ class WebSocketListener implements Listener {
         },
       );
       const stopWatching = this.#options.credentials.onRevoked(admission.trustAnchors, (reason) =>
-        channel.close(reason),
+        channel.close("REVOKED", reason),
       );
       this.#channels.add(channel);
       this.#budget.protect(request.socket);
@@ -255,7 +256,7 @@ class WebSocketListener implements Listener {
     return { ...answer, trustAnchors };
   }
 
-  #deny(request: IncomingMessage, status: number, code: string, reason: string): Admission {
+  #deny(request: IncomingMessage, status: number, code: RefusalCode, reason: string): Admission {
     this.#options.denied(authenticate(request, this.#options.credentials.current).caller, reason);
     return refused(status, code, reason);
   }
@@ -314,6 +315,6 @@ type Admission =
       readonly headers?: Readonly<Record<string, string>>;
     };
 
-function refused(status: number, code: string, reason: string): Admission {
+function refused(status: number, code: RefusalCode, reason: string): Admission {
   return { kind: "refuse", status, refusal: { kind: "refuse", code, reason } };
 }

@@ -140,7 +140,7 @@ export class Replica {
 
   async problems(): Promise<readonly string[]> {
     if (!this.#runtime.process.isAlive || this.isStopping) return ["A replica is down."];
-    return (await this.cluster.health()).problems;
+    return (await this.cluster.health()).problems.map(({ message }) => message);
   }
 
   /** Does one piece of work, or keeps working until the signal aborts. */
@@ -211,7 +211,7 @@ export class Replica {
   async #readHealth(): Promise<void> {
     await sleep(1);
     const { problems, warnings } = await this.cluster.health();
-    this.hasReported ||= [...problems, ...warnings].some((text) => text.includes(name));
+    this.hasReported ||= [...problems, ...warnings].some(({ message }) => message.includes(name));
   }
 
   /** Counts timers instead of reading a clock, so that a pause does not count. Docker waits 10 s. */

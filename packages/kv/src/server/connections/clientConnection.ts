@@ -10,6 +10,7 @@ import {
   type Cancel,
   type Channel,
   type Clock,
+  type CloseCode,
   InFlightMap,
   invalidArgument,
   type Logger,
@@ -57,7 +58,7 @@ export interface ConnectionPorts {
   readonly counts: RequestCounts;
   /** Tells the server to start checking deadlines, because a request is in flight. */
   readonly expect: () => void;
-  readonly closed: (connection: ClientConnection, reason: string) => void;
+  readonly closed: (connection: ClientConnection, code: CloseCode, reason: string) => void;
 }
 
 interface Pending {
@@ -124,7 +125,7 @@ export class ClientConnection {
     this.#urgent = this.#queue("io");
     this.#reads = this.#queue("client");
     this.#writes = this.#queue("client");
-    const close = (reason: string): void => this.close(reason);
+    const close = (code: CloseCode, reason: string): void => this.close(code, reason);
     this.#writer = new ResponseWriter({
       channel,
       queue: this.#queue("io"),
@@ -157,18 +158,18 @@ export class ClientConnection {
       readable: (read) => this.#reader.readable(read),
       frame: (bytes) => this.#reader.frame(bytes),
       progress: () => unsent.progressed(this.#writer),
-      closed: (_cause, reason) => {
+      closed: (_cause, reason, code) => {
         // A connection that is closing still takes a place in the listener, so it counts until now.
         account.add("connections", -1);
-        this.#end(reason);
+        this.#end(code, reason);
       },
     });
   }
 
-  close(reason: string): void {
+  close(code: CloseCode, reason: string): void {
     if (this.#isClosed) return;
-    this.#end(reason);
-    this.#channel.close(reason.slice(0, 120));
+    this.#end(code, reason);
+    this.#channel.close(code, reason);
   }
 
   /** Responds with `TIMED_OUT` to each request whose deadline has passed. */
@@ -192,7 +193,7 @@ export class ClientConnection {
     const isDrained = this.#requests.size === 0 || intervals === 0;
     this.#cancelRevocation();
     this.#cancelRevocation = this.#ports.clock.after(drainIntervalMs, () => {
-      if (isDrained) this.close("the permissions of this client have changed");
+      if (isDrained) this.close("REVOKED", "the permissions of this client have changed");
       else this.#closeWhenDrained(intervals - 1);
     });
   }
@@ -201,7 +202,7 @@ export class ClientConnection {
     const { scheduler, logger, guard } = this.#ports;
     const failed = (error: unknown): void => {
       logger.error({ err: error }, "Closed a client connection after an internal error.");
-      this.close("internal error");
+      this.close("FAILED", "internal error");
     };
     return scheduler.queue(workClass, failed, () => guard.principal && guard.account);
   }
@@ -210,7 +211,7 @@ export class ClientConnection {
     const { id } = request;
     const key = idKey(id);
     if (this.#requests.has(key) || this.#waits.has(key) || this.#watches.has(id)) {
-      this.close(`request id ${id} is already in use`);
+      this.close("PROTOCOL_ERROR", `request id ${id} is already in use`);
       return;
     }
     if (!("body" in request)) {
@@ -228,7 +229,7 @@ export class ClientConnection {
         return;
       case "watchCredit": {
         const problem = this.#watches.credit(body.watch, body.consumedBytes);
-        if (problem !== undefined) this.close(problem);
+        if (problem !== undefined) this.close("PROTOCOL_ERROR", problem);
         return;
       }
       case "unwatch": {
@@ -464,7 +465,7 @@ export class ClientConnection {
     }
   }
 
-  #end(reason: string): void {
+  #end(code: CloseCode, reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#cancelRevocation();
@@ -472,7 +473,7 @@ export class ClientConnection {
     this.#writer.close();
     this.#urgent.run(this.#removeAll());
     this.#ports.watches.leave(this.#watches);
-    this.#ports.closed(this, reason);
+    this.#ports.closed(this, code, reason);
   }
 
   *#removeAll(): Steps {

@@ -5,7 +5,15 @@
  * closes the other. The relay forwards frames in order and at most once, without parsing them. To the client and the
  * member, the relay therefore behaves like a slower network.
  */
-import { type Channel, type Clock, errorText, type Hello, type Network, type Scheduler } from "@quorate/base";
+import {
+  type Channel,
+  type Clock,
+  type CloseCode,
+  errorText,
+  type Hello,
+  type Network,
+  type Scheduler,
+} from "@quorate/base";
 import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
 
@@ -28,9 +36,6 @@ interface Relay {
   /** The bytes that the two ends together had buffered when they were last measured. */
   bytes: number;
 }
-
-/** The close reason that tells one end that the other end broke. See `Channel.isBroken`. */
-export const brokenBeforeRelay = "the connection to the relay broke";
 
 const dialTimeoutMs = 1_000;
 /** Reading from one end pauses while the other end has more than this many unsent bytes. */
@@ -64,27 +69,27 @@ export class Relays {
     account.add("connections", 2);
     try {
       const dialed = await network.dial(endpoint, hello, { signal, timeoutMs: dialTimeoutMs });
-      if (signal.aborted) dialed.channel.close("the relay closed");
+      if (signal.aborted) dialed.channel.close("CLOSING", "the relay closed");
       signal.throwIfAborted();
       const member: End = { channel: dialed.channel, partialBytes: 0 };
       relay.ends.push(member);
       this.#pipe(relay, client, member);
       this.#pipe(relay, member, client);
     } catch (error) {
-      this.#end(relay, errorText(error));
+      this.#end(relay, "FAILED", errorText(error));
       channel.open({ frame: () => {}, closed: () => account.add("connections", -2) });
     }
   }
 
   close(reason: string): void {
-    for (const relay of this.#relays) this.#end(relay, reason);
+    for (const relay of this.#relays) this.#end(relay, "CLOSING", reason);
   }
 
   #pipe(relay: Relay, from: End, { channel: to }: End): void {
     const { clock, scheduler } = this.#ports;
     const queue = scheduler.queue(
       "io",
-      (error) => this.#end(relay, String(error)),
+      (error) => this.#end(relay, "FAILED", String(error)),
       () => (relay.account.user === undefined ? undefined : relay.account),
     );
     let isReadDue = false;
@@ -109,9 +114,10 @@ export class Relays {
         this.#enforceLimit(relay);
       },
       progress: () => to.sendReceipt?.(),
-      closed: (_cause, reason) => {
+      closed: (_cause, reason, code) => {
         relay.account.add("connections", -1);
-        this.#end(relay, from.channel.isBroken ? brokenBeforeRelay : reason);
+        if (code === "BROKEN") this.#end(relay, "BROKEN_BEFORE_RELAY", "the connection to the relay broke");
+        else this.#end(relay, code, reason);
       },
     });
   }
@@ -123,7 +129,12 @@ export class Relays {
     this.#measure(changed);
     if (fits()) return;
     for (const relay of this.#relays) this.#measure(relay);
-    if (!fits()) this.#end(largestHolder("relayedBytes", this.#relays), "the relay buffered too many bytes");
+    if (!fits())
+      this.#end(
+        largestHolder("relayedBytes", this.#relays),
+        "OVERLOADED",
+        "the relay buffered too many bytes",
+      );
   }
 
   #measure(relay: Relay): void {
@@ -132,12 +143,12 @@ export class Relays {
     relay.bytes = bytes;
   }
 
-  #end(relay: Relay, reason: string): void {
+  #end(relay: Relay, code: CloseCode, reason: string): void {
     if (!this.#relays.delete(relay)) return;
     relay.account.add("relayedBytes", -relay.bytes);
     relay.dial.abort();
     for (const { channel, partialBytes } of relay.ends) {
-      channel.close(reason.slice(0, 120));
+      channel.close(code, reason);
       // Abort a channel with a large backlog, to free its memory now. Otherwise the memory would stay in use although
       // it no longer counts towards `maxRelayedBytes`.
       if (partialBytes + channel.bufferedBytes > highWaterBytes) channel.abort?.();

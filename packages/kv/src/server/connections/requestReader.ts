@@ -5,7 +5,7 @@
  * client sends faster than the node decodes, TCP flow control slows the client down.
  */
 
-import type { Cancel, Clock, Undecoded, WorkQueue } from "@quorate/base";
+import type { Cancel, Clock, CloseCode, Undecoded, WorkQueue } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
 import { requestsIn } from "@quorate/transport/links";
 import type { Account } from "../access/accounts.ts";
@@ -16,7 +16,7 @@ export interface ReaderPorts {
   readonly account: Account;
   readonly sendReceipt: () => void;
   readonly take: (request: Request | Undecoded) => void;
-  readonly close: (reason: string) => void;
+  readonly close: (code: CloseCode, reason: string) => void;
 }
 
 /** The start of a frame is always accepted, so that small requests never fail because of other connections. */
@@ -56,7 +56,8 @@ export class RequestReader {
       this.#isReadDue = false;
       this.#partialBytes = read();
       this.#count();
-      if (this.#partialBytes > maxFrameBytes) close(`a frame is larger than ${maxFrameBytes} bytes`);
+      if (this.#partialBytes > maxFrameBytes)
+        close("PROTOCOL_ERROR", `a frame is larger than ${maxFrameBytes} bytes`);
       if (this.#partialBytes <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
       this.#holdsSlot = true;
       if (!account.largeFrames.acquire(1, queue)) this.#sendReceipts();
@@ -73,7 +74,11 @@ export class RequestReader {
       const { done, value } = requests.next();
       if (done === true) return false;
       if (value !== undefined) take(value);
-      else close("malformed request frame; the client is faulty or uses another protocol version");
+      else
+        close(
+          "PROTOCOL_ERROR",
+          "malformed request frame; the client is faulty or uses another protocol version",
+        );
       return true;
     });
     this.#releaseSlot();
@@ -91,7 +96,7 @@ export class RequestReader {
     const bytes = this.#isClosed || this.#partialBytes <= uncountedBytes ? 0 : maxCountedBytes;
     if (bytes === this.#countedBytes) return;
     const refusal = bytes > 0 ? account.refusal("partialBytes") : undefined;
-    if (refusal !== undefined) close(refusal);
+    if (refusal !== undefined) close("OVERLOADED", refusal);
     else {
       account.add("partialBytes", bytes - this.#countedBytes);
       this.#countedBytes = bytes;
@@ -112,7 +117,7 @@ export class RequestReader {
     this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
       // If input is waiting to be read, this node caused the delay, not the client.
       if (account.largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
-        close(`a large frame made too little progress in ${largeFrameTimeoutMs} ms`);
+        close("TIMED_OUT", `a large frame made too little progress in ${largeFrameTimeoutMs} ms`);
       else this.#startTimeout();
     });
   }

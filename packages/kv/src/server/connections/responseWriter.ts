@@ -1,6 +1,6 @@
 /** Encodes and sends the responses of one connection, in order, within the node's time budget and memory bound. */
 
-import type { Channel, WorkQueue } from "@quorate/base";
+import type { Channel, CloseCode, WorkQueue } from "@quorate/base";
 import type { Response, ResponseBody } from "@quorate/protocol";
 import { responseBytes, responseFrames } from "@quorate/transport/links";
 import type { Account } from "../access/accounts.ts";
@@ -13,7 +13,7 @@ export interface WriterPorts {
   readonly bulkQueue: WorkQueue;
   readonly unsent: UnsentResponses;
   readonly account: Account;
-  readonly close: (reason: string) => void;
+  readonly close: (code: CloseCode, reason: string) => void;
 }
 
 /**
@@ -90,7 +90,7 @@ export class ResponseWriter implements Recipient {
   }
 
   disconnect(reason: string): void {
-    this.#ports.close(reason);
+    this.#ports.close("OVERLOADED", reason);
     this.#ports.channel.abort?.();
   }
 

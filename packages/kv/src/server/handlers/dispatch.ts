@@ -4,6 +4,8 @@ import {
   type Cancel,
   type Clock,
   type Logger,
+  type Notice,
+  notices,
   type QuorateError,
   release,
   type Steps,
@@ -66,7 +68,7 @@ export interface HandlerOptions extends WriteOptions {
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `NodePorts.warnings`. */
-  readonly warnings?: (() => readonly string[]) | undefined;
+  readonly warnings?: (() => readonly Notice[]) | undefined;
   readonly jobState?: (() => JobState | undefined) | undefined;
   readonly listAlarms: (guard: RequestContext["guard"]) => Steps<ResponseBody>;
 }
@@ -318,18 +320,19 @@ export class RequestHandler {
 
   #status(isMonitor: boolean): Extract<ResponseBody, { kind: "status" }>["status"] {
     const { node, host, checker, leaseStats } = this.#ports;
-    const notices = [
-      quotaAlarm(host.store),
-      ...(isMonitor ? this.#ports.accounts.report().map(({ warning }) => warning) : []),
-      diskWarning(node.status()),
-      graceWarning(host.store),
+    const limits = isMonitor ? this.#ports.accounts.report() : [];
+    const warnings = [
+      ...notices("QUOTA_LOW", quotaAlarm(host.store)),
+      ...notices("LIMIT_NEAR", ...limits.map(({ warning }) => warning)),
+      ...notices("DISK_LOW", diskWarning(node.status())),
+      ...notices("GRACE_PERIOD", graceWarning(host.store)),
       ...machineWarnings(host, node.status()),
-      this.#ports.membership.autopilot.warning,
-      checker.warning,
-      this.#minRevisionWarning(),
+      ...notices("PEERS_INCOMPLETE", this.#ports.membership.autopilot.warning),
+      ...notices("STATE_DIVERGED", checker.warning),
+      ...notices("REVISION_LOW", this.#minRevisionWarning()),
       ...(this.#options.warnings?.() ?? []),
+      ...notices("LEASE_FLAPPING", ...leaseStats.warnings),
     ];
-    const warnings = [...notices, ...leaseStats.warnings].filter((each) => each !== undefined);
     const report = statusReport({
       status: node.status(),
       store: host.store,
@@ -350,7 +353,7 @@ export interface ReportSources extends Pick<HandlerOptions, "jobState"> {
   readonly status: NodeStatus;
   readonly store: Pick<StoreState, "revision" | "version" | "supportedVersion">;
   /** Warnings from the store, in addition to those from Raft. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Notice[];
   readonly pid: number;
   /** This node's advertised address. */
   readonly address: string;

@@ -1,6 +1,6 @@
 /** Serves application-defined machines: decides which commands may enter the log, and answers queries. */
 
-import { type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, type Logger, type Notice, notices, QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
@@ -83,7 +83,7 @@ export class MachineGate {
     void run.caughtUp().then(() => {
       if (!isPendingResult(outcome)) return settle(outcome);
       if (store.machines.get(name) === machine)
-        return settle(unknownResult(outcome.reservedBytes, machineProblem(store, name, 1)));
+        return settle(unknownResult(outcome.reservedBytes, machineProblem(store, name, 1)?.message));
       const message = "This node installed a snapshot before it had run the command.";
       settle(new QuorateError("UNAVAILABLE", message, { retryable: true, outcome: "unknown" }));
     });
@@ -112,7 +112,7 @@ export class MachineGate {
     const { store } = this.#ports.host;
     const machine = store.machines.get(name);
     const needed = Math.max(version, machine?.version ?? 1);
-    const problem = machineProblem(store, name, version);
+    const problem = machineProblem(store, name, version)?.message;
     if (ofQuorum >= needed) {
       if (problem === undefined) return undefined;
       // The client retries `UNAVAILABLE`, and so reaches the next leader.
@@ -172,7 +172,7 @@ export function queryMachine(
   position: number,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody {
-  const problem = machineProblem(store, name, version);
+  const problem = machineProblem(store, name, version)?.message;
   const result = problem === undefined ? runs.get(name)?.query(position, query, data) : undefined;
   // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
   if (result?.kind === "refused")
@@ -183,9 +183,9 @@ export function queryMachine(
   return failed(new QuorateError("UNAVAILABLE", message, { retryable: true }));
 }
 
-export function machineWarnings({ store, runs }: MachineHost, status: NodeStatus): readonly string[] {
+export function machineWarnings({ store, runs }: MachineHost, status: NodeStatus): readonly Notice[] {
   const problems = [...store.machines.keys()].flatMap(
-    (name) => machineProblem(store, name, 1) ?? runs.get(name)?.saveFailure ?? [],
+    (name) => machineProblem(store, name, 1) ?? notices("MACHINE_SAVE_FAILED", runs.get(name)?.saveFailure),
   );
   const ofCode = [...store.machineCode].flatMap(([name, code]) => {
     const needed = code.minVersion ?? code.version;
@@ -196,14 +196,15 @@ export function machineWarnings({ store, runs }: MachineHost, status: NodeStatus
 }
 
 /** The node stays ready, because a rolling deployment would otherwise never reach a majority. */
-function upgradeWarnings({ configuration, peers }: NodeStatus, name: string, needed: number): string[] {
+function upgradeWarnings({ configuration, peers }: NodeStatus, name: string, needed: number): Notice[] {
   const versionOn = (id: MemberId): number => {
     const peer = peers.find(({ member, connected }) => member === id && connected);
     return peer === undefined ? needed : (peer.features?.get(name) ?? 0);
   };
   if (configuration === undefined || reachedByQuorum(configuration, versionOn) >= needed) return [];
-  return [
+  return notices(
+    "MACHINE_UPGRADE_PENDING",
     `Commands of this node's definition of the machine "${name}" fail until a majority of the voters has version ${needed}. ` +
       "Continue the deployment. To write during an upgrade, set minVersion to the previous version.",
-  ];
+  );
 }

@@ -48,7 +48,7 @@ export class Disconnections {
     this.#connections.set(group, (this.#connections.get(group) ?? 0) + 1);
   }
 
-  /** See `Channel.isBroken`. */
+  /** `isBroken` means that neither side closed the connection, as when the process of the client dies. */
   closed(owner: number, clientId: string, isBroken: boolean): void {
     const group = groupOf(owner, clientId);
     const left = (this.#connections.get(group) ?? 0) - 1;
