@@ -89,7 +89,7 @@ describe.each(versions)("cluster version %i", (version) => {
 
   frozen("has the same limits", () => expect(replicatedLimits()).toMatchObject(expected.limits));
 
-  frozen("reads and writes the same frames and disk records", () => {
+  frozen("reads and writes the same frames, codes and disk records", () => {
     // golden.test.ts compares `testdata` with what this code writes.
     for (const file of recordFiles) {
       const written = linesOf(import.meta.dirname, "testdata", file);

@@ -18,7 +18,14 @@ import { filesBelow, root } from "../tidy/repoFiles.ts";
 export const frozenFolder: string = join(root, "test/golden/frozen");
 
 /** The files of `testdata` that are copied. Each has one record per line. */
-export const recordFiles = ["commands.txt", "requests.txt", "responses.txt", "peers.txt", "disk.txt"];
+export const recordFiles = [
+  "commands.txt",
+  "requests.txt",
+  "responses.txt",
+  "peers.txt",
+  "disk.txt",
+  "codes.txt",
+];
 
 /** Bytes are hexadecimal. */
 export interface FrozenLog {

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { closeCodes, problemCodes, refusalCodes, warningCodes } from "@quorate/base";
 import { viewOf, writeContent } from "@quorate/kv/machine";
 import { encodeBatch, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
@@ -53,6 +54,12 @@ it("encodes commands as recorded", async () => {
     encodeProposal({ origin, command: put("k", "v") }),
     encodeBatch([put("k", "v"), remove("k")].map((command) => encodeProposal({ origin, command }))),
   ]);
+});
+
+it("has the recorded codes", async () => {
+  const unions = { close: closeCodes, problem: problemCodes, refusal: refusalCodes, warning: warningCodes };
+  const lines = Object.entries(unions).flatMap(([kind, codes]) => codes.map((code) => `${kind}:${code}\n`));
+  await expect(lines.sort().join("")).toMatchFileSnapshot("testdata/codes.txt");
 });
 
 it("encodes client requests as recorded", async () => {

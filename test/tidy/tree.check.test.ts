@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { errorCodes } from "@quorate/base";
+import { closeCodes, errorCodes, problemCodes, refusalCodes, warningCodes } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith, upwardImports } from "./layers.ts";
 import { filesBelow, isCode, root } from "./repoFiles.ts";
@@ -62,6 +62,17 @@ describe("the repository", () => {
   it("documents exactly the existing error codes, in order", () => {
     const markdown = readFileSync(join(root, "docs/reference/errors.md"), "utf8");
     expect(documentedCodes(markdown)).toEqual([...errorCodes].sort());
+  });
+
+  it.each([
+    ["Problems", problemCodes],
+    ["Warnings", warningCodes],
+    ["Refusals", refusalCodes],
+    ["Close reasons", closeCodes],
+  ])("documents exactly the existing codes under %s", (heading, codes) => {
+    const sections = readFileSync(join(root, "docs/reference/codes.md"), "utf8").split("\n## ");
+    const documented = sections.find((each) => each.startsWith(heading))?.match(/(?<=^\| `)[A-Z_]+(?=`)/gm);
+    expect(documented?.sort()).toEqual([...codes].sort());
   });
 
   it("has a README and the license in every package", () => {
