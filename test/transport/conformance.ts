@@ -7,6 +7,7 @@
 import {
   type Channel,
   type CloseCause,
+  type CloseCode,
   ConnectionRefusedError,
   type HandshakeResult,
   type Hello,
@@ -36,7 +37,7 @@ export interface NetworkCase {
 class Side {
   readonly channel: Channel;
   readonly frames: Uint8Array[] = [];
-  ends: { cause: CloseCause; reason: string }[] = [];
+  ends: { cause: CloseCause; readonly code: CloseCode; reason: string }[] = [];
   readonly #watchers = new Set<() => void>();
 
   constructor(channel: Channel) {
@@ -50,8 +51,8 @@ class Side {
         this.frames.push(Uint8Array.from(bytes));
         this.#notify();
       },
-      closed: (cause, reason) => {
-        this.ends.push({ cause, reason });
+      closed: (cause, reason, code) => {
+        this.ends.push({ cause, reason, code });
         this.#notify();
       },
     });
@@ -62,9 +63,9 @@ class Side {
     return this.#when(() => this.frames.length >= count);
   }
 
-  async ended(): Promise<{ cause: CloseCause; reason: string }> {
+  async ended(): Promise<{ cause: CloseCause; readonly code: CloseCode; reason: string }> {
     await this.#when(() => this.ends.length > 0);
-    return this.ends[0] as { cause: CloseCause; reason: string };
+    return this.ends[0] as { cause: CloseCause; readonly code: CloseCode; reason: string };
   }
 
   #when(holds: () => boolean): Promise<void> {
@@ -291,6 +292,19 @@ const endCases: readonly NetworkCase[] = [
         invariant(accepted.frames.length === 1, "the frame arrives");
         invariant(far.cause === "remote" && far.reason === "that was all", "the other side closed", { far });
         invariant(near.cause === "local", "the local side closed", { near });
+      }),
+  },
+  {
+    name: "reports a close code to both sides, even one of a newer release",
+    run: (subject) =>
+      within(subject, async ({ dialled, accepted }) => {
+        const code = "NEW_IN_2" as CloseCode;
+        const sides = [dialled.open(), accepted.open()];
+        dialled.channel.close(code, "BROKEN: is only text");
+        for (const side of sides) {
+          const end = await subject.until(side.ended());
+          invariant(end.code === code, "the code is unchanged", { end });
+        }
       }),
   },
   {

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import type { Channel } from "@quorate/base";
 import { checkListenAddress, websocketNetwork } from "@quorate/transport";
 import { pack } from "@quorate/transport/internal";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, onTestFinished } from "vitest";
 import { certificate, key } from "./certificates.ts";
 import { deadline, until } from "./harness.ts";
 import {
@@ -66,6 +66,28 @@ describe("a connection", () => {
     await until(() => accepted[0]?.ends.length === 1, "our end");
     expect(accepted[0]?.ends).toEqual([{ cause: "local", reason: "enough" }]);
     await deadline(closed);
+  });
+
+  it.each([
+    ["UNUSED: no: more", "UNUSED", "no: more"],
+    ["going away: restart", "UNSPECIFIED", "going away: restart"],
+    ["", "UNSPECIFIED", "closed with code 1001"],
+    [undefined, "BROKEN", "closed with code 1006"],
+  ])("reports the close frame %j as %s", async (text, code, reason) => {
+    const ends: unknown[] = [];
+    const listener = await websocketNetwork().listen("ws://127.0.0.1:0", () => ({
+      kind: "accept",
+      hello: {},
+      opened: (channel) => channel.open({ frame: () => {}, closed: (...end) => void ends.push(end) }),
+    }));
+    onTestFinished(() => listener.close());
+    const { socket } = await rawConnection(Number(new URL(listener.address).port));
+    // A close frame with a mask of zeros and the status 1001 (RFC 6455 §5.5.1).
+    if (text !== undefined)
+      socket.write(Buffer.from([0x88, 0x82 + text.length, 0, 0, 0, 0, 3, 0xe9, ...Buffer.from(text)]));
+    socket.end();
+    await until(() => ends.length === 1, "the end");
+    expect(ends).toEqual([["remote", reason, code]]);
   });
 
   it("truncates and sanitizes the close reason", async () => {

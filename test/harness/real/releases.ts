@@ -28,10 +28,32 @@ type Edit = readonly [file: string, find: string | RegExp, replacement: string];
 const importSince = 'import { since } from "@quorate/base/pure";\n$&';
 const endOfTable = (name: string): RegExp => new RegExp(`const ${name} = union[^]*?\\n(?=}\\);)`);
 
+/** Changes the start and every word of a text, so that no comparison with the old text can succeed. */
+const reworded = (text: string): string => `("~" + ${text}.toUpperCase().replace(/ /g, "_"))`;
+export const rewordedText = /^~[^a-z ]+$/;
+
 /** Follows "Adding a cluster version" in CONTRIBUTING.md, and the sections after it. */
 const patch: readonly Edit[] = [
   ["base/src/release.ts", release, nextRelease],
   ["protocol/src/commands/table.ts", /(?<=latestClusterVersion: number = )\d+/, String(nextVersion)],
+
+  // Every warning, problem, refusal and close reason is reworded, at the places through which all of them pass.
+  ["base/src/pure/codes.ts", "return { code, message", `$&: ${reworded("message")}`],
+  [
+    "protocol/src/rpc/admin.ts",
+    /truncatedText\(maxMessageChars\)/g,
+    `convert($&, (text: string) => text && ${reworded("text")}, (text) => text)`,
+  ],
+  ["transport/src/websocket/http.ts", "refusal.reason", reworded("$&")],
+  ["transport/src/websocket/channel.ts", /(?<=\$\{)end\.reason/, reworded("$&")],
+
+  // A new warning.
+  ["base/src/pure/codes.ts", "warningCodes = [", '$& "NO_BANNER",'],
+  [
+    "kv/src/server/handlers/dispatch.ts",
+    '...notices("QUOTA_LOW"',
+    '...notices("NO_BANNER", host.store.banner === "" ? "No banner is set." : undefined), $&',
+  ],
 
   // New state.
   ["kv/src/machine/state.ts", "  release: string;", "$& banner: string;"],

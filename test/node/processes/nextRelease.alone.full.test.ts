@@ -3,11 +3,15 @@
  * earlier release instead of this checkout, set `QUORATE_TEST_PREVIOUS` to the path of its tarball.
  */
 
-import { readdirSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { connect as connectTcp } from "node:net";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Network } from "@quorate/base";
 import { defaultThresholds } from "@quorate/kv/machine";
+import { websocketNetwork } from "@quorate/transport";
 import type { Cluster } from "quorate";
-import { expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { NodeProcess } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import {
@@ -18,13 +22,26 @@ import {
   nextVersion,
   previousRelease,
   type Release,
+  rewordedText,
   run,
 } from "../../harness/real/releases.ts";
 import { until } from "../../harness/real/waiting.ts";
-import { fingerprint, temporaryDirectory } from "../../harness/temporaryDirectory.ts";
+import { fingerprint } from "../../harness/temporaryDirectory.ts";
+import { closeAll, server } from "../../transport/tcp.ts";
 
 /** The outcome may be `unknown`, if the leader changed and the call was retried together with writes of the load. */
 const pending = { code: "UPGRADE_PENDING" };
+
+const builds = mkdtempSync(join(tmpdir(), "quorate-releases-"));
+let previous: Release;
+let next: Release;
+
+beforeAll(async () => {
+  previous = await previousRelease(join(builds, "previous"));
+  next = await buildNextRelease(join(builds, "next"));
+}, 600_000);
+
+afterAll(() => rmSync(builds, { recursive: true, force: true }));
 
 function start(node: NodeProcess, { bin }: Release): void {
   node.start({ wrap: (args) => args.with(1, bin), environment: { QUORATE_SNAPSHOTS_EVERY_ENTRIES: "200" } });
@@ -97,8 +114,6 @@ async function expectSameDigests(cluster: RealCluster): Promise<void> {
 }
 
 it("rolls forward, back and forward again, until something new is used", { timeout: 900_000 }, async () => {
-  const previous = await previousRelease(temporaryDirectory());
-  const next = await buildNextRelease(temporaryDirectory());
   await using cluster = await RealCluster.prepare({ size: 3 });
   const { nodes, endpoints } = cluster;
   const [a, b, c] = [cluster.node("a"), cluster.node("b"), cluster.node("c")];
@@ -129,6 +144,8 @@ it("rolls forward, back and forward again, until something new is used", { timeo
   await untilNewSnapshots(cluster);
   const upgraded = { release: nextRelease, supportedVersion: nextVersion };
   expect(await oldClient.status()).toMatchObject({ version, nodes: [upgraded, upgraded, upgraded] });
+  const unknown = { code: "NO_BANNER", message: expect.stringMatching(rewordedText) };
+  expect((await oldClient.status()).nodes[0]?.warnings).toContainEqual(unknown);
   const backup = join(cluster.directory, "backup");
   await quorate(next, "snapshot", "save", backup, "--endpoints", endpoints.join());
   await quorate(previous, "snapshot", "inspect", backup);
@@ -173,4 +190,71 @@ it("rolls forward, back and forward again, until something new is used", { timeo
   const digests = (await Promise.all(saves)).map((summary) => JSON.parse(summary).digest);
   expect([...new Set(digests)]).toEqual([expect.any(String)]);
   await expect(quorate(previous, "snapshot", "inspect", `${backup}a`)).rejects.toThrow(refusal);
+});
+
+describe.each(["next", "previous"])("if only node a has the %s wording", { timeout: 180_000 }, (wording) => {
+  const releaseOf = ({ id }: NodeProcess): Release =>
+    (id === "a") === (wording === "next") ? next : previous;
+
+  async function startMixed(): Promise<RealCluster> {
+    const cluster = await RealCluster.prepare({ size: 3 });
+    onTestFinished(() => cluster.dispose());
+    for (const node of cluster.nodes) start(node, releaseOf(node));
+    await Promise.all(cluster.nodes.map(untilReady));
+    return cluster;
+  }
+
+  it("nodes without data stop with DATA_LOST once a reports the lost quorum", async () => {
+    const wiped = (await startMixed()).nodes.slice(1);
+    await Promise.all(wiped.map((node) => node.kill()));
+    for (const node of wiped) {
+      rmSync(node.spec.dataDir, { recursive: true });
+      start(node, releaseOf(node));
+    }
+    const stopped = await until("a wiped node stops", () => wiped.find((node) => !node.isRunning), {
+      withinMs: 60_000,
+    });
+    expect(stopped.log).toContain("DATA_LOST");
+  });
+
+  it("the leader ends the sessions of a client whose connection to the relay a breaks", async () => {
+    const cluster = await startMixed();
+    const admin = await cluster.client();
+    await until("b leads", async () => (await admin.transferLeadership({ target: "b" })).leader === "b");
+    onTestFinished(closeAll);
+    const port = await server((near) => {
+      const far = connectTcp(Number(new URL(cluster.node("a").spec.listen).port), "127.0.0.1");
+      far.on("error", () => near.destroy());
+      near.on("close", () => far.destroy());
+      near.pipe(far).pipe(near);
+    });
+    const [proxy, real] = [`ws://127.0.0.1:${port}`, websocketNetwork()];
+    const network: Network = {
+      listen: real.listen,
+      dial: (to, ...rest) => (to === proxy ? real.dial(to, ...rest) : Promise.reject(new Error("No route."))),
+    };
+    await using client = previous.connect({ endpoints: [proxy], network, failureDetector: "connection" });
+    await client.lease.acquire("relayed", { ttlMs: 300_000 });
+    expect(await admin.lease.get("relayed")).toBeDefined();
+    await closeAll();
+    await until("the lease has ended", async () => (await admin.lease.get("relayed")) === undefined);
+  });
+
+  it("a and a node of another cluster both report their meeting in the metrics", async () => {
+    const cluster = await startMixed();
+    const foreign = await cluster.extraNode("c", { dataDir: join(cluster.directory, "foreign") });
+    start(foreign, releaseOf(foreign));
+    await untilReady(foreign);
+    await Promise.all([foreign, cluster.node("b"), cluster.node("c")].map((node) => node.kill()));
+    const { listen } = cluster.node("c").spec;
+    const moved = await cluster.extraNode("c", { ...foreign.spec, listen, peers: { c: listen } });
+    start(moved, releaseOf(moved));
+    for (const node of [cluster.node("a"), moved]) {
+      await until(`${node.id} reports the other cluster`, async () =>
+        (await (await httpGet(node, "/metrics")).text()).includes("\nquorate_raft_other_cluster 1\n"),
+      );
+      const warning = (await cluster.view(node.id))?.warnings.find(({ code }) => code === "OTHER_CLUSTER");
+      expect(warning?.message).toMatch(releaseOf(node) === next ? rewordedText : /[a-z]/);
+    }
+  });
 });
