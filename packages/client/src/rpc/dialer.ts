@@ -23,7 +23,7 @@ interface Reachability {
   failingSinceMs: number | undefined;
 }
 
-interface DialerOptions {
+export interface DialerOptions {
   readonly limits: ConnectionLimits;
   /**
    * The embedded node. It is not used as a relay, because it is on the client's network and cannot reach any member

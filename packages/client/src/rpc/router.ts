@@ -15,20 +15,15 @@ import {
   type Backoff,
   backoffMs,
   type Clock,
-  ConnectionRefusedError,
   errorText,
-  type Logger,
   QuorateError,
   type Random,
-  sleep,
   Wakeup,
-  withTimeout,
 } from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
-import type { Connection, ConnectionLimits, ConnectionPorts } from "./connection.ts";
+import type { Connection, ConnectionLimits } from "./connection.ts";
 import { CallContext } from "./context.ts";
-import { Dialer } from "./dialer.ts";
 import {
   Discovery,
   type DiscoveryResult,
@@ -38,10 +33,10 @@ import {
   WarmConnections,
   warmEndpoints,
 } from "./discovery.ts";
+import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
 
-export interface RouterPorts extends ConnectionPorts {
+export interface RouterPorts extends PoolPorts {
   readonly random: Random;
-  readonly logger: Logger;
 }
 
 export interface RouterOptions {
@@ -88,13 +83,6 @@ const clusterSwitchMs = 2_000;
 const memberListMs = 5_000;
 /** A client that cannot read from any node for this long has had an outage. An election is shorter. */
 const outageMs = 1_000;
-/** The time limit of a handshake or a status request. A connection that stays silent closes much sooner. */
-const slowStepMs = 30_000;
-/**
- * How a client with a `clientId` redials. A node waits only 500 ms, and may learn of the break at any time until its
- * keep-alive times out.
- */
-const redial = { delayMs: 100, timeoutMs: 300, forMs: 8_000 };
 
 export class Router {
   readonly endpointSet: EndpointSet;
@@ -104,14 +92,8 @@ export class Router {
   #disconnectedMs: number | undefined;
   readonly #ports: RouterPorts;
   readonly #options: RouterOptions;
-  readonly #open: Map<string, Connection> = new Map();
-  readonly #dialing: Map<string, Promise<Connection>> = new Map();
-  /** The one dial to each endpoint that may take `slowStepMs`. */
-  readonly #slowDials: Map<string, Promise<Connection>> = new Map();
-  readonly #redialUntilMs: Map<string, number> = new Map();
+  readonly #pool: ConnectionPool;
   readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
-  readonly #dials = new AbortController();
-  readonly #dialer: Dialer;
   readonly #leaderDiscovery: Discovery;
   readonly #homeDiscovery: Discovery;
   readonly #warmConnections: WarmConnections;
@@ -141,7 +123,7 @@ export class Router {
     this.#options = options;
     this.#cluster = new ClusterChoice(options.clusterId, options.followUnrelatedCluster === true);
     this.endpointSet = new EndpointSet(options.endpoints);
-    this.#dialer = new Dialer(ports, options, this.endpointSet);
+    this.#pool = new ConnectionPool(ports, options, this.endpointSet, (opened) => this.#observe(opened));
     this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
     this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
     this.#warmConnections = new WarmConnections(ports, () => this.#connectToMembers());
@@ -156,7 +138,7 @@ export class Router {
   }
 
   get connections(): number {
-    return this.#open.size;
+    return this.#pool.open.size;
   }
 
   /** The cluster that the client uses. Undefined before the first response. */
@@ -238,7 +220,7 @@ export class Router {
     if (hint !== "" && hint !== connection.endpoint) this.#hint = hint;
     if (this.#leader !== connection) return;
     this.#leader = undefined;
-    const hinted = this.#hint === undefined ? undefined : this.#open.get(this.#hint);
+    const hinted = this.#hint === undefined ? undefined : this.#pool.open.get(this.#hint);
     if (hinted !== undefined && this.#isUsable(hinted)) this.#assumeLeader(hinted);
   }
 
@@ -272,7 +254,7 @@ export class Router {
   /** Closes idle connections, except those to the leader, the home node and possible leaders (see `warmEndpoints`). */
   trim(): void {
     const kept = warmEndpoints(this.endpointSet);
-    for (const connection of this.#open.values()) {
+    for (const connection of this.#pool.open.values()) {
       const isInUse =
         connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
       if (!isInUse && connection.requestsInFlight === 0)
@@ -281,16 +263,15 @@ export class Router {
   }
 
   close(): void {
-    this.#dials.abort();
     this.#warmConnections.stop();
     this.#leaderCheckDelay.wake();
-    for (const connection of [...this.#open.values()]) connection.close("CLOSING", "the client closed");
+    this.#pool.close();
   }
 
   async #requestStatus(endpoint: string): Promise<StatusResult> {
     using context = new CallContext(this.clock, { timeoutMs: slowStepMs });
     try {
-      const connection = await this.#connect(endpoint);
+      const connection = await this.#pool.connect(endpoint);
       const attempt = await connection.request({ kind: "status" }, context);
       if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
       if (attempt.body.kind !== "status")
@@ -305,7 +286,7 @@ export class Router {
       } else {
         if (status.term >= this.#newestTerm) {
           this.endpointSet.setMembers(status.members);
-          this.#dialer.reportLeader(status.leader);
+          this.#pool.dialer.reportLeader(status.leader);
           if (status.leader !== "") this.#membersExpireMs = this.clock.nowMs() + memberListMs;
         }
         this.endpointSet.record(endpoint, formatStatus(status));
@@ -371,7 +352,7 @@ export class Router {
   #wrongCluster(): QuorateError | undefined {
     const { configured } = this.endpointSet;
     const unrelated = configured
-      .flatMap((endpoint) => this.#open.get(endpoint) ?? [])
+      .flatMap((endpoint) => this.#pool.open.get(endpoint) ?? [])
       .filter(
         (open) => this.#isInOtherCluster(open) && this.#cluster.judge(open.clusterId, 0) === "unrelated",
       );
@@ -406,7 +387,7 @@ export class Router {
       "The cluster was replaced. Sessions, leases and watches of the previous cluster have ended.",
     );
     for (const listener of this.#changeListeners) listener();
-    for (const open of [...this.#open.values()]) {
+    for (const open of [...this.#pool.open.values()]) {
       if (open.clusterId === previous) open.close("UNUSED", "the client switched to another cluster");
     }
   }
@@ -514,7 +495,7 @@ export class Router {
     });
     // Only the search for a leader can switch clusters. Run it here, so that a client that never writes also finds out
     // that its cluster was replaced.
-    const seesOther = [...this.#open.values()].some((open) => this.#isInOtherCluster(open));
+    const seesOther = [...this.#pool.open.values()].some((open) => this.#isInOtherCluster(open));
     const leader = seesOther ? await this.#searchLeader() : undefined;
     if (connection === undefined || !this.#isUsable(connection))
       return leader instanceof QuorateError ? leader : this.#refusal();
@@ -527,7 +508,7 @@ export class Router {
 
   /** Connects, and asks for the cluster id if the node did not report one in the handshake. Never rejects. */
   async #identify(endpoint: string): Promise<Connection | undefined> {
-    const connection = await this.#connect(endpoint).catch(() => undefined);
+    const connection = await this.#pool.connect(endpoint).catch(() => undefined);
     if (connection?.clusterId === "") await this.fetchStatus(endpoint);
     return connection;
   }
@@ -536,7 +517,7 @@ export class Router {
   #candidates(first: readonly (string | undefined)[]): string[] {
     const named = first.filter((endpoint) => endpoint !== undefined);
     const known = shuffle(this.random, [...this.endpointSet.all]);
-    const open = known.filter((endpoint) => this.#open.has(endpoint));
+    const open = known.filter((endpoint) => this.#pool.open.has(endpoint));
     return [...new Set([...named, ...open, ...known])];
   }
 
@@ -547,7 +528,7 @@ export class Router {
    */
   #connectedAtFront(candidates: readonly string[]): number {
     if (candidates[0] === this.#hint) return 1;
-    const first = candidates.findIndex((endpoint) => !this.#open.has(endpoint));
+    const first = candidates.findIndex((endpoint) => !this.#pool.open.has(endpoint));
     return first < 0 ? candidates.length : Math.max(1, first);
   }
 
@@ -555,16 +536,6 @@ export class Router {
     const code = this.endpointSet.refusalCode;
     if (code === undefined) return undefined;
     return new QuorateError(code, `The cluster refused this client: ${this.endpointSet.report()}.`);
-  }
-
-  #connect(endpoint: string): Promise<Connection> {
-    const open = this.#open.get(endpoint);
-    if (open !== undefined) return Promise.resolve(open);
-    const dialing = this.#dialing.get(endpoint);
-    if (dialing !== undefined) return dialing;
-    const dial = this.#hedgedDial(endpoint).finally(() => this.#dialing.delete(endpoint));
-    this.#dialing.set(endpoint, dial);
-    return dial;
   }
 
   /**
@@ -576,14 +547,14 @@ export class Router {
    */
   async #connectToMembers(): Promise<boolean> {
     // A node that had no cluster when it was dialed may have joined since.
-    const sources = [...this.#open.values()].filter((connection) => !this.#isInOtherCluster(connection));
+    const sources = [...this.#pool.open.values()].filter((connection) => !this.#isInOtherCluster(connection));
     const source = this.#knowsMembers ? undefined : shuffle(this.random, sources)[0];
     await Promise.allSettled([
       source && this.fetchStatus(source.endpoint),
-      ...warmEndpoints(this.endpointSet).map((endpoint) => this.#connect(endpoint)),
+      ...warmEndpoints(this.endpointSet).map((endpoint) => this.#pool.connect(endpoint)),
     ]);
     const isComplete =
-      this.#knowsMembers && warmEndpoints(this.endpointSet).every((at) => this.#open.has(at));
+      this.#knowsMembers && warmEndpoints(this.endpointSet).every((at) => this.#pool.open.has(at));
     if (isComplete) this.trim();
     return isComplete;
   }
@@ -592,68 +563,17 @@ export class Router {
     return this.clock.nowMs() < this.#membersExpireMs;
   }
 
-  /** A dial that gets no response may be lost or only slow. The first one therefore continues beside its retries. */
-  async #hedgedDial(endpoint: string): Promise<Connection> {
-    const { dialTimeoutMs } = this.#options.limits;
-    const earlier = this.#slowDials.get(endpoint);
-    if (earlier !== undefined) return Promise.race([earlier, this.#dial(endpoint, dialTimeoutMs)]);
-    const dial = this.#dial(endpoint, slowStepMs).finally(() => this.#slowDials.delete(endpoint));
-    this.#slowDials.set(endpoint, dial);
-    const connection = await withTimeout(this.clock, dialTimeoutMs, dial);
-    if (connection !== undefined) return connection;
-    const reason = `no response within ${dialTimeoutMs} ms`;
-    this.endpointSet.record(endpoint, reason);
-    throw new QuorateError("UNAVAILABLE", `${endpoint}: ${reason}`, { retryable: true });
-  }
-
-  async #dial(endpoint: string, timeoutMs: number): Promise<Connection> {
-    const { signal } = this.#dials;
-    try {
-      const connection = await this.#dialer.dial(endpoint, signal, timeoutMs);
-      if (signal.aborted) connection.close("CLOSING", "the client closed");
-      const open = this.#open.get(endpoint);
-      if (open === undefined) this.#adopt(connection);
-      else connection.close("REPLACED", "another connection opened first");
-      return open ?? connection;
-    } catch (error) {
-      const refusal = error instanceof ConnectionRefusedError && !error.retryable ? error : undefined;
-      const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : errorText(error);
-      if (!signal.aborted && !this.#open.has(endpoint)) this.endpointSet.record(endpoint, reason, refusal);
-      throw error;
-    }
-  }
-
-  async #redial(lost: Connection): Promise<void> {
-    const { endpoint } = lost;
-    if (lost !== this.#leader && !warmEndpoints(this.endpointSet).includes(endpoint)) return;
-    const isRunning = this.#redialUntilMs.has(endpoint);
-    this.#redialUntilMs.set(endpoint, this.clock.nowMs() + redial.forMs);
-    if (isRunning) return;
-    while (await sleep(this.clock, redial.delayMs, this.#dials.signal)) {
-      if (this.#open.has(endpoint) || this.clock.nowMs() > Number(this.#redialUntilMs.get(endpoint))) break;
-      // `#dial` records the failure.
-      await Promise.allSettled([this.#dial(endpoint, redial.timeoutMs)]);
-    }
-    this.#redialUntilMs.delete(endpoint);
-  }
-
-  #adopt(connection: Connection): void {
-    const { endpoint } = connection;
-    this.#open.set(endpoint, connection);
-    this.endpointSet.record(endpoint, "connected");
+  #observe(connection: Connection): void {
     connection.onLate(() => {
       if (connection === this.#leader) void this.#checkLateLeader();
     });
     connection.onClosed(() => {
-      this.#open.delete(endpoint);
       this.#membersExpireMs = Number.NEGATIVE_INFINITY;
       this.#warmConnections.check();
-      if (this.#ports.clientId !== undefined) void this.#redial(connection);
-      this.endpointSet.record(endpoint, connection.closeReason ?? "closed");
-      this.#ports.logger.debug(
-        { endpoint, reason: connection.closeReason },
-        "A connection to a node closed.",
-      );
+      if (this.#ports.clientId === undefined) return;
+      const { endpoint } = connection;
+      if (connection === this.#leader || warmEndpoints(this.endpointSet).includes(endpoint))
+        void this.#pool.redial(endpoint);
     });
   }
 }
