@@ -66,7 +66,7 @@ function showDefault(value: unknown): string {
 
 function optionRows(name: string, { byDefault, entries = {} }: AnySchema): string[] {
   const docstring = described.get(name);
-  if (docstring === undefined) return [];
+  if (docstring === undefined || docstring.endsWith("@internal")) return [];
   const [sentence = "", stated = ""] = / Default:? (.*?)\.(?= |$)/.exec(docstring) ?? [];
   if (byDefault !== undefined)
     expect(stated, `the default in the docstring of ${name}`).toMatch(

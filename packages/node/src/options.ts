@@ -117,7 +117,7 @@ export interface JoinOptions extends CredentialOptions {
    * - `"worker"`: a worker thread. The node keeps running while the application's event loop is blocked. The default
    *   for a node with peers.
    * - `"process"`: a child process, which also has its own thread pool for disk writes.
-   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `network` cannot be
+   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `clock` cannot be
    *   copied to another thread.
    */
   readonly isolation?: Isolation | undefined;
@@ -194,7 +194,7 @@ export interface JoinOptions extends CredentialOptions {
   readonly failureDetector?: "witness" | "connection" | "ttl" | undefined;
   /** Lets the returned client switch to an unrelated cluster, as for `connect()`. Default false. */
   readonly followUnrelatedCluster?: boolean | undefined;
-  /** Replaces the WebSocket network, for tests. */
+  /** Replaces the WebSocket network, for Quorate's own tests. @internal */
   readonly network?: Network;
   /** Replaces the system clock, for tests. */
   readonly clock?: Clock;

@@ -382,7 +382,7 @@ export interface ClientOptions {
 export interface ConnectOptions extends ClientOptions, CredentialOptions, TokenOptions {
   /** A pino-compatible logger. By default, nothing is logged. */
   readonly logger?: Logger;
-  /** Replaces the WebSocket network, for tests. */
+  /** Replaces the WebSocket network, for Quorate's own tests. @internal */
   readonly network?: Network;
   /** Replaces the system clock, for tests. */
   readonly clock?: Clock;
