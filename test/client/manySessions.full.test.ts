@@ -32,7 +32,7 @@ describe("a day of clients that connect and leave", () => {
     for (const host of cluster.hosts) {
       const store = host.running?.store;
       expect(sessions(store!.host.store).size).toBe(0);
-      expect(store!.server.sessionExpirer.tracked).toBe(0);
+      expect(store!.server.leadership.current?.sessionExpirer.tracked ?? 0).toBe(0);
       // The witness n1 has reported through its own client, which stays connected.
       expect(store!.server.connections).toBe(1);
       expect(store!.server.requestsInFlight).toBe(0);

@@ -15,6 +15,7 @@ export {
 export { defaultServerLimits, followingQuota, type ServerLimits } from "./server/limits.ts";
 export { type ClientServer, createClientServer } from "./server/server.ts";
 export { createMachineHost, type MachineHost, withVersionCheck } from "./server/stateMachine.ts";
+export type { TermScope } from "./server/tasks/termScope.ts";
 export type { Lifelines, WitnessPorts } from "./server/tasks/witness.ts";
 export { ServedWatch } from "./server/watches/hub.ts";
 export { WatchHubs } from "./server/watches/hubs.ts";

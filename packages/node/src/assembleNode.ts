@@ -233,10 +233,18 @@ interface Endpoints {
 function createHost({ machines, log, logger }: NodePorts, options: NodeOptions): MachineHost {
   const host = createMachineHost(options.supportedVersion, machines, options.thresholds);
   // Without the record, an older release still stops, but only when it reaches the version in the log.
-  host.onVersionRaised = () =>
+  const record = (): void => {
+    if (host.store.version === 1) return;
     void log.requireVersion?.(host.store).catch((err: unknown) => {
       logger.warn({ err }, "Could not record the cluster version in the data directory.");
     });
+  };
+  host.observe({
+    applied({ proposal }) {
+      if (proposal?.command.kind === "raiseVersion") record();
+    },
+    restored: record,
+  });
   return host;
 }
 

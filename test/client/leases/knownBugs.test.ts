@@ -1,6 +1,6 @@
 /** Reproduces known bugs of other coordination services and their clients. */
 
-import { type Clock, silentLogger } from "@quorate/base";
+import type { Clock } from "@quorate/base";
 import { createMachineHost } from "@quorate/kv";
 import { getLease } from "@quorate/kv/machine";
 import { encodeProposal, type RequestBody, type SessionLease } from "@quorate/protocol";
@@ -10,10 +10,10 @@ import {
   type HeldLeaseParams,
   type LeaseOperations,
 } from "../../../packages/client/src/lease/lease.ts";
-import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
 import type { KeepAliveResult } from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 import { FakeRaftNode } from "../../kv/harness/fakeRaftNode.ts";
+import { startLeadership } from "../../kv/harness/sessionFixture.ts";
 import { due, expire, TestSession } from "../../kv/machine/harness/leaseFixture.ts";
 import { createLog } from "../../kv/machine/harness/log.ts";
 import { settle } from "../../transport/harness.ts";
@@ -251,21 +251,14 @@ describe("a keep-alive", () => {
     const clock = virtualClock();
     const host = createMachineHost();
     const node = new FakeRaftNode(host.machine);
-    const ports = { node, clock, logger: silentLogger, store: host.store };
-    const options = {
-      heartbeatMs: 50,
-      electionTimeoutMinMs: 150,
-      maxSessionsPerBatch: 8,
-      maxBatchesInFlight: 2,
-    };
-    const sessionExpirer = new SessionExpirer(ports, options);
+    const leadership = startLeadership({ clock, host, node });
     await settle();
     const verdicts: KeepAliveResult[] = [];
-    const confirm = sessionExpirer.keepAlive(1, (verdict) => verdicts.push(verdict));
+    const confirm = leadership.current!.sessionExpirer.keepAlive(1, (verdict) => verdicts.push(verdict));
     const command = { kind: "openSession", ttlMs: sessionTtlMs } as const;
     node.commit(encodeProposal({ origin: { kind: "anonymous" }, command }));
     confirm(await node.readIndex());
     expect(verdicts).toEqual(["alive"]);
-    sessionExpirer.stop();
+    leadership.stop();
   });
 });

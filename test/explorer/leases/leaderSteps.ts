@@ -169,7 +169,7 @@ function settled(model: Model, world: World): World {
   let next: World = { ...world, pending: [] };
   for (const entry of world.pending) next = applyNext(model, next, entry);
   const { leader, now, store } = next;
-  // `SessionExpirer` stops asking for a read point once the tracker has begun.
+  // `LeaderTerm` stops asking for a read point once the tracker has begun.
   const { tracker } = model.countsUnconfirmed
     ? leader
     : model.trackers.begin(leader.tracker, store, "leader", now);

@@ -3,8 +3,9 @@
  * that it proposes.
  */
 
-import { Scheduler, silentLogger } from "@quorate/base";
+import { type Clock, Scheduler, silentLogger } from "@quorate/base";
 import { type Command, decodeProposal } from "@quorate/protocol";
+import { TermScope } from "../../../packages/kv/src/server/tasks/termScope.ts";
 import type { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import type { Timer } from "./world.ts";
@@ -70,7 +71,17 @@ export class TimerModel {
     let nowMs = now * tickMs;
     let armed: { readonly dueMs: number; readonly fn: () => void } | undefined;
     let proposed: Uint8Array | undefined;
-    const clock = new this.#subject.timers.LeaseTimers(
+    const clock: Clock = {
+      nowMs: () => nowMs,
+      bootMs: () => nowMs,
+      wallMs: () => nowMs,
+      after: (delayMs, fn) => {
+        armed = { dueMs: nowMs + delayMs, fn };
+        return () => {};
+      },
+      defer: (fn) => fn(),
+    };
+    new this.#subject.timers.LeaseTimers(
       {
         node: {
           scheduler: new Scheduler({ nowMs: () => nowMs, defer: (fn) => fn() }, (error) => {
@@ -81,23 +92,14 @@ export class TimerModel {
             return new Promise(() => {});
           },
         },
-        clock: {
-          nowMs: () => nowMs,
-          bootMs: () => nowMs,
-          wallMs: () => nowMs,
-          after: (delayMs, fn) => {
-            armed = { dueMs: nowMs + delayMs, fn };
-            return () => {};
-          },
-          defer: (fn) => fn(),
-        },
+        clock,
         logger: silentLogger,
         store: this.#stores.state(store),
         lastSeenMs: (session) => lastSeenMs[this.#stores.sessions.indexOf(session)]!,
       },
       { claimWindowMs, retryMs: 1_000_000_000 },
+      new TermScope(leaderTerm, clock),
     );
-    clock.begin(leaderTerm);
     if (armed === undefined) return "no timer";
     nowMs = tick * tickMs;
     if (armed.dueMs > nowMs) return undefined;

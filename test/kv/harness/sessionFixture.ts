@@ -1,9 +1,9 @@
-/** A session expirer on a fake Raft node, in virtual time. */
+/** A leader's tasks on a fake Raft node, in virtual time. */
 
 import { silentLogger } from "@quorate/base";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { type Command, decodeProposal, encodeProposal } from "@quorate/protocol";
-import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
+import { Leadership } from "../../../packages/kv/src/server/tasks/leadership.ts";
 import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
 
@@ -12,19 +12,31 @@ export const heartbeatMs = 50;
 /** Sessions per entry. */
 export const batchSize = 8;
 
+export function startLeadership({
+  clock,
+  host,
+  node,
+}: Pick<SessionFixture, "clock" | "host" | "node">): Leadership {
+  const membership = { createAutopilot: () => ({ start() {} }) };
+  return new Leadership(
+    { node, host, clock, logger: silentLogger, membership, waits: { leadershipLost() {} } },
+    {
+      heartbeatMs,
+      electionTimeoutMinMs: 150,
+      electionTimeoutMaxMs: 300,
+      maxSessionsPerBatch: batchSize,
+      maxBatchesInFlight: 2,
+    },
+  );
+}
+
 export class SessionFixture {
   readonly clock: VirtualClock = virtualClock();
   readonly host: MachineHost = createMachineHost();
   readonly node: FakeRaftNode = new FakeRaftNode(this.host.machine);
 
-  start(): SessionExpirer {
-    const { clock, host, node } = this;
-    const made = new SessionExpirer(
-      { node, clock, logger: silentLogger, store: host.store },
-      { heartbeatMs, electionTimeoutMinMs: 150, maxSessionsPerBatch: batchSize, maxBatchesInFlight: 2 },
-    );
-    host.onSessionOpened = (session) => made.opened(session);
-    return made;
+  start(): Leadership {
+    return startLeadership(this);
   }
 
   commit(command: Command): number {

@@ -35,7 +35,7 @@ function replica(
     },
   } as unknown as Proposing;
   const checker = new CorruptionChecker({ node, logger: silentLogger, defer: (fn) => fn() });
-  host.onApplied = (entry) => checker.applied(entry, host);
+  host.observe({ applied: (_, entry) => checker.applied(entry, host) });
   return { host, checker, proposed };
 }
 

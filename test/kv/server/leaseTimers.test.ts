@@ -6,6 +6,7 @@ import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LeaseTimers } from "../../../packages/kv/src/server/tasks/leaseTimers.ts";
+import { TermScope } from "../../../packages/kv/src/server/tasks/termScope.ts";
 import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";
@@ -18,6 +19,7 @@ let clock: VirtualClock;
 let host: MachineHost;
 let node: FakeRaftNode;
 let leaseTimers: LeaseTimers;
+let scope: TermScope | undefined;
 let lastSeenMs: number;
 let sequence: number;
 
@@ -27,19 +29,24 @@ beforeEach(() => {
   node = new FakeRaftNode(host.machine);
   lastSeenMs = clock.bootMs();
   sequence = 0;
-  leaseTimers = new LeaseTimers(
-    { node, clock, logger: silentLogger, store: host.store, lastSeenMs: () => lastSeenMs },
-    { claimWindowMs, retryMs: 200 },
-  );
-  host.onLeasesChanged = ({ leases }) => leaseTimers.changed(leases);
-  host.onApplied = () => leaseTimers.applied();
-  leaseTimers.begin(1);
+  host.observe({ applied: ({ leases }) => leaseTimers.applied(leases) });
+  lead(1);
 });
 
 afterEach(() => {
-  leaseTimers.end();
+  scope?.abort();
   expect(clock.timers).toBe(0);
 });
+
+function lead(term: number): void {
+  scope?.abort();
+  scope = new TermScope(term, clock);
+  leaseTimers = new LeaseTimers(
+    { node, clock, logger: silentLogger, store: host.store, lastSeenMs: () => lastSeenMs },
+    { claimWindowMs, retryMs: 200 },
+    scope,
+  );
+}
 
 function commit(command: Command, session?: number): void {
   sequence += 1;
@@ -80,7 +87,7 @@ describe("a grant to a waiter", () => {
     commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);
     await clock.pass(claimWindowMs - 100);
     node.startTerm(2, true);
-    leaseTimers.begin(2);
+    lead(2);
     await clock.pass(claimWindowMs - 10);
     expect(x().session).toBe(2);
     await clock.pass(20);
@@ -117,7 +124,7 @@ describe("a revocation", () => {
     await clock.pass(3_000);
     node.startTerm(2, true);
     lastSeenMs = clock.bootMs();
-    leaseTimers.begin(2);
+    lead(2);
     await clock.pass(ttlMs - 10);
     expect(x().session).toBe(1);
     await clock.pass(20);
@@ -163,9 +170,9 @@ describe("a lock delay", () => {
 
 describe("the grace period after a restore", () => {
   beforeEach(() => {
-    leaseTimers.end();
+    scope?.abort();
     beginGrace(host.store, 20_000);
-    leaseTimers.begin(1);
+    lead(1);
   });
 
   it("ends after its duration, and the first waiter gets the lease", async () => {
@@ -199,9 +206,9 @@ describe("many waiters at the end of the grace period", () => {
   }
 
   beforeEach(() => {
-    leaseTimers.end();
+    scope?.abort();
     beginGrace(host.store, 20_000);
-    leaseTimers.begin(1);
+    lead(1);
     commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
     for (let n = 0; n < crowd; n += 1) {
       if (n % 1_000 === 0) commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
@@ -232,19 +239,19 @@ describe("many waiters at the end of the grace period", () => {
     expect(granted()).toBe(1.5 * crowd);
     expect(mostAtOnce).toBeLessThanOrEqual(2 * 1_024);
     node.onPropose = () => undefined;
-    leaseTimers.end();
+    scope?.abort();
   });
 
   it("all get their leases if the leader changes between batches", async () => {
     node.onPropose = () => new Promise((resolve) => clock.after(5, resolve));
     while (granted() === 0) await clock.pass(20);
-    leaseTimers.end();
+    scope?.abort();
     node.startTerm(2, true);
     expect(granted()).toBeLessThan(crowd);
-    leaseTimers.begin(2);
+    lead(2);
     await clock.pass(claimWindowMs / 2);
     expect(granted()).toBe(1.5 * crowd);
-    leaseTimers.end();
+    scope?.abort();
   });
 });
 
@@ -262,7 +269,7 @@ describe("a proposal that failed", () => {
     await settle();
     expect(node.proposed).toHaveLength(3);
     expect(x().session).toBe(2);
-    leaseTimers.end();
+    scope?.abort();
     await clock.pass(10 * claimWindowMs);
     expect(node.proposed).toHaveLength(3);
   });
@@ -282,7 +289,7 @@ describe("with a new leader every 500 ms", () => {
     expect(hashState(host.store)).toBe(before);
     node.startTerm(term, true);
     lastSeenMs = clock.bootMs();
-    leaseTimers.begin(term);
+    lead(term);
   }
 
   const release = (): void => commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);

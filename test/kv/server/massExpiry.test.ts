@@ -1,7 +1,7 @@
 import type { MachineHost } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
+import type { Leadership } from "../../../packages/kv/src/server/tasks/leadership.ts";
 import type { VirtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import type { FakeRaftNode } from "../harness/fakeRaftNode.ts";
@@ -11,17 +11,17 @@ let fixture: SessionFixture;
 let clock: VirtualClock;
 let host: MachineHost;
 let node: FakeRaftNode;
-let sessionExpirer: SessionExpirer;
+let leadership: Leadership;
 
 beforeEach(async () => {
   fixture = new SessionFixture();
   ({ clock, host, node } = fixture);
-  sessionExpirer = fixture.start();
+  leadership = fixture.start();
   await settle();
 });
 
 afterEach(() => {
-  sessionExpirer.stop();
+  leadership.stop();
   expect(clock.timers).toBe(0);
 });
 
@@ -31,7 +31,7 @@ function slowExpiries(durationMs: number): void {
 
 async function keepAlive(session: number): Promise<string> {
   return new Promise((resolve) => {
-    const decide = sessionExpirer.keepAlive(session, resolve);
+    const decide = leadership.current!.sessionExpirer.keepAlive(session, resolve);
     void node.readIndex().then(decide);
   });
 }
@@ -44,7 +44,7 @@ describe("a mass expiry", () => {
     expect(fixture.expiries()).toHaveLength(100);
     const largest = Math.max(...node.proposed.map((data) => data.length));
     expect(largest).toBeLessThan(6 + batchSize * 6);
-    expect(sessionExpirer.tracked).toBe(0);
+    expect(leadership.current!.sessionExpirer.tracked).toBe(0);
   });
 
   it("uses smaller batches for sessions with many attached keys", async () => {
@@ -54,12 +54,12 @@ describe("a mass expiry", () => {
     }
     const most = { keys: 0 };
     let before = host.store.pairs.size;
-    const { onApplied } = host;
-    host.onApplied = (entry) => {
-      onApplied(entry);
-      most.keys = Math.max(most.keys, before - host.store.pairs.size);
-      before = host.store.pairs.size;
-    };
+    host.observe({
+      applied() {
+        most.keys = Math.max(most.keys, before - host.store.pairs.size);
+        before = host.store.pairs.size;
+      },
+    });
     await clock.pass(ttlMs + 2 * heartbeatMs);
     expect([host.store.sessions.size, host.store.pairs.size]).toEqual([0, 0]);
     expect(most.keys).toBe(2_000);

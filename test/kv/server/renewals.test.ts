@@ -1,13 +1,14 @@
-import { QuorateError, silentLogger } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { encodeProposal } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
+import type { Leadership } from "../../../packages/kv/src/server/tasks/leadership.ts";
 import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
 import { ClientWire, connect, serverOf } from "../harness/clientWire.ts";
 import { FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";
+import { startLeadership } from "../harness/sessionFixture.ts";
 
 const ttlMs = 4_000;
 
@@ -22,28 +23,21 @@ beforeEach(() => {
 });
 
 describe("a batch renewal", () => {
-  let sessions: SessionExpirer;
+  let leadership: Leadership;
 
   beforeEach(async () => {
-    const options = {
-      heartbeatMs: 50,
-      electionTimeoutMinMs: 150,
-      maxSessionsPerBatch: 8,
-      maxBatchesInFlight: 2,
-    };
-    sessions = new SessionExpirer({ node, clock, logger: silentLogger, store: host.store }, options);
-    host.onSessionOpened = (session) => sessions.opened(session);
+    leadership = startLeadership({ clock, host, node });
     await settle();
   });
 
   afterEach(() => {
-    sessions.stop();
+    leadership.stop();
     expect(clock.timers).toBe(0);
   });
 
   /** Returns the sessions that were not renewed. */
   async function renewed(...all: number[]): Promise<readonly number[] | undefined> {
-    const decide = sessions.keepAlives(
+    const decide = leadership.current!.sessionExpirer.keepAlives(
       all,
       all.map(() => 0),
     );
@@ -65,7 +59,7 @@ describe("a batch renewal", () => {
     const state = host.store.sessions.get(other);
     if (state !== undefined) state.version = 7;
     expect(await renewed(living, 999, other)).toEqual([999, other]);
-    expect(sessions.keepAlives([other], [7])(await node.readIndex())).toEqual([]);
+    expect(leadership.current!.sessionExpirer.keepAlives([other], [7])(await node.readIndex())).toEqual([]);
   });
 
   it("excludes sessions with an applied or pending progress record", async () => {
@@ -99,7 +93,7 @@ describe("a batch renewal", () => {
   it("delays expiry during its quorum check, but renews nothing if the check fails", async () => {
     const all = [open(), open()];
     await clock.pass(ttlMs - 10);
-    const decide = sessions.keepAlives(all, [0, 0]);
+    const decide = leadership.current!.sessionExpirer.keepAlives(all, [0, 0]);
     await clock.pass(500);
     expect(all.filter(alive)).toEqual(all);
     expect(decide(undefined)).toBeUndefined();
@@ -109,11 +103,12 @@ describe("a batch renewal", () => {
 
   it("is not confirmed in another term or by a follower", async () => {
     const session = open();
-    const decide = sessions.keepAlives([session], [0]);
+    const decide = leadership.current!.sessionExpirer.keepAlives([session], [0]);
     node.startTerm(2, true);
     expect(decide(await node.readIndex())).toBeUndefined();
+    const late = leadership.current!.sessionExpirer.keepAlives([session], [0]);
     node.startTerm(3, false);
-    expect(await renewed(session)).toBeUndefined();
+    expect(late(await node.readIndex())).toBeUndefined();
   });
 });
 

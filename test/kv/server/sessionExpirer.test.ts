@@ -5,7 +5,7 @@ import type { MachineHost } from "@quorate/kv";
 import { isAlive } from "@quorate/kv/machine";
 import { asTerm, type ReadPoint } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { SessionExpirer } from "../../../packages/kv/src/server/tasks/sessionExpirer.ts";
+import type { Leadership } from "../../../packages/kv/src/server/tasks/leadership.ts";
 import type { KeepAliveResult } from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
 import type { VirtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
@@ -16,17 +16,17 @@ let fixture: SessionFixture;
 let clock: VirtualClock;
 let host: MachineHost;
 let node: FakeRaftNode;
-let sessionExpirer: SessionExpirer;
+let leadership: Leadership;
 
 beforeEach(async () => {
   fixture = new SessionFixture();
   ({ clock, host, node } = fixture);
-  sessionExpirer = fixture.start();
+  leadership = fixture.start();
   await settle();
 });
 
 afterEach(() => {
-  sessionExpirer.stop();
+  leadership.stop();
   expect(clock.timers).toBe(0);
   expect(node.listeners).toBe(0);
 });
@@ -34,7 +34,7 @@ afterEach(() => {
 /** Registers a keep-alive and returns a function that completes its quorum check. */
 function arrival(session: number): (point: ReadPoint | undefined) => Promise<KeepAliveResult> {
   let answer: (result: KeepAliveResult) => void = () => {};
-  const decide = sessionExpirer.keepAlive(session, (result) => answer(result));
+  const decide = leadership.current!.sessionExpirer.keepAlive(session, (result) => answer(result));
   return (point) =>
     new Promise((resolve) => {
       answer = resolve;
@@ -169,11 +169,12 @@ describe("a leader change", () => {
 
   it("clears the old leader's state and stops its expiries and confirmations", async () => {
     const session = fixture.open();
+    const decide = arrival(session);
+    const point = await node.readIndex();
     node.startTerm(2, false);
-    expect(sessionExpirer.isLeader).toBe(false);
-    expect(sessionExpirer.tracked).toBe(0);
+    expect(leadership.current).toBeUndefined();
     expect(clock.timers).toBe(0);
-    expect(await keepAlive(session)).toBe("notLeader");
+    expect(await decide(point)).toBe("notLeader");
     await clock.pass(3 * ttlMs);
     expect(fixture.expiries()).toEqual([]);
   });
@@ -360,9 +361,9 @@ describe("closed sessions", () => {
     for (let n = 0; n < 5_000; n += 1) {
       const session = fixture.open();
       fixture.commit({ kind: "closeSession", session });
-      expect(sessionExpirer.tracked).toBeLessThan(100);
+      expect(leadership.current!.sessionExpirer.tracked).toBeLessThan(100);
     }
     await clock.pass(ttlMs + 100);
-    expect(sessionExpirer.tracked).toBe(0);
+    expect(leadership.current!.sessionExpirer.tracked).toBe(0);
   });
 });

@@ -132,6 +132,7 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
       logger: silentLogger,
     },
     { autopilot: settings, configuredPeers: {}, mayBootstrap: false, electionTimeoutMaxMs: 300 },
+    { after: () => expect.unreachable() },
   );
   await autopilot.handOver(configuration, stopping);
   expect(made.map((change) => change.kind === "swap" && nodeIdOf(change.by))[0]).toBe(expected);

@@ -18,7 +18,7 @@ import {
   yieldTurn,
 } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
-import { RequestCounts } from "@quorate/protocol";
+import { type GrantEnd, grantEnds, RequestCounts } from "@quorate/protocol";
 import { nodeIdOf, type RaftNode } from "@quorate/raft";
 import {
   clientRole,
@@ -28,7 +28,6 @@ import {
   supportedVersionOf,
   validateClientHello,
 } from "@quorate/transport/links";
-import type { Applied } from "../machine/index.ts";
 import { AccessControl } from "./access/accessControl.ts";
 import { type Account, Accounts } from "./access/accounts.ts";
 import { AuditLog } from "./access/audit.ts";
@@ -39,18 +38,12 @@ import { WatchService } from "./connections/watchService.ts";
 import { type HandlerOptions, RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
 import type { MembershipService } from "./handlers/members.ts";
-import { QueueLines } from "./handlers/queues.ts";
 import type { ServerLimits } from "./limits.ts";
 import type { MachineHost } from "./stateMachine.ts";
 import { CorruptionChecker } from "./tasks/corruptionChecker.ts";
 import { Disconnections } from "./tasks/disconnections.ts";
-import { KeyExpirer } from "./tasks/keyExpirer.ts";
-import { LeaseStats } from "./tasks/leaseStats.ts";
-import { LeaseTimers } from "./tasks/leaseTimers.ts";
-import { SessionExpirer } from "./tasks/sessionExpirer.ts";
+import { Leadership } from "./tasks/leadership.ts";
 import type { SessionGroups } from "./tasks/sessionGroups.ts";
-import { SessionReleaser } from "./tasks/sessionReleaser.ts";
-import { ClusterUpgrade } from "./tasks/upgrade.ts";
 import { Witness, type WitnessPorts } from "./tasks/witness.ts";
 
 export interface ServerPorts {
@@ -79,10 +72,14 @@ export interface ClientServer {
   readonly limits: ServerLimits;
   /** See `HandlerOptions.minSessionTtlMs`. */
   readonly minSessionTtlMs: number;
-  readonly sessionExpirer: SessionExpirer;
+  readonly leadership: Leadership;
   readonly witness: Witness | undefined;
   readonly requestCounts: RequestCounts;
-  readonly leaseStats: LeaseStats;
+  /**
+   * The number of grants that have ended since the process started, by reason. After a restart, a grant is also counted
+   * if the log entry that ended it is replayed.
+   */
+  readonly grantsEnded: ReadonlyMap<GrantEnd, number>;
   /** The number of session expiries that this process has applied. */
   readonly sessionsExpired: number;
   readonly unsent: UnsentResponses;
@@ -99,13 +96,6 @@ export interface ClientServer {
 /** The interval between deadline checks while requests are in flight. */
 const deadlineStepMs = 100;
 /**
- * Returns how long a waiter may take to claim its grant. The time is long enough for the waiter to find a new leader
- * first.
- */
-function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
-  return Math.max(1_000, 4 * electionTimeoutMaxMs);
-}
-/**
  * The maximum number of event loop turns to wait at shutdown. If a request takes longer, its client retries it on
  * another node.
  */
@@ -117,20 +107,15 @@ export function createClientServer(ports: ServerPorts, options: ServerOptions): 
 
 class Server implements ClientServer {
   readonly access: AccessControl;
-  readonly sessionExpirer: SessionExpirer;
-  readonly leaseStats: LeaseStats;
+  readonly leadership: Leadership;
+  readonly grantsEnded: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   readonly witness: Witness | undefined;
   sessionsExpired = 0;
   readonly #ports: ServerPorts;
   readonly #options: ServerOptions;
   readonly #handler: RequestHandler;
   readonly #waits: LeaseWaits;
-  readonly #lines: QueueLines;
-  readonly #leaseTimers: LeaseTimers;
-  readonly #keyExpirer: KeyExpirer;
-  readonly #sessionReleaser: SessionReleaser;
   readonly #disconnections: Disconnections;
-  readonly #upgrade: ClusterUpgrade;
   readonly requestCounts: RequestCounts = new RequestCounts();
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
@@ -153,32 +138,7 @@ class Server implements ClientServer {
     this.#relays = new Relays({ clock, scheduler: node.scheduler }, options.limits);
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
-    this.#lines = new QueueLines(clock, node.scheduler.queue("node"), host);
-    this.leaseStats = new LeaseStats(clock, limitLogger(logger, clock));
-    this.#upgrade = new ClusterUpgrade(ports);
-    this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
-    this.#sessionReleaser = new SessionReleaser({ ...ports, store: host.store });
-    this.#leaseTimers = new LeaseTimers(
-      {
-        node,
-        clock,
-        logger,
-        store: host.store,
-        lastSeenMs: (session) => this.sessionExpirer.lastSeenMs(session),
-      },
-      { claimWindowMs: claimWindowMs(options), retryMs: options.electionTimeoutMaxMs },
-    );
-    this.sessionExpirer = new SessionExpirer(
-      {
-        node,
-        clock,
-        logger: limitLogger(logger, clock),
-        store: host.store,
-        onLeadership: (term) => this.#leadershipGained(term),
-        onLeadershipLost: () => this.#leadershipLost(),
-      },
-      { ...options, ...options.limits },
-    );
+    this.leadership = new Leadership({ ...ports, waits: this.#waits }, { ...options, ...options.limits });
     const detecting = {
       ...ports,
       store: host.store,
@@ -189,16 +149,7 @@ class Server implements ClientServer {
     this.#disconnections = new Disconnections(detecting);
     const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
     this.#handler = new RequestHandler(
-      {
-        ...ports,
-        sessionExpirer: this.sessionExpirer,
-        waits: this.#waits,
-        lines: this.#lines,
-        checker,
-        leaseStats: this.leaseStats,
-        upgrade: this.#upgrade,
-        accounts,
-      },
+      { ...ports, leadership: this.leadership, waits: this.#waits, checker, accounts },
       { ...options, minSessionTtlMs: this.minSessionTtlMs },
     );
     this.#watches = new WatchService({
@@ -218,58 +169,24 @@ class Server implements ClientServer {
     const groups: SessionGroups[] = [this.#disconnections, this.witness].flatMap(
       (each) => each?.sessions ?? [],
     );
-    host.onSessionOpened = (session) => {
-      this.sessionExpirer.opened(session);
-      for (const each of groups) each.update(session);
-    };
-    host.onLeasesChanged = (applied, index) => {
-      this.#leasesChanged(applied, index);
-      for (const session of applied.sessions) for (const each of groups) each.update(session);
-    };
-    host.onApplied = (entry) => {
-      this.access.applied();
-      this.#watches.hubs.applied();
-      this.#leaseTimers.applied();
-      this.#keyExpirer.schedule();
-      this.#sessionReleaser.applied();
-      checker.applied(entry, host);
-    };
-    host.onQueuesChanged = (applied) => this.#lines.applied(applied);
-    host.onMachineChanged = (name) => this.#waits.machineChanged(name);
-    host.onRestored = () => {
-      this.access.applied();
-      this.#waits.restored();
-      this.#watches.hubs.replaced();
-      for (const each of groups) this.#queue.run(each.rebuild());
-    };
-  }
-
-  #leadershipGained(term: number): void {
-    this.#leaseTimers.begin(term);
-    this.#keyExpirer.begin(term);
-    this.#sessionReleaser.begin();
-    this.#upgrade.leadershipGained(term);
-    this.#ports.membership.autopilot.start();
-    this.leaseStats.leadershipGained();
-    this.#lines.leadershipGained();
-  }
-
-  #leadershipLost(): void {
-    this.leaseStats.leadershipLost();
-    this.#leaseTimers.end();
-    this.#keyExpirer.end();
-    this.#sessionReleaser.end();
-    this.#upgrade.leadershipLost();
-    this.#ports.membership.autopilot.stop();
-    this.#waits.leadershipLost();
-    this.#lines.leadershipLost();
-  }
-
-  #leasesChanged(applied: Applied, index: number): void {
-    this.#leaseTimers.changed(applied.leases);
-    this.leaseStats.applied(applied.ended);
-    this.sessionsExpired += applied.expired;
-    this.#waits.applied(applied, index);
+    host.observe({
+      accessChanged: (before) => this.access.changed(before),
+      applied: (applied, entry) => {
+        const { result, sessions, ended, expired } = applied;
+        if (result.kind === "sessionOpened") for (const each of groups) each.update(result.session);
+        for (const { end } of ended) this.grantsEnded.set(end, (this.grantsEnded.get(end) ?? 0) + 1);
+        this.sessionsExpired += expired;
+        this.#waits.applied(applied, entry.index);
+        for (const session of sessions) for (const each of groups) each.update(session);
+        this.#watches.hubs.applied();
+        checker.applied(entry, host);
+      },
+      restored: () => {
+        this.#waits.restored();
+        this.#watches.hubs.replaced();
+        for (const each of groups) this.#queue.run(each.rebuild());
+      },
+    });
   }
 
   get limits(): ServerLimits {
@@ -377,10 +294,7 @@ class Server implements ClientServer {
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.sessionExpirer.stop();
-    this.#upgrade.leadershipLost();
-    this.#ports.membership.autopilot.stop();
-    this.#leaseTimers.end();
+    this.leadership.stop();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close("CLOSING", reason);
     this.#relays.close(reason);
@@ -389,7 +303,6 @@ class Server implements ClientServer {
     this.unsent.stop();
     this.access.audit.flush();
     this.#waits.stop();
-    this.#lines.leadershipLost();
     this.#watches.stop();
     this.#handler.stop();
     this.#ports.host.runs.stop();

@@ -21,6 +21,7 @@ import {
   type StateMachine,
 } from "@quorate/raft";
 import {
+  type AccessState,
   type Applied,
   applyEach,
   applyInSteps,
@@ -51,22 +52,21 @@ export interface MachineHost {
    * the requirement.
    */
   readonly requireVersion: (version: number) => void;
-  /** Called synchronously when an entry opens a session. */
-  onSessionOpened: (session: number) => void;
-  /** Called synchronously when an entry ends sessions or changes leases. */
-  onLeasesChanged: (applied: Applied, index: number) => void;
-  /** Called synchronously when a command changes queues or receives from one. */
-  onQueuesChanged: (applied: Applied) => void;
-  /** Called synchronously after a command of an application-defined machine. */
-  onMachineChanged: (name: string) => void;
+  /** Adds an observer for the lifetime of the host. */
+  observe(observer: MachineObserver): void;
+}
+
+/** Observers are called synchronously. None may depend on its position among the others. */
+export interface MachineObserver {
   /**
-   * Called synchronously after each entry. For a batch, it is called once per proposal, each time with the same index.
+   * Called if users or roles have changed, before `applied` or `restored` is called on any observer. No observer can
+   * therefore pass a change to a client that has lost the permission to see it.
    */
-  onApplied: (entry: Entry) => void;
+  accessChanged?(before: AccessState): void;
+  /** Called after each entry. For a batch, it is called once per proposal, each time with the same index. */
+  applied?(applied: Applied, entry: Entry): void;
   /** Called when a snapshot has replaced the whole state. */
-  onRestored: () => void;
-  /** Called when an entry or a snapshot has raised the cluster version. */
-  onVersionRaised: () => void;
+  restored?(): void;
 }
 
 export function createMachineHost(
@@ -78,18 +78,24 @@ export function createMachineHost(
   const features = machineFeatures(store);
   const runs = new MachineRuns(store, features.check);
   let requiredVersion = 1;
+  const queues = new QueueMonitor(store);
+  const observers = new Observers(store);
   const drafts = new Drafts(store);
   const apply = (entry: Entry): CommandResult => {
     const applied = drafts.publish(entry) ?? withVersionCheck(() => applyWithEffects(store, entry));
     const { result } = applied;
     // An image has the result `nothing`.
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
-    announce(host, applied, entry);
+    queues.applied(applied);
+    const command = applied.proposal?.command;
+    if (command?.kind === "machineCommand" || command?.kind === "machineImage")
+      runs.get(command.name)?.wake();
+    observers.applied(applied, entry);
     return result;
   };
-  const host: MachineHost = {
+  return {
     store,
-    queues: new QueueMonitor(store),
+    queues,
     runs,
     features,
     machine: {
@@ -122,8 +128,7 @@ export function createMachineHost(
             Object.assign(store, finish(), { machineCode: machines });
             runs.restored();
             features.check();
-            if (store.version > 1) host.onVersionRaised();
-            host.onRestored();
+            observers.restored();
           },
         };
       },
@@ -131,29 +136,39 @@ export function createMachineHost(
     requireVersion(version) {
       requiredVersion = version;
     },
-    onSessionOpened: () => {},
-    onLeasesChanged: () => {},
-    onQueuesChanged: () => {},
-    onMachineChanged: () => {},
-    onApplied: () => {},
-    onRestored: () => {},
-    onVersionRaised: () => {},
+    observe: (observer) => observers.add(observer),
   };
-  return host;
 }
 
-function announce(host: MachineHost, applied: Applied, entry: Entry): void {
-  const { result, proposal } = applied;
-  if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
-  if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
-  host.queues.applied(applied);
-  if (applied.queues !== undefined) host.onQueuesChanged(applied);
-  const command = proposal?.command;
-  if (command?.kind === "machineCommand" || command?.kind === "machineImage")
-    host.runs.get(command.name)?.wake();
-  if (applied.machine !== undefined) host.onMachineChanged(applied.machine);
-  if (command?.kind === "raiseVersion" && host.store.version > 1) host.onVersionRaised();
-  host.onApplied(entry);
+class Observers {
+  readonly #store: StoreState;
+  readonly #all: MachineObserver[] = [];
+  #access: AccessState;
+
+  constructor(store: StoreState) {
+    this.#store = store;
+    this.#access = store.access;
+  }
+
+  add(observer: MachineObserver): void {
+    this.#all.push(observer);
+  }
+
+  applied(applied: Applied, entry: Entry): void {
+    this.#checkAccess();
+    for (const observer of this.#all) observer.applied?.(applied, entry);
+  }
+
+  restored(): void {
+    this.#checkAccess();
+    for (const observer of this.#all) observer.restored?.();
+  }
+
+  #checkAccess(): void {
+    const before = this.#access;
+    this.#access = this.#store.access;
+    if (before !== this.#access) for (const observer of this.#all) observer.accessChanged?.(before);
+  }
 }
 
 /**

@@ -5,8 +5,8 @@
  * Each new leader starts counting from zero. A leader that was paused or has just been elected therefore never mistakes
  * a member for dead.
  */
-import { type Cancel, type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
-import { targetVoters } from "@quorate/kv";
+import { type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
+import { type TermScope, targetVoters } from "@quorate/kv";
 import {
   type Configuration,
   type Features,
@@ -75,6 +75,7 @@ const plainClientChecks = 7;
 export class Autopilot {
   readonly #ports: AutopilotPorts;
   readonly #options: LeaderOptions;
+  readonly #scope: Pick<TermScope, "after">;
   /**
    * The ids in the `peers` option, sorted so that `app-2` comes before `app-10`. The first ids are preferred as voters,
    * because scaling down a deployment removes the replicas with the last ids.
@@ -85,41 +86,19 @@ export class Autopilot {
   #commitIndex = 0;
   /** The number of checks since a member last announced its stop, or since a node was last admitted. */
   #quietChecks = 0;
-  #cancel: Cancel | undefined;
 
-  constructor(ports: AutopilotPorts, options: LeaderOptions) {
+  constructor(ports: AutopilotPorts, options: LeaderOptions, scope: Pick<TermScope, "after">) {
     this.#ports = ports;
     this.#options = options;
+    this.#scope = scope;
     const ids = Object.keys(options.configuredPeers).sort();
     // Ignore a list that contains only this node. The other nodes cannot have that same list, so using it would make
     // each leader prefer different voters.
     this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
   }
 
-  /** Set on any member whose `peers` option names too few voters to rule out a second cluster. */
-  get warning(): string | undefined {
-    const { configuredPeers, mayBootstrap } = this.#options;
-    const { configuration } = this.#ports.node.status();
-    if (configuration === undefined || (!mayBootstrap && this.#listed.length === 0)) return undefined;
-    const voters = configuration.voters.map(({ id }) => nodeIdOf(id));
-    const named = voters.filter((id) => Object.hasOwn(configuredPeers, id));
-    if (2 * named.length > voters.length) return undefined;
-    return (
-      `The peers option names only ${named.length} of the ${voters.length} voters (${voters.join(", ")}). If the listed ` +
-      "nodes lose their data, they may not find this cluster. Restart this node with peers that list the voters."
-    );
-  }
-
-  /** Called when this node becomes the leader. */
   start(): void {
-    this.stop();
     this.#check();
-  }
-
-  stop(): void {
-    this.#cancel?.();
-    this.#samples.clear();
-    this.#quietChecks = 0;
   }
 
   admit(configuration: Configuration, member: Member, votes: boolean): Admission {
@@ -164,7 +143,11 @@ export class Autopilot {
       return handOverChanges(this.#view(now, current.configuration), id, hasStored);
     };
     const { commitIndex } = node.status();
-    await this.#waitUntil(() => changesAt(commitIndex).length > 0 || changesAt(0).length === 0);
+    await waitUntil(
+      this.#ports,
+      this.#options,
+      () => changesAt(commitIndex).length > 0 || changesAt(0).length === 0,
+    );
     const changes = changesAt(commitIndex);
     if (changes.length > 0) {
       await node.changeMembers(changes, { ifIndex: current.index });
@@ -186,35 +169,10 @@ export class Autopilot {
     return mayHaveClients || spares.some((spare) => stays(spare.id));
   }
 
-  /**
-   * Resolves when each peer has responded again, or has been silent for an election timeout. Until then, Raft still
-   * considers a peer responsive even if it has just died. Raft could therefore accept a removal that leaves too few
-   * live voters for a quorum.
-   */
-  async confirmPeers(): Promise<void> {
-    const { node, clock } = this.#ports;
-    const before = new Map(node.status().peers.map((peer) => [peer.member, peer.lastResponseMs]));
-    // A response can arrive after its sender has died, but it cannot echo the token of a read that starts now.
-    await node.readIndex();
-    const newestToken = Math.max(...node.status().peers.map(({ readToken = 0 }) => readToken));
-    const isUnconfirmed = ({ member, lastResponseMs = -Infinity, readToken = 0 }: PeerStatus): boolean =>
-      clock.nowMs() - lastResponseMs < this.#options.electionTimeoutMaxMs &&
-      (lastResponseMs === before.get(member) || readToken < newestToken);
-    await this.#waitUntil(() => !node.status().peers.some(isUnconfirmed), confirmTimeouts);
-  }
-
-  /** Waits for at most `timeouts` election timeouts. */
-  async #waitUntil(isDone: () => boolean, timeouts: number = 1): Promise<void> {
-    const { clock } = this.#ports;
-    for (let polls = 0; polls <= timeouts * pollsPerTimeout && !isDone(); polls += 1) {
-      await sleep(clock, this.#options.electionTimeoutMaxMs / pollsPerTimeout);
-    }
-  }
-
   #check(): void {
-    const { node, clock, logger } = this.#ports;
+    const { node, logger } = this.#ports;
     const { autopilot, electionTimeoutMaxMs } = this.#options;
-    this.#cancel = clock.after(electionTimeoutMaxMs, () => this.#check());
+    this.#scope.after(electionTimeoutMaxMs, () => this.#check());
     const status = node.status();
     this.#sample(status);
     this.#quietChecks += 1;
@@ -305,6 +263,50 @@ export class Autopilot {
         };
       },
     };
+  }
+}
+
+/** Returns a warning on any member whose `peers` option names too few voters to rule out a second cluster. */
+export function peersWarning(ports: AutopilotPorts, options: LeaderOptions): string | undefined {
+  const { configuredPeers, mayBootstrap } = options;
+  const { configuration } = ports.node.status();
+  if (configuration === undefined || (!mayBootstrap && Object.keys(configuredPeers).length <= 1))
+    return undefined;
+  const voters = configuration.voters.map(({ id }) => nodeIdOf(id));
+  const named = voters.filter((id) => Object.hasOwn(configuredPeers, id));
+  if (2 * named.length > voters.length) return undefined;
+  return (
+    `The peers option names only ${named.length} of the ${voters.length} voters (${voters.join(", ")}). If the listed ` +
+    "nodes lose their data, they may not find this cluster. Restart this node with peers that list the voters."
+  );
+}
+
+/**
+ * Resolves when each peer has responded again, or has been silent for an election timeout. Until then, Raft still
+ * considers a peer responsive even if it has just died. Raft could therefore accept a removal that leaves too few
+ * live voters for a quorum.
+ */
+export async function confirmPeers(ports: AutopilotPorts, options: LeaderOptions): Promise<void> {
+  const { node, clock } = ports;
+  const before = new Map(node.status().peers.map((peer) => [peer.member, peer.lastResponseMs]));
+  // A response can arrive after its sender has died, but it cannot echo the token of a read that starts now.
+  await node.readIndex();
+  const newestToken = Math.max(...node.status().peers.map(({ readToken = 0 }) => readToken));
+  const isUnconfirmed = ({ member, lastResponseMs = -Infinity, readToken = 0 }: PeerStatus): boolean =>
+    clock.nowMs() - lastResponseMs < options.electionTimeoutMaxMs &&
+    (lastResponseMs === before.get(member) || readToken < newestToken);
+  await waitUntil(ports, options, () => !node.status().peers.some(isUnconfirmed), confirmTimeouts);
+}
+
+/** Waits for at most `timeouts` election timeouts. */
+async function waitUntil(
+  { clock }: AutopilotPorts,
+  options: LeaderOptions,
+  isDone: () => boolean,
+  timeouts: number = 1,
+): Promise<void> {
+  for (let polls = 0; polls <= timeouts * pollsPerTimeout && !isDone(); polls += 1) {
+    await sleep(clock, options.electionTimeoutMaxMs / pollsPerTimeout);
   }
 }
 

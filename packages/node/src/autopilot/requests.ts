@@ -23,19 +23,46 @@ import {
   type RaftNode,
 } from "@quorate/raft";
 import { parseAddress } from "@quorate/transport/links";
-import { Autopilot, type AutopilotPorts, type LeaderOptions } from "./autopilot.ts";
+import {
+  Autopilot,
+  type AutopilotPorts,
+  confirmPeers,
+  type LeaderOptions,
+  peersWarning,
+} from "./autopilot.ts";
 import { type Command, commandChanges } from "./policy.ts";
 
 type MemberNode = Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers">;
 
-/** Creates the autopilot of a node, and lets it decide the membership requests that the server receives. */
+interface Decisions extends Pick<Autopilot, "admit" | "handOver"> {
+  confirmPeers(): Promise<void>;
+}
+
+/** Lets the autopilot of the current term decide the membership requests that the server receives. */
 export function membershipService(
   ports: AutopilotPorts & { readonly node: MemberNode },
   options: LeaderOptions,
 ): MembershipService {
-  const autopilot = new Autopilot(ports, options);
+  let current: Autopilot | undefined;
+  // The term can change while a request waits, so each decision looks up the autopilot.
+  const leading = (): Autopilot => {
+    if (current === undefined) throw notLeader();
+    return current;
+  };
+  const autopilot: Decisions = {
+    admit: (...request) => leading().admit(...request),
+    handOver: (...request) => leading().handOver(...request),
+    confirmPeers: () => confirmPeers(ports, options),
+  };
   return {
-    autopilot,
+    createAutopilot(scope) {
+      scope.onEnd(() => {
+        current = undefined;
+      });
+      current = new Autopilot(ports, options, scope);
+      return current;
+    },
+    warning: () => peersWarning(ports, options),
     handle: (request, versions) => handleMemberRequest(ports.node, request, versions, autopilot),
   };
 }
@@ -45,7 +72,7 @@ export async function handleMemberRequest(
   node: MemberNode,
   request: MemberRequest,
   versions: KnownVersions,
-  autopilot: Pick<Autopilot, "admit" | "confirmPeers" | "handOver">,
+  autopilot: Decisions,
 ): Promise<MembershipReport> {
   switch (request.kind) {
     case "listMembers":
@@ -64,7 +91,7 @@ export async function handleMemberRequest(
 async function change(
   node: MemberNode,
   { changes, ifIndex }: Extract<MemberRequest, { kind: "changeMembers" }>,
-  autopilot: Pick<Autopilot, "confirmPeers" | "handOver">,
+  autopilot: Decisions,
 ): Promise<void> {
   if (changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave"))
     await autopilot.confirmPeers();
@@ -99,7 +126,7 @@ async function admitNode(
   node: MemberNode,
   request: Extract<MemberRequest, { kind: "joinCluster" }>,
   { supported, required }: KnownVersions,
-  autopilot: Pick<Autopilot, "admit">,
+  autopilot: Decisions,
 ): Promise<void> {
   const { member: id } = request;
   if (!isMemberId(id)) throw invalidArgument(`${JSON.stringify(id)} is not a valid member id`);

@@ -94,16 +94,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
  */
 function hubsOf({ raft, host }: Replica): WatchHubs {
   const hubs = new WatchHubs({ scheduler: raft.scheduler, store: () => host.store });
-  const { onApplied, onRestored } = host;
-  // Notify the native server first, so that a revoked permission takes effect before any event is delivered.
-  host.onApplied = (entry) => {
-    onApplied(entry);
-    hubs.applied();
-  };
-  host.onRestored = () => {
-    onRestored();
-    hubs.replaced();
-  };
+  host.observe({ applied: () => hubs.applied(), restored: () => hubs.replaced() });
   return hubs;
 }
 

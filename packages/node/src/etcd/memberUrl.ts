@@ -65,14 +65,6 @@ export function withdrawUrl({ local }: AssembledNode, replica: Replica, ports: U
     isStarted = true;
     ports.clock.defer(() => void closed.then(publishUrl(replica, ports, "", execute)));
   };
-  const { onApplied, onRestored } = host;
-  host.onApplied = (entry) => {
-    onApplied(entry);
-    check();
-  };
-  host.onRestored = () => {
-    onRestored();
-    check();
-  };
+  host.observe({ applied: check, restored: check });
   check();
 }

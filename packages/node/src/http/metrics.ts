@@ -311,7 +311,8 @@ export class NodeMetrics {
     const select = (names: { getPairOrNextHigher(from: ByteString): [ByteString, unknown] | undefined }) =>
       selectNames(host.store, leaseRoots, limit, (from) => names.getPairOrNextHigher(from)?.[0]);
     const allFlapping = createKeyMap<true>();
-    for (const name of server.leaseStats.flapping) yield void allFlapping.set(name, true);
+    for (const name of server.leadership.current?.ready?.flapping.names ?? [])
+      yield void allFlapping.set(name, true);
     const flapping = yield* select(allFlapping);
     const leases = (yield* select(host.store.leases))
       .filter((name) => host.store.leases.has(name))
@@ -324,7 +325,7 @@ export class NodeMetrics {
         name: "lease_ends_total",
         kind: "counter",
         help: "Lease grants that ended, as seen by this process, by reason",
-        samples: [...server.leaseStats.counts].map(([end, value]) => ({ labels: { end }, value })),
+        samples: [...server.grantsEnded].map(([end, value]) => ({ labels: { end }, value })),
       },
       {
         name: "lease_flapping",

@@ -12,13 +12,11 @@ export class AccessControl {
   readonly audit: AuditLog;
   readonly accounts: Accounts;
   readonly #ports: GuardPorts;
-  #known: AccessState;
 
   constructor(ports: Pick<GuardPorts, "node" | "store" | "audit">, accounts: Accounts) {
     this.accounts = accounts;
     this.audit = ports.audit;
     this.#ports = { ...ports, listeners: new Set() };
-    this.#known = ports.store.access;
   }
 
   /**
@@ -34,11 +32,8 @@ export class AccessControl {
     return new Guard(this.#ports, { via: kind, ...node }, undefined, this.accounts.node);
   }
 
-  /** Must be called after each applied entry and each installed snapshot, before any client sees the changes. */
-  applied(): void {
-    const before = this.#known;
-    this.#known = this.#ports.store.access;
-    if (before === this.#known) return;
+  /** See `MachineObserver.accessChanged`. */
+  changed(before: AccessState): void {
     this.accounts.usersChanged();
     for (const listener of [...this.#ports.listeners]) listener(before);
   }

@@ -35,28 +35,23 @@ import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts"
 import { leaderlessError } from "../leaderMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
-import type { LeaseStats } from "../tasks/leaseStats.ts";
-import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
-import type { ClusterUpgrade } from "../tasks/upgrade.ts";
+import type { Leadership } from "../tasks/leadership.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { diskWarning } from "./diskSpace.ts";
 import { LeaseRequests, type LeaseWaits, type WaitEnd } from "./leases.ts";
 import { machineWarnings, queryMachine, whenCaughtUp } from "./machines.ts";
 import type { MembershipService } from "./members.ts";
-import { handleQueueRequest, type QueueLines } from "./queues.ts";
+import { handleQueueRequest } from "./queues.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
 import { type WriteOptions, WriteRequests } from "./writes.ts";
 
 export interface HandlerPorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
-  readonly sessionExpirer: SessionExpirer;
+  readonly leadership: Leadership;
   readonly waits: LeaseWaits;
-  readonly lines: QueueLines;
   readonly checker: CorruptionChecker;
-  readonly leaseStats: LeaseStats;
-  readonly upgrade: ClusterUpgrade;
   readonly membership: MembershipService;
   readonly accounts: Accounts;
   readonly clock: Clock;
@@ -130,6 +125,7 @@ export class RequestHandler {
       case "awaitMessages": {
         const ports = {
           ...this.#ports,
+          lines: this.#ports.leadership.current?.lines,
           reads: this.#reads,
           failed: (error: QuorateError) => this.failed(error),
         };
@@ -140,7 +136,8 @@ export class RequestHandler {
       case "listAlarms":
         return void context.read(() => this.#options.listAlarms(context.guard));
       case "upgrade": {
-        const refusal = this.#ports.upgrade.enableNewest();
+        const upgrade = this.#ports.leadership.current?.ready?.upgrade;
+        const refusal = upgrade === undefined ? notLeader() : upgrade.enableNewest();
         const { version } = this.#ports.host.store;
         return void context.respond(refusal ? this.failed(refusal) : { kind: "upgraded", version });
       }
@@ -250,7 +247,7 @@ export class RequestHandler {
     this.#reads.add(
       (point) =>
         read(() => {
-          const remainingMs = this.#ports.sessionExpirer.remainingMs(session, point);
+          const remainingMs = this.#ports.leadership.current?.sessionExpirer.remainingMs(session, point);
           return remainingMs === undefined ? this.failed(notLeader()) : { kind: "sessionTime", remainingMs };
         }),
       (error) => respond(this.failed(error)),
@@ -319,7 +316,7 @@ export class RequestHandler {
   }
 
   #status(isMonitor: boolean): Extract<ResponseBody, { kind: "status" }>["status"] {
-    const { node, host, checker, leaseStats } = this.#ports;
+    const { node, host, checker, leadership } = this.#ports;
     const limits = isMonitor ? this.#ports.accounts.report() : [];
     const warnings = [
       ...notices("QUOTA_LOW", quotaAlarm(host.store)),
@@ -327,11 +324,11 @@ export class RequestHandler {
       ...notices("DISK_LOW", diskWarning(node.status())),
       ...notices("GRACE_PERIOD", graceWarning(host.store)),
       ...machineWarnings(host, node.status()),
-      ...notices("PEERS_INCOMPLETE", this.#ports.membership.autopilot.warning),
+      ...notices("PEERS_INCOMPLETE", this.#ports.membership.warning()),
       ...notices("STATE_DIVERGED", checker.warning),
       ...notices("REVISION_LOW", this.#minRevisionWarning()),
       ...(this.#options.warnings?.() ?? []),
-      ...notices("LEASE_FLAPPING", ...leaseStats.warnings),
+      ...notices("LEASE_FLAPPING", ...(leadership.current?.ready?.flapping.warnings ?? [])),
     ];
     const report = statusReport({
       status: node.status(),

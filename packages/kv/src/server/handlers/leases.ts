@@ -30,7 +30,7 @@ import {
 import { notLeader } from "../errors.ts";
 import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
-import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
+import type { Leadership } from "../tasks/leadership.ts";
 import type { KeepAliveResult } from "../tasks/sessionTracker.ts";
 import { RecentLeaseChanges } from "../watches/leaseChanges.ts";
 import { IntervalTree } from "../watches/watchIndex.ts";
@@ -40,7 +40,7 @@ import type { ReadBatch } from "./reads.ts";
 export interface LeaseRequestPorts {
   readonly host: MachineHost;
   readonly clock: Clock;
-  readonly sessionExpirer: SessionExpirer;
+  readonly leadership: Leadership;
   readonly reads: ReadBatch;
   readonly waits: LeaseWaits;
   readonly failed: (error: QuorateError) => ResponseBody;
@@ -88,13 +88,13 @@ export class LeaseRequests {
   }
 
   renew({ session, version }: Pick<Renew, "session" | "version">, urgent: WorkQueue, respond: Respond): void {
-    const { sessionExpirer, reads, failed } = this.#ports;
-    if (!sessionExpirer.isLeader) {
+    const { leadership, reads, failed } = this.#ports;
+    if (leadership.current === undefined) {
       respond(failed(notLeader()));
       return;
     }
     let reason: QuorateError | undefined;
-    const decide = sessionExpirer.keepAlive(session, (result) => {
+    const decide = leadership.current.sessionExpirer.keepAlive(session, (result) => {
       respond(reason === undefined ? this.#keepAliveResponse(result, session, version) : failed(reason));
     });
     reads.add(
@@ -107,12 +107,12 @@ export class LeaseRequests {
   }
 
   #renewAll({ sessions, versions }: RenewAll, { urgent, respond }: RequestContext): void {
-    const { sessionExpirer, reads, failed } = this.#ports;
-    if (!sessionExpirer.isLeader) {
+    const { leadership, reads, failed } = this.#ports;
+    if (leadership.current === undefined) {
       respond(failed(notLeader()));
       return;
     }
-    const decide = sessionExpirer.keepAlives(sessions, versions);
+    const decide = leadership.current.sessionExpirer.keepAlives(sessions, versions);
     reads.add(
       (point) =>
         urgent.add(() => {
@@ -154,8 +154,8 @@ export class LeaseRequests {
     { session, version }: AwaitSession,
     { timeoutMs, respond, read }: RequestContext,
   ): Cancel | undefined {
-    const { host, sessionExpirer, waits, failed } = this.#ports;
-    if (!sessionExpirer.isLeader) {
+    const { host, leadership, waits, failed } = this.#ports;
+    if (leadership.current === undefined) {
       respond(failed(notLeader()));
       return undefined;
     }
@@ -299,10 +299,6 @@ export class LeaseWaits {
     return this.#byMachine.add(name, timeoutMs, end);
   }
 
-  machineChanged(name: string): void {
-    this.#byMachine.end(name, "changed");
-  }
-
   #scheduleCheck(): void {
     this.#cancelCheck ??= this.#clock.after(leaderCheckMs, () => {
       this.#cancelCheck = undefined;
@@ -312,7 +308,9 @@ export class LeaseWaits {
     });
   }
 
-  applied({ leases, sessions }: Applied, index: number): void {
+  applied({ leases, sessions, machine }: Applied, index: number): void {
+    if (machine !== undefined) this.#byMachine.end(machine, "changed");
+    if (sessions.size + leases.size === 0) return;
     for (const session of sessions) this.#bySession.end(session, "changed");
     for (const name of leases) this.#byLease.end(name, "changed");
     this.recent.record(index, leases);

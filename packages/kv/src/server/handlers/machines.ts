@@ -1,6 +1,6 @@
 /** Serves application-defined machines: decides which commands may enter the log, and answers queries. */
 
-import { type Clock, type Logger, type Notice, notices, QuorateError } from "@quorate/base";
+import { type Notice, notices, QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
@@ -22,24 +22,22 @@ import {
 import { isPendingResult, machineProblem, unknownResult } from "../../machine/index.ts";
 import { notLeader } from "../errors.ts";
 import type { MachineHost } from "../stateMachine.ts";
-import { MachineImages } from "../tasks/machineImages.ts";
+import type { Leadership } from "../tasks/leadership.ts";
+import { imageRefusal } from "../tasks/machineImages.ts";
 
 interface GatePorts {
-  readonly node: Pick<RaftNode<CommandResult>, "propose" | "status" | "lowDisks">;
+  readonly node: Pick<RaftNode<CommandResult>, "status">;
   readonly host: Pick<MachineHost, "store" | "features" | "runs">;
-  readonly clock: Clock;
-  readonly logger: Logger;
+  readonly leadership: Leadership;
 }
 
 type Outcome = CommandResult | QuorateError;
 
 export class MachineGate {
   readonly #ports: GatePorts;
-  readonly #images: MachineImages;
 
   constructor(ports: GatePorts) {
     this.#ports = ports;
-    this.#images = new MachineImages(ports);
   }
 
   /** Returns the proposal to append, or the reason to refuse it. Other kinds of commands pass unchanged. */
@@ -57,12 +55,13 @@ export class MachineGate {
       ...given,
       version: Math.min(given.version, Math.max(runnable, claimed ?? given.version)),
     };
-    if (status.role === "leader") {
+    const images = this.#ports.leadership.current?.images;
+    if (images !== undefined) {
       const need = isLackedByMember(status, name, inUse) ? "regularly" : "never";
       // An image also restarts the machine on the voters that have halted it.
-      this.#images.check(name, status.term, ofQuorum < inUse ? "now" : need);
+      images.check(name, ofQuorum < inUse ? "now" : need);
     }
-    const refusal = this.#codeRefusal(status, command, ofQuorum) ?? this.#images.refusal(command);
+    const refusal = this.#codeRefusal(status, command, ofQuorum) ?? imageRefusal(host, command, images);
     if (refusal !== undefined) return status.role === "leader" ? refusal : notLeader();
     const wanted = host.store.machineCode.get(name)?.minVersion;
     if (wanted === undefined && claimed === undefined) return bytes;

@@ -1,6 +1,7 @@
 /** Reports the members of the cluster. The node decides about changes to them, through a `MembershipService`. */
 import type { MemberReport, MembershipReport, RequestBody } from "@quorate/protocol";
 import { type Configuration, type Member, membersOf, type NodeStatus, nodeIdOf } from "@quorate/raft";
+import type { TermScope } from "../tasks/termScope.ts";
 
 export type MemberRequest = Extract<
   RequestBody,
@@ -13,9 +14,16 @@ export interface KnownVersions {
   readonly required: () => number;
 }
 
+export interface AutopilotTask {
+  /** Starts the periodic checks of the members. */
+  start(): void;
+}
+
 export interface MembershipService {
-  /** Runs while this node is the leader. `warning` appears in the node's status. */
-  readonly autopilot: { readonly warning: string | undefined; start(): void; stop(): void };
+  /** Creates the autopilot that decides requests until the scope ends. */
+  createAutopilot(scope: TermScope): AutopilotTask;
+  /** Appears in the node's status. */
+  warning(): string | undefined;
   /** Rejects with a `QuorateError`. */
   handle(request: MemberRequest, versions: KnownVersions): Promise<MembershipReport>;
 }

@@ -20,7 +20,6 @@ import {
 import { notLeader } from "../errors.ts";
 import type { QueueMonitor } from "../queueMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
-import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { RequestContext } from "./context.ts";
 import type { ReadBatch } from "./reads.ts";
 
@@ -29,19 +28,19 @@ type AwaitMessages = Extract<QueueRequest, { kind: "awaitMessages" }>;
 interface QueueRequestPorts {
   readonly host: MachineHost;
   readonly clock: Clock;
-  readonly sessionExpirer: SessionExpirer;
   readonly reads: ReadBatch;
-  readonly lines: QueueLines;
+  /** Undefined unless this node is the leader. */
+  readonly lines: QueueLines | undefined;
   readonly failed: (error: QuorateError) => ResponseBody;
 }
 
 /** Returns a cancel function if the request waits for a message. */
 export function handleQueueRequest(
-  { host, clock, sessionExpirer, reads, lines, failed }: QueueRequestPorts,
+  { host, clock, reads, lines, failed }: QueueRequestPorts,
   body: QueueRequest,
   { timeoutMs, respond, read }: RequestContext,
 ): Cancel | undefined {
-  if (!sessionExpirer.isLeader) respond(failed(notLeader()));
+  if (lines === undefined) respond(failed(notLeader()));
   else if (body.kind === "awaitMessages")
     // Respond before the client times out, so that it learns its ticket.
     return lines.wait(body, timeoutMs / 2, (response) => read(() => response ?? failed(notLeader())));
@@ -74,6 +73,8 @@ function readQueues(
 const turnMs = 500;
 /** A session that neither waits nor holds a message remains a worker for this long, because it may receive again. */
 const workerGraceMs = 3_000;
+/** The `workers` of a node that does not know them yet. No session has this id, so it stands for some other worker. */
+export const unknownWorkers: readonly number[] = [0];
 
 interface Waiter {
   readonly session: number;
@@ -126,9 +127,9 @@ export class QueueLines {
   }
 
   /** Returns the `workers` of a `receiveMessages`: the sessions that wait, hold a message, or just did. */
-  workers(name: ByteString): number[] {
+  workers(name: ByteString): readonly number[] {
     // A leader accepts commands before it has applied the log of earlier terms.
-    if (this.#leaderSinceMs === undefined) return [0];
+    if (this.#leaderSinceMs === undefined) return unknownWorkers;
     // The waiters of the previous leader need time to find this one.
     const isNewLeader = this.#clock.bootMs() - this.#leaderSinceMs < workerGraceMs;
     const sources = [
@@ -170,13 +171,13 @@ export class QueueLines {
     }
   }
 
-  leadershipGained(): void {
+  /** Called once the entries of earlier terms are applied. */
+  start(): void {
     this.#leaderSinceMs = this.#clock.bootMs();
   }
 
   /** Sends the waiters to the next leader. */
-  leadershipLost(): void {
-    this.#leaderSinceMs = undefined;
+  end(): void {
     for (const line of this.#lines.values()) {
       for (const session of line.turns.keys()) this.#endTurn(line, session);
       for (const waiter of line.bySession.values())

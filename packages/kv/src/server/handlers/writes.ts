@@ -3,7 +3,7 @@
  * answered once. Each of its commands is checked on its own, so a malformed, denied or refused command fails alone.
  */
 
-import { type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Clock, QuorateError } from "@quorate/base";
 import {
   asPrincipal,
   type Command,
@@ -29,20 +29,18 @@ import type { WriteCost } from "../costs/weights.ts";
 import { notLeader, unknownRequest } from "../errors.ts";
 import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
-import type { ClusterUpgrade } from "../tasks/upgrade.ts";
+import type { Leadership } from "../tasks/leadership.ts";
 import type { RequestContext } from "./context.ts";
 import { diskRefusal } from "./diskSpace.ts";
 import { MachineGate } from "./machines.ts";
-import type { QueueLines } from "./queues.ts";
+import { unknownWorkers } from "./queues.ts";
 import { WriteBatcher } from "./writeBatcher.ts";
 
 interface WritePorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
-  readonly upgrade: ClusterUpgrade;
-  readonly lines: QueueLines;
+  readonly leadership: Leadership;
   readonly clock: Clock;
-  readonly logger: Logger;
   readonly failed: (error: QuorateError) => WriteResponse;
 }
 
@@ -111,7 +109,7 @@ export class WriteRequests {
   }
 
   #check(given: Uint8Array, isInBatch: boolean, guard: Guard): Write | QuorateError {
-    const { host, upgrade } = this.#ports;
+    const { host } = this.#ports;
     const decoded = decodeProposal(given);
     if (decoded.version === Infinity) return this.#ifLeader(unknownRequest());
     if (decoded.kind === "malformed") return new QuorateError("INVALID_ARGUMENT", decoded.reason);
@@ -120,9 +118,15 @@ export class WriteRequests {
     if (guard.lacksToPropose(proposal) !== undefined) return { proposal, bytes: given, cost: undefined };
     const problem = this.#validate(proposal.command, isInBatch);
     if (problem !== undefined) return new QuorateError("INVALID_ARGUMENT", problem);
-    const bytes = upgrade.enable(decoded.version) ?? this.#machines.admit(proposal, given);
+    const bytes = this.#versionRefusal(decoded.version) ?? this.#machines.admit(proposal, given);
     if (bytes instanceof QuorateError) return bytes;
     return { proposal, bytes, cost: writeCost(host.store, proposal.command, bytes.length) };
+  }
+
+  #versionRefusal(version: number): QuorateError | undefined {
+    if (version <= this.#ports.host.store.version) return undefined;
+    const upgrade = this.#ports.leadership.current?.ready?.upgrade;
+    return upgrade === undefined ? notLeader() : upgrade.enable(version);
   }
 
   /** A follower redirects the client instead of refusing its command, because the follower's state may be outdated. */
@@ -188,9 +192,11 @@ export class WriteRequests {
 
   /** Adds what only the leader knows. Values that the client has set are replaced. */
   #stamp({ origin, command }: Proposal): Uint8Array {
-    const { clock, lines } = this.#ports;
+    const { clock, leadership } = this.#ports;
     const completed =
-      command.kind === "receiveMessages" ? { ...command, workers: lines.workers(command.name) } : command;
+      command.kind === "receiveMessages"
+        ? { ...command, workers: leadership.current?.lines.workers(command.name) ?? unknownWorkers }
+        : command;
     return encodeProposal({ origin, command: completed, timeMs: clock.wallMs() });
   }
 

@@ -10,31 +10,13 @@ import { type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
 import { nextRecordMs } from "./sessionTracker.ts";
+import type { TermScope } from "./termScope.ts";
 
 export interface KeyExpirerPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: Pick<StoreState, "keyTimers" | "queues" | "revision">;
-}
-
-/** The expirer's state during one Raft term. Times are values of `clock.bootMs()`. */
-interface Leadership {
-  readonly leaderTerm: number;
-  readonly startMs: number;
-  /** The key clock is `bootMs` plus this offset. */
-  readonly offsetMs: number;
-  /** The time of the most recent reading. */
-  lastMs: number;
-  /** The wall clock at the most recent reading. */
-  lastWallMs: number;
-  /** The store's revision at the most recent reading. */
-  lastRevision: number;
-  /** How many entries the next reading gets. See `maxEntries`. */
-  entries: number;
-  hasFailed: boolean;
-  isProposing: boolean;
-  timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
 }
 
 /**
@@ -59,110 +41,106 @@ const maxEntries = 32;
 /** How often the leader looks at the wall clock while a message is delayed, because that clock can jump. */
 const wallCheckMs = 1_000;
 
+/** Times are values of `clock.bootMs()`. */
 export class KeyExpirer {
   readonly #ports: KeyExpirerPorts;
-  #leadership: Leadership | undefined;
+  readonly #scope: TermScope;
+  readonly #startMs: number;
+  /** The key clock is `bootMs` plus this offset. */
+  readonly #offsetMs: number;
+  /** The time of the most recent reading. */
+  #lastMs: number;
+  /** The wall clock at the most recent reading. */
+  #lastWallMs = 0;
+  /** The store's revision at the most recent reading. */
+  #lastRevision: number;
+  /** How many entries the next reading gets. See `maxEntries`. */
+  #entries = 1;
+  #hasFailed = false;
+  #isProposing = false;
+  #timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
 
-  constructor(ports: KeyExpirerPorts) {
+  /** All entries of earlier terms must be applied. */
+  constructor(ports: KeyExpirerPorts, scope: TermScope) {
     this.#ports = ports;
-  }
-
-  /** Call this method only after all entries of earlier terms are applied. */
-  begin(leaderTerm: number): void {
-    this.end();
-    const { clock, store } = this.#ports;
-    const startMs = clock.bootMs();
-    this.#leadership = {
-      leaderTerm,
-      startMs,
-      offsetMs: store.keyTimers.clockMs - startMs,
-      lastMs: startMs,
-      lastWallMs: 0,
-      lastRevision: store.revision,
-      entries: 1,
-      hasFailed: false,
-      isProposing: false,
-      timer: undefined,
-    };
+    this.#scope = scope;
+    this.#startMs = ports.clock.bootMs();
+    this.#offsetMs = ports.store.keyTimers.clockMs - this.#startMs;
+    this.#lastMs = this.#startMs;
+    this.#lastRevision = ports.store.revision;
     this.schedule();
-  }
-
-  end(): void {
-    this.#leadership?.timer?.cancel();
-    this.#leadership = undefined;
   }
 
   /** Schedules the next reading. Must be called after each applied entry. */
   schedule(): void {
-    const leadership = this.#leadership;
-    if (leadership === undefined || leadership.isProposing) return;
+    if (this.#scope.ended || this.#isProposing) return;
     const { clock, store } = this.#ports;
     const checkMs = store.queues.delayed.size > 0 ? clock.bootMs() + wallCheckMs : Number.POSITIVE_INFINITY;
-    const dueMs = Math.min(checkMs, this.#nextReadingMs(leadership));
-    if (dueMs >= (leadership.timer?.dueMs ?? Number.POSITIVE_INFINITY)) return;
-    leadership.timer?.cancel();
-    const cancel = clock.after(Math.max(1, dueMs - clock.bootMs()), () => {
-      leadership.timer = undefined;
-      if (this.#nextReadingMs(leadership) <= clock.bootMs()) void this.#propose(leadership);
+    const dueMs = Math.min(checkMs, this.#nextReadingMs());
+    if (dueMs >= (this.#timer?.dueMs ?? Number.POSITIVE_INFINITY)) return;
+    this.#timer?.cancel();
+    const cancel = this.#scope.after(Math.max(1, dueMs - clock.bootMs()), () => {
+      this.#timer = undefined;
+      if (this.#nextReadingMs() <= clock.bootMs()) void this.#propose();
       else this.schedule();
     });
-    leadership.timer = { dueMs, cancel };
+    this.#timer = { dueMs, cancel };
   }
 
   /** Returns true if the last reading was applied, and left timers that were ready to start or to expire. */
-  #isBehind({ lastRevision, lastWallMs, hasFailed }: Leadership): boolean {
+  #isBehind(): boolean {
     const { pending, running, clockMs } = this.#ports.store.keyTimers;
-    const canStart = (pending.minKey()?.revision ?? Infinity) <= lastRevision;
-    const isDelayOver = (this.#ports.store.queues.delayed.minKey()?.atMs ?? Infinity) <= lastWallMs;
-    return !hasFailed && (canStart || isDelayOver || (running.minKey()?.dueMs ?? Infinity) <= clockMs);
+    const canStart = (pending.minKey()?.revision ?? Infinity) <= this.#lastRevision;
+    const isDelayOver = (this.#ports.store.queues.delayed.minKey()?.atMs ?? Infinity) <= this.#lastWallMs;
+    return !this.#hasFailed && (canStart || isDelayOver || (running.minKey()?.dueMs ?? Infinity) <= clockMs);
   }
 
-  #nextReadingMs(leadership: Leadership): number {
+  #nextReadingMs(): number {
     const { clock, store } = this.#ports;
-    const timersMs = this.#nextForTimersMs(leadership);
+    const timersMs = this.#nextForTimersMs();
     const first = store.queues.delayed.minKey();
     if (first === undefined) return timersMs;
     const delayEndMs = clock.bootMs() + first.atMs - clock.wallMs();
-    return Math.min(timersMs, Math.max(leadership.lastMs + resolutionMs, delayEndMs));
+    return Math.min(timersMs, Math.max(this.#lastMs + resolutionMs, delayEndMs));
   }
 
-  #nextForTimersMs(leadership: Leadership): number {
-    const { startMs, offsetMs, lastMs } = leadership;
+  #nextForTimersMs(): number {
+    const [startMs, lastMs] = [this.#startMs, this.#lastMs];
     const { pending, running, clockMs } = this.#ports.store.keyTimers;
     const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
-    if (this.#isBehind(leadership)) return lastMs;
+    if (this.#isBehind()) return lastMs;
     if (pending.size > 0) return lastMs + resolutionMs;
     if (!Number.isFinite(dueMs)) return dueMs;
     const intervalMs = Math.min(maxRecordMs, Math.max(minRecordMs, (dueMs - clockMs) / 10));
     const recordMs = Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs));
-    return Math.max(lastMs + resolutionMs, Math.min(recordMs, dueMs - offsetMs + 1));
+    return Math.max(lastMs + resolutionMs, Math.min(recordMs, dueMs - this.#offsetMs + 1));
   }
 
-  async #propose(leadership: Leadership): Promise<void> {
+  async #propose(): Promise<void> {
     const { node, clock, logger, store } = this.#ports;
-    const { leaderTerm, offsetMs, entries } = leadership;
+    const { leaderTerm } = this.#scope;
     const { revision } = store;
-    leadership.lastMs = clock.bootMs();
-    leadership.lastWallMs = clock.wallMs();
-    leadership.lastRevision = revision;
-    leadership.isProposing = true;
-    const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(leadership.lastMs + offsetMs));
+    this.#lastMs = clock.bootMs();
+    this.#lastWallMs = clock.wallMs();
+    this.#lastRevision = revision;
+    this.#isProposing = true;
+    const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(this.#lastMs + this.#offsetMs));
     const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision } as const;
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
       command,
-      timeMs: leadership.lastWallMs,
+      timeMs: this.#lastWallMs,
     });
     try {
-      await Promise.all(Array.from({ length: entries }, () => node.propose(proposal)));
-      leadership.hasFailed = false;
+      await Promise.all(Array.from({ length: this.#entries }, () => node.propose(proposal)));
+      this.#hasFailed = false;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      leadership.hasFailed = true;
+      this.#hasFailed = true;
       logger.debug({ code: error.code }, "Failed to advance the key clock. Retrying.");
     }
-    leadership.entries = this.#isBehind(leadership) ? maxEntries : Math.ceil(entries / 2);
-    leadership.isProposing = false;
+    this.#entries = this.#isBehind() ? maxEntries : Math.ceil(this.#entries / 2);
+    this.#isProposing = false;
     this.schedule();
   }
 }

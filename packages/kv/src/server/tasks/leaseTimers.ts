@@ -14,12 +14,11 @@
  * the keep-alive. A timer's command carries the Raft term and the lease term, so it cannot affect another grant.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError, type WorkQueue } from "@quorate/base";
+import type { Cancel, Clock, Logger, WorkQueue } from "@quorate/base";
 import {
   type ByteString,
   type Command,
   type CommandResult,
-  encodeProposal,
   type LeaseDue,
   maxBatchedItems,
   type TimerProgress,
@@ -27,6 +26,7 @@ import {
 import type { RaftNode } from "@quorate/raft";
 import { type Acquisition, canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
 import { nextRecordMs } from "./sessionTracker.ts";
+import { proposeOwn, type TermScope } from "./termScope.ts";
 
 export interface LeaseTimersPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "scheduler">;
@@ -65,21 +65,30 @@ export class LeaseTimers {
    * The timers by lease name. A lease has at most one timer per grant, and one for its lock delay or its next grant.
    */
   readonly #timers: Map<ByteString, readonly Timer[]> = new Map();
-  /** The Raft term in which this node is the leader, or undefined if it is not the leader. */
-  #leaderTerm: number | undefined;
+  readonly #scope: TermScope;
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;
-  /** The batch that is proposed but not yet applied. */
-  #batch: Command | undefined;
+  /** True while a batch is proposed but not yet applied. */
+  #isProposing = false;
   /** The end of the grace period, or Infinity if there is none. */
   #graceEndMs: number = Number.POSITIVE_INFINITY;
   #graceRecordMs = 0;
-  #termStartMs = 0;
+  readonly #termStartMs: number;
 
-  constructor(ports: LeaseTimersPorts, options: LeaseTimersOptions) {
+  constructor(ports: LeaseTimersPorts, options: LeaseTimersOptions, scope: TermScope) {
     this.#ports = ports;
     this.#options = options;
     this.#queue = ports.node.scheduler.queue("node");
+    this.#scope = scope;
+    const { graceMs } = this.#ports.store;
+    const nowMs = this.#ports.clock.bootMs();
+    const recordMs = nextRecordMs(nowMs, nowMs);
+    this.#termStartMs = nowMs;
+    this.#updateAll(recordMs);
+    if (graceMs === 0) return;
+    this.#graceEndMs = nowMs + graceMs;
+    this.#graceRecordMs = recordMs;
+    this.#armBy(Math.min(recordMs, this.#graceEndMs));
   }
 
   get timers(): number {
@@ -90,40 +99,25 @@ export class LeaseTimers {
     for (const timers of this.#timers.values()) yield* timers;
   }
 
-  begin(leaderTerm: number): void {
-    this.end();
-    this.#leaderTerm = leaderTerm;
-    const { graceMs } = this.#ports.store;
-    const nowMs = this.#ports.clock.bootMs();
-    const recordMs = nextRecordMs(nowMs, nowMs);
-    this.#termStartMs = nowMs;
-    this.#updateAll(leaderTerm, recordMs);
-    if (graceMs === 0) return;
-    this.#graceEndMs = nowMs + graceMs;
-    this.#graceRecordMs = recordMs;
-    this.#armBy(Math.min(recordMs, this.#graceEndMs));
-  }
-
-  /** Must be called synchronously after each applied entry. */
-  applied(): void {
-    const leaderTerm = this.#leaderTerm;
-    const isOver = this.#graceEndMs < Number.POSITIVE_INFINITY && this.#ports.store.graceMs === 0;
-    if (leaderTerm === undefined || !isOver) return;
+  /** Must be called synchronously after each applied entry, with the names of the leases that it changed. */
+  applied(changed: ReadonlySet<ByteString>): void {
+    if (changed.size > 0) this.#update(changed);
+    if (this.#graceEndMs === Number.POSITIVE_INFINITY || this.#ports.store.graceMs > 0) return;
     this.#graceEndMs = Number.POSITIVE_INFINITY;
-    this.#updateAll(leaderTerm, Number.POSITIVE_INFINITY);
+    this.#updateAll(Number.POSITIVE_INFINITY);
   }
 
   /**
-   * Updates the timers of all leases in several steps. The method `changed` handles leases that change in the meantime.
+   * Updates the timers of all leases in several steps. The method `applied` handles leases that change in the meantime.
    */
-  #updateAll(leaderTerm: number, recordMs: number, from?: ByteString): void {
-    if (leaderTerm !== this.#leaderTerm) return;
+  #updateAll(recordMs: number, from?: ByteString): void {
+    if (this.#scope.ended) return;
     const { clock, store } = this.#ports;
     const nowMs = clock.bootMs();
     let scanned = 0;
     for (const [name, lease] of store.leases.entries(from)) {
       if (scanned >= leasesPerStep) {
-        this.#queue.add(() => this.#updateAll(leaderTerm, recordMs, name));
+        this.#queue.add(() => this.#updateAll(recordMs, name));
         return;
       }
       scanned += Math.max(1, lease.grants.length);
@@ -131,19 +125,7 @@ export class LeaseTimers {
     }
   }
 
-  end(): void {
-    this.#leaderTerm = undefined;
-    this.#batch = undefined;
-    this.#timers.clear();
-    this.#cancel?.();
-    this.#cancel = undefined;
-    this.#armedMs = Number.POSITIVE_INFINITY;
-    this.#graceEndMs = Number.POSITIVE_INFINITY;
-  }
-
-  /** Updates the timers of the leases that an entry changed. */
-  changed(names: Iterable<ByteString>): void {
-    if (this.#leaderTerm === undefined) return;
+  #update(names: Iterable<ByteString>): void {
     const nowMs = this.#ports.clock.bootMs();
     for (const name of names) {
       const lease = this.#ports.store.leases.get(name);
@@ -218,7 +200,7 @@ export class LeaseTimers {
     this.#cancel?.();
     this.#armedMs = dueMs;
     const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
-    this.#cancel = this.#ports.clock.after(delayMs, () => {
+    this.#cancel = this.#scope.after(delayMs, () => {
       this.#cancel = undefined;
       // Before running the timers, handle any claims that arrived while this process was paused.
       this.#ports.clock.defer(() => this.#queue.add(() => this.#run()));
@@ -228,8 +210,8 @@ export class LeaseTimers {
   #run(): void {
     this.#armedMs = Number.POSITIVE_INFINITY;
     const { clock } = this.#ports;
-    const leaderTerm = this.#leaderTerm;
-    if (leaderTerm === undefined || this.#batch !== undefined) return;
+    const { leaderTerm } = this.#scope;
+    if (this.#scope.ended || this.#isProposing) return;
     const nowMs = clock.bootMs();
     const due: LeaseDue[] = [];
     let nextMs = this.#endGraceBy(leaderTerm, nowMs);
@@ -260,8 +242,7 @@ export class LeaseTimers {
       return;
     }
     const timers = this.#takeProgress(nowMs);
-    if (timers.length > 0)
-      this.#proposeBatch({ kind: "recordTimers", leaderTerm, timers }, { leases: timers.length });
+    if (timers.length > 0) this.#proposeBatch({ kind: "recordTimers", leaderTerm, timers });
     else this.#armBy(nextMs);
   }
 
@@ -278,11 +259,10 @@ export class LeaseTimers {
     return progress;
   }
 
-  #proposeBatch(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): void {
-    this.#batch = command;
+  #proposeBatch(command: Command, fields?: Readonly<Record<string, unknown>>, done?: string): void {
+    this.#isProposing = true;
     void this.#propose(command, fields, done).then(() => {
-      if (this.#batch !== command) return;
-      this.#batch = undefined;
+      this.#isProposing = false;
       this.#armBy(this.#ports.clock.bootMs());
     });
   }
@@ -298,7 +278,7 @@ export class LeaseTimers {
       if (nowMs >= this.#graceRecordMs) {
         const remainingMs = Math.ceil(this.#graceEndMs - nowMs);
         this.#graceRecordMs = nextRecordMs(this.#termStartMs, nowMs);
-        void this.#propose({ kind: "recordGrace", leaderTerm, remainingMs }, { remainingMs });
+        void this.#propose({ kind: "recordGrace", leaderTerm, remainingMs });
       }
       return Math.min(this.#graceEndMs, this.#graceRecordMs);
     }
@@ -312,19 +292,13 @@ export class LeaseTimers {
   }
 
   /** A failed proposal is retried when its timer next fires. */
-  #propose(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
-    const { node, logger, clock } = this.#ports;
-    return node
-      .propose(encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: clock.wallMs() }))
-      .then(
-        () => {
-          if (done !== undefined) logger.info(fields, done);
-        },
-        (error: unknown) => {
-          if (!(error instanceof QuorateError)) throw error;
-          logger.debug({ ...fields, code: error.code }, "Failed to propose a lease timer command. Retrying.");
-        },
-      );
+  async #propose(
+    command: Command,
+    fields: Readonly<Record<string, unknown>> = {},
+    done?: string,
+  ): Promise<void> {
+    const outcome = await proposeOwn(this.#ports, command, this.#ports.clock.wallMs());
+    if (outcome === "applied" && done !== undefined) this.#ports.logger.info(fields, done);
   }
 }
 

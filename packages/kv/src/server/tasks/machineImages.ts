@@ -7,11 +7,12 @@
  */
 
 import { type Clock, type Logger, QuorateError } from "@quorate/base";
-import { type CommandOf, type CommandResult, encodeProposal } from "@quorate/protocol";
+import type { CommandOf, CommandResult } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import { bytesIn, type Image, piecesOf } from "../../machine/index.ts";
 import { type MachineRun, maxOverdueBytes } from "../hosting/machineRun.ts";
 import type { MachineHost } from "../stateMachine.ts";
+import { proposeOwn, type TermScope } from "./termScope.ts";
 
 interface ImagePorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "lowDisks">;
@@ -28,43 +29,29 @@ const retryMs = 5_000;
 
 export class MachineImages {
   readonly #ports: ImagePorts;
+  readonly #scope: TermScope;
   /** The earliest time of the next attempt for each machine. It is infinite while an image is being written. */
   readonly #notBeforeMs = new Map<string, number>();
   /** The position of each machine since which a member has needed images. */
-  readonly #neededSince = new Map<string, { readonly term: number; readonly position: number }>();
+  readonly #neededSince = new Map<string, number>();
 
-  constructor(ports: ImagePorts) {
+  constructor(ports: ImagePorts, scope: TermScope) {
     this.#ports = ports;
+    this.#scope = scope;
   }
 
-  /** The first command of a new version is always accepted, so that it can repair a state that cannot be saved. */
-  refusal({ name, version }: CommandOf<"machineCommand">): QuorateError | undefined {
-    const { store, runs } = this.#ports.host;
-    const [machine, run] = [store.machines.get(name), runs.get(name)];
-    if (machine === undefined || run === undefined || version > machine.version) return undefined;
-    const isLate = (since: number): boolean =>
-      machine.position - since >= run.intervalBytes + maxOverdueBytes;
-    // The last commands may have repaired the state.
-    if (isLate(machine.base.position) && !run.isTakingImage) void run.takeImage();
-    const logged = Math.max(machine.logged.position, this.#neededSince.get(name)?.position ?? Infinity);
-    if (!isLate(Math.min(machine.base.position, logged))) return undefined;
-    const failure = run.isTakingImage ? undefined : run.saveFailure;
-    if (failure === undefined) {
-      const message = `The machine "${name}" is waiting for its image to be saved or replicated.`;
-      return new QuorateError("OVERLOADED", message, { retryable: true });
-    }
-    const remedy = "Deploy a new version whose first command repairs the state.";
-    return new QuorateError("STATE_MACHINE_FAILED", `${failure} It accepts no more commands. ${remedy}`);
+  neededSince(name: string): number | undefined {
+    return this.#neededSince.get(name);
   }
 
   /** Starts an image if one is due. */
-  check(name: string, term: number, need: ImageNeed): void {
+  check(name: string, need: ImageNeed): void {
     const { host, clock, node } = this.#ports;
     const [machine, run] = [host.store.machines.get(name), host.runs.get(name)];
     if (need === "never") this.#neededSince.delete(name);
     if (need === "never" || machine === undefined || run === undefined || run.position < 0) return;
     const { position, logged } = machine;
-    if (this.#neededSince.get(name)?.term !== term) this.#neededSince.set(name, { term, position });
+    if (!this.#neededSince.has(name)) this.#neededSince.set(name, position);
     if (
       position - logged.position <
       (need === "now" ? 1 : Math.max(host.store.thresholds.imageIntervalBytes, logged.bytes))
@@ -73,34 +60,56 @@ export class MachineImages {
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
     // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;
-    void this.#take(name, term, run, position);
+    void this.#take(name, run, position);
   }
 
-  async #take(name: string, term: number, run: MachineRun, position: number): Promise<void> {
+  async #take(name: string, run: MachineRun, position: number): Promise<void> {
     const { host, clock } = this.#ports;
     this.#notBeforeMs.set(name, Number.POSITIVE_INFINITY);
     await run.takeImage();
     const image = host.store.machines.get(name)?.base;
-    if (image !== undefined && image.position >= position) await this.#write(name, term, image);
+    if (image !== undefined && image.position >= position) await this.#write(name, image);
     else this.#notBeforeMs.set(name, clock.nowMs() + retryMs);
   }
 
   /** Proposes one piece at a time, so that other writes wait for at most one piece. */
-  async #write(name: string, leaderTerm: number, image: Image): Promise<void> {
-    const { host, node, logger } = this.#ports;
+  async #write(name: string, image: Image): Promise<void> {
+    const { host, node } = this.#ports;
+    const { leaderTerm } = this.#scope;
     const header = { leaderTerm, name, position: image.position, bytes: bytesIn(image) };
     let offset = 0;
-    try {
-      for (const data of piecesOf(image, host.store.thresholds.imagePieceBytes)) {
-        if (node.lowDisks().some(({ level }) => level === "exhausted")) break;
-        const command = { kind: "machineImage", ...header, offset, data } as const;
-        await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
-        offset += data.length;
-      }
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      logger.debug({ machine: name, code: error.code }, "An image failed. The next command retries it.");
+    for (const data of piecesOf(image, host.store.thresholds.imagePieceBytes)) {
+      if (this.#scope.ended || node.lowDisks().some(({ level }) => level === "exhausted")) break;
+      const command = { kind: "machineImage", ...header, offset, data } as const;
+      // The next command retries a failed image.
+      if ((await proposeOwn(this.#ports, command)) !== "applied") break;
+      offset += data.length;
     }
     this.#notBeforeMs.delete(name);
   }
+}
+
+/**
+ * Refuses a command while an image is overdue. Only a leader has `images`, but a candidate accepts commands too. The
+ * first command of a new version is always accepted, so that it can repair a state that cannot be saved.
+ */
+export function imageRefusal(
+  { store, runs }: ImagePorts["host"],
+  { name, version }: CommandOf<"machineCommand">,
+  images: MachineImages | undefined,
+): QuorateError | undefined {
+  const [machine, run] = [store.machines.get(name), runs.get(name)];
+  if (machine === undefined || run === undefined || version > machine.version) return undefined;
+  const isLate = (since: number): boolean => machine.position - since >= run.intervalBytes + maxOverdueBytes;
+  // The last commands may have repaired the state.
+  if (isLate(machine.base.position) && !run.isTakingImage) void run.takeImage();
+  const logged = Math.max(machine.logged.position, images?.neededSince(name) ?? Infinity);
+  if (!isLate(Math.min(machine.base.position, logged))) return undefined;
+  const failure = run.isTakingImage ? undefined : run.saveFailure;
+  if (failure === undefined) {
+    const message = `The machine "${name}" is waiting for its image to be saved or replicated.`;
+    return new QuorateError("OVERLOADED", message, { retryable: true });
+  }
+  const remedy = "Deploy a new version whose first command repairs the state.";
+  return new QuorateError("STATE_MACHINE_FAILED", `${failure} It accepts no more commands. ${remedy}`);
 }

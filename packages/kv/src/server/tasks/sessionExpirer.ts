@@ -20,23 +20,21 @@
  * `sessionTracker.ts` makes the decisions. This file only sets timers, checks the quorum and proposes.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError, type WorkQueue, yieldTurn } from "@quorate/base";
-import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
-import type { NodeEvent, RaftNode, ReadPoint } from "@quorate/raft";
+import { type Cancel, type Clock, type Logger, type WorkQueue, yieldTurn } from "@quorate/base";
+import type { Command, CommandResult, SessionRef } from "@quorate/protocol";
+import type { RaftNode, ReadPoint } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../../machine/index.ts";
 import { weightOf } from "../costs/weights.ts";
 import type { ExpiryAction, KeepAlive, KeepAliveResult, ProposalOutcome } from "./sessionTracker.ts";
 import * as rules from "./sessionTracker.ts";
+import { proposeOwn, type TermScope, tryReadIndex } from "./termScope.ts";
 
 export interface SessionExpirerPorts {
-  readonly node: RaftNode<CommandResult>;
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "readIndex" | "scheduler">;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The live state. */
   readonly store: Pick<StoreState, "sessions">;
-  /** Called once this node is the leader and has applied all entries of earlier terms. */
-  readonly onLeadership?: (term: number) => void;
-  readonly onLeadershipLost?: () => void;
 }
 
 export interface SessionExpirerOptions {
@@ -53,56 +51,54 @@ type SessionEntry = readonly [number, SessionState];
 type Due = Record<ExpiryAction, SessionRef[]>;
 type PendingKeepAlive = KeepAlive & { readonly end: (result: KeepAliveResult) => void };
 
-interface Leadership extends rules.SessionTracker {
-  /** Keep-alives whose renewals will be proposed to the Raft log in this turn of the event loop. */
-  readonly renewing: PendingKeepAlive[];
-  cancelTimer?: Cancel | undefined;
-  /** When the timer is due. */
-  dueMs: number;
-  isSweeping: boolean;
-  /** A delay that is shared by concurrent batches of expiries. */
-  sharedSleep?: Promise<boolean> | undefined;
-}
-
 const sessionsPerStep = 1_024;
 
 export class SessionExpirer {
   readonly #queue: WorkQueue;
   readonly #ports: SessionExpirerPorts;
   readonly #options: SessionExpirerOptions;
-  readonly #stopObserving: () => void;
-  #tracker: Leadership | undefined;
+  readonly #tracker: rules.SessionTracker;
+  /** Keep-alives whose renewals will be proposed to the Raft log in this turn of the event loop. */
+  readonly #renewing: PendingKeepAlive[] = [];
+  #cancelTimer: Cancel | undefined;
+  /** When the timer is due. */
+  #dueMs: number = Number.POSITIVE_INFINITY;
+  #isSweeping = false;
   #isPruning = false;
-  /** The current leader's Raft term, and the time at which this node learned of that leader. */
-  #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
-  /**
-   * How long the previous leader led, as seen by this node. The value starts at 0, so a restarted node assumes that the
-   * previous term was short. Leadership therefore counts as unstable if nodes keep restarting.
-   */
-  #previousTermMs = 0;
+  /** A delay that is shared by concurrent batches of expiries. */
+  #sleeping: Promise<boolean> | undefined;
 
-  constructor(ports: SessionExpirerPorts, options: SessionExpirerOptions) {
+  constructor(
+    ports: SessionExpirerPorts,
+    options: SessionExpirerOptions,
+    scope: TermScope,
+    previousTermMs: number,
+  ) {
     this.#ports = ports;
     this.#options = options;
     this.#queue = ports.node.scheduler.queue("node");
-    this.#stopObserving = ports.node.observe((event) => this.#observed(event));
-    const { role, term, leader } = ports.node.status();
-    this.#measureTerm(leader === undefined ? undefined : term);
-    if (role === "leader") this.#startTerm(term);
+    this.#tracker = rules.createTracker(scope.leaderTerm, previousTermMs);
+    scope.onEnd(() => {
+      this.#tracker.hasEnded = true;
+      this.#cancelTimer?.();
+    });
   }
 
-  get isLeader(): boolean {
-    return this.#tracker !== undefined;
+  /** Starts to count idle time. `point` is a read index of this term. */
+  start(point: ReadPoint): void {
+    const { clock, store } = this.#ports;
+    if (rules.beginCounting(this.#tracker, point, store.sessions.entries(), clock.bootMs()))
+      this.#armEarliest();
   }
 
-  /** The number of tracked sessions. 0 unless this node is the leader. */
+  /** The number of tracked sessions. */
   get tracked(): number {
-    return this.#tracker?.lastSeenMs.size ?? 0;
+    return this.#tracker.lastSeenMs.size;
   }
 
   /** Returns the time of the session's last activity, in `bootMs`. No confirmed keep-alive arrived after that time. */
   lastSeenMs(session: number): number {
-    return this.#tracker === undefined ? Number.POSITIVE_INFINITY : rules.idleSinceMs(this.#tracker, session);
+    return rules.idleSinceMs(this.#tracker, session);
   }
 
   /**
@@ -110,31 +106,24 @@ export class SessionExpirer {
    * this node is not the leader.
    */
   remainingMs(session: number, point: ReadPoint): number | undefined {
-    const tracker = this.#tracker;
-    if (tracker === undefined || !rules.isConfirmedBy(tracker, point)) return undefined;
+    if (!rules.isConfirmedBy(this.#tracker, point)) return undefined;
     const found = this.#session(session);
     if (found === undefined) return -1;
     const ttlMs = effectiveTtlMs(found);
-    const leftMs = rules.expiryMs(tracker, session, ttlMs) - this.#ports.clock.bootMs();
+    const leftMs = rules.expiryMs(this.#tracker, session, ttlMs) - this.#ports.clock.bootMs();
     return Math.max(0, Math.floor(Math.min(leftMs, ttlMs - found.idleMs, Number.MAX_SAFE_INTEGER)));
-  }
-
-  stop(): void {
-    this.#stopObserving();
-    this.#endTerm();
   }
 
   /** Called when an entry opens a session. */
   opened(session: number): void {
-    const tracker = this.#tracker;
     const state = this.#session(session);
-    if (tracker === undefined || state === undefined) return;
+    if (state === undefined) return;
     const nowMs = this.#ports.clock.bootMs();
-    tracker.lastSeenMs.set(session, nowMs);
+    this.#tracker.lastSeenMs.set(session, nowMs);
     // Closed sessions are normally pruned when the timer fires. Prune early if they fill most of the map.
-    if (tracker.lastSeenMs.size > 2 * this.#ports.store.sessions.size + 64) this.#pruneEnded(tracker);
-    const firstMs = rules.recordMs(tracker, session, effectiveTtlMs(state));
-    if (tracker.sinceMs !== undefined && firstMs < tracker.dueMs) this.#arm(tracker, firstMs);
+    if (this.#tracker.lastSeenMs.size > 2 * this.#ports.store.sessions.size + 64) this.#pruneEnded();
+    const firstMs = rules.recordMs(this.#tracker, session, effectiveTtlMs(state));
+    if (this.#tracker.sinceMs !== undefined && firstMs < this.#dueMs) this.#arm(firstMs);
   }
 
   /**
@@ -145,17 +134,15 @@ export class SessionExpirer {
     session: number,
     respond: (result: KeepAliveResult) => void,
   ): (point: ReadPoint | undefined) => void {
-    const tracker = this.#tracker;
-    if (tracker === undefined) return () => respond("notLeader");
-    rules.countKeepAlive(tracker, session, 1);
+    rules.countKeepAlive(this.#tracker, session, 1);
     const end = (result: KeepAliveResult): void => {
-      rules.countKeepAlive(tracker, session, -1);
+      rules.countKeepAlive(this.#tracker, session, -1);
       respond(result);
     };
     const keepAlive = { session, arrivedMs: this.#ports.clock.bootMs(), end };
     return (point) => {
-      const result = rules.decideKeepAlive(tracker, this.#ports.store.sessions, keepAlive, point);
-      if (result === "log") this.#logRenewal(tracker, keepAlive);
+      const result = rules.decideKeepAlive(this.#tracker, this.#ports.store.sessions, keepAlive, point);
+      if (result === "log") this.#logRenewal(keepAlive);
       else end(result);
     };
   }
@@ -169,30 +156,28 @@ export class SessionExpirer {
     sessions: readonly number[],
     versions: readonly number[],
   ): (point: ReadPoint | undefined) => readonly number[] | undefined {
-    const tracker = this.#tracker;
-    if (tracker === undefined) return () => undefined;
     const arrivedMs = this.#ports.clock.bootMs();
-    for (const session of sessions) rules.countKeepAlive(tracker, session, 1);
+    for (const session of sessions) rules.countKeepAlive(this.#tracker, session, 1);
     return (point) => {
-      for (const session of sessions) rules.countKeepAlive(tracker, session, -1);
+      for (const session of sessions) rules.countKeepAlive(this.#tracker, session, -1);
       const batch = { sessions, versions, arrivedMs };
-      return rules.decideKeepAlives(tracker, this.#ports.store.sessions, batch, point);
+      return rules.decideKeepAlives(this.#tracker, this.#ports.store.sessions, batch, point);
     };
   }
 
   /** Renews a session through the log. Renewals that are requested in the same turn are batched. */
-  #logRenewal(tracker: Leadership, keepAlive: PendingKeepAlive): void {
-    const isFirst = tracker.renewing.length === 0;
-    tracker.renewing.push(keepAlive);
+  #logRenewal(keepAlive: PendingKeepAlive): void {
+    const isFirst = this.#renewing.length === 0;
+    this.#renewing.push(keepAlive);
     if (!isFirst) return;
     this.#ports.clock.defer(() => {
-      const renewing = tracker.renewing.splice(0);
+      const renewing = this.#renewing.splice(0);
       const sessions = [...new Set(renewing.map((one) => one.session))];
       const batches = splitIntoBatches(sessions, this.#options.maxSessionsPerBatch, () => 0);
       const proposals = batches.map((batch) => this.#propose({ kind: "renewSessions", sessions: batch }));
       void Promise.all(proposals).then((outcomes) => {
         for (const one of renewing) {
-          one.end(rules.decideLoggedKeepAlive(tracker, this.#ports.store.sessions, one, outcomes));
+          one.end(rules.decideLoggedKeepAlive(this.#tracker, this.#ports.store.sessions, one, outcomes));
         }
       });
     });
@@ -202,89 +187,33 @@ export class SessionExpirer {
     return this.#ports.store.sessions.get(session);
   }
 
-  #observed(event: NodeEvent): void {
-    if (event.kind !== "roleChanged") return;
-    this.#measureTerm(event.leader === undefined ? undefined : event.term);
-    if (event.role === "leader" && this.#tracker?.term === event.term) return;
-    this.#endTerm();
-    if (event.role === "leader") this.#startTerm(event.term);
-  }
-
-  /** `term` is undefined if no leader is known. Time without a leader belongs to no term. */
-  #measureTerm(term: number | undefined): void {
-    if (term === this.#observedTerm?.term) return;
-    const nowMs = this.#ports.clock.nowMs();
-    if (this.#observedTerm !== undefined) this.#previousTermMs = nowMs - this.#observedTerm.sinceMs;
-    this.#observedTerm = term === undefined ? undefined : { term, sinceMs: nowMs };
-  }
-
-  #startTerm(term: number): void {
-    const tracker = rules.createTracker(term, this.#previousTermMs);
-    this.#tracker = { ...tracker, renewing: [], dueMs: Number.POSITIVE_INFINITY, isSweeping: false };
-    void this.#confirmTerm(this.#tracker);
-  }
-
-  #endTerm(): void {
-    if (this.#tracker === undefined) return;
-    this.#tracker.hasEnded = true;
-    this.#tracker.cancelTimer?.();
-    this.#tracker = undefined;
-    this.#ports.onLeadershipLost?.();
-  }
-
-  /**
-   * Waits for a read index in this term, which proves that this node is the leader and has applied all earlier entries.
-   */
-  async #confirmTerm(tracker: Leadership): Promise<void> {
-    while (this.#tracker === tracker) {
-      const point = await this.#readPoint(tracker);
-      const { clock, store } = this.#ports;
-      if (rules.beginCounting(tracker, point, store.sessions.entries(), clock.bootMs())) {
-        this.#armEarliest(tracker);
-        this.#ports.onLeadership?.(tracker.term);
-        return;
-      }
-      if (this.#tracker === tracker) await this.#sleep(tracker, this.#options.heartbeatMs);
-    }
-  }
-
-  async #readPoint(tracker: Leadership): Promise<ReadPoint | undefined> {
-    try {
-      return await this.#ports.node.readIndex();
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      this.#ports.logger.debug({ term: tracker.term, code: error.code }, "Could not confirm leadership.");
-      return undefined;
-    }
-  }
-
   /**
    * Waits for `delayMs`. Resolves to false if leadership was lost, or if the wait took so long that the
    * process must have been paused.
    */
-  #sleep(tracker: Leadership, delayMs: number): Promise<boolean> {
+  #sleep(delayMs: number): Promise<boolean> {
     const { clock } = this.#ports;
     const startMs = clock.bootMs();
     return new Promise((resolve) => {
       const cancel = clock.after(delayMs, () => {
-        tracker.cancelTimer = undefined;
+        this.#cancelTimer = undefined;
         // Let the event loop poll first, so that keep-alives that have already arrived are counted.
         clock.defer(() => resolve(clock.bootMs() - startMs - delayMs < this.#options.electionTimeoutMinMs));
       });
-      tracker.cancelTimer = () => {
+      this.#cancelTimer = () => {
         cancel();
         resolve(false);
       };
     });
   }
 
-  #pruneEnded(tracker: Leadership): void {
+  #pruneEnded(): void {
     if (this.#isPruning) return;
     this.#isPruning = true;
-    const known = [...tracker.lastSeenMs.keys()];
+    const known = [...this.#tracker.lastSeenMs.keys()];
     this.#queue.repeat(() => {
       for (const session of known.splice(-sessionsPerStep)) {
-        if (this.#session(session) === undefined) rules.forget(tracker, session);
+        if (this.#session(session) === undefined) rules.forget(this.#tracker, session);
       }
       this.#isPruning = known.length > 0;
       return this.#isPruning;
@@ -304,78 +233,78 @@ export class SessionExpirer {
     });
   }
 
-  #armEarliest(tracker: Leadership): void {
-    this.#pruneEnded(tracker);
+  #armEarliest(): void {
+    this.#pruneEnded();
     const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
-    tracker.isSweeping = true;
-    tracker.dueMs = Number.POSITIVE_INFINITY;
+    this.#isSweeping = true;
+    this.#dueMs = Number.POSITIVE_INFINITY;
     this.#scan(
       (batch) => {
         for (const [session, state] of batch) {
-          if (tracker.expiring.has(session)) continue;
+          if (this.#tracker.expiring.has(session)) continue;
           const ttlMs = effectiveTtlMs(state);
           const nextMs = Math.min(
-            rules.expiryMs(tracker, session, ttlMs),
-            rules.recordMs(tracker, session, ttlMs),
+            rules.expiryMs(this.#tracker, session, ttlMs),
+            rules.recordMs(this.#tracker, session, ttlMs),
           );
-          tracker.dueMs = Math.min(
-            tracker.dueMs,
-            rules.hasPendingKeepAlive(tracker, session) ? Math.max(soonMs, nextMs) : nextMs,
+          this.#dueMs = Math.min(
+            this.#dueMs,
+            rules.hasPendingKeepAlive(this.#tracker, session) ? Math.max(soonMs, nextMs) : nextMs,
           );
         }
       },
       () => {
-        tracker.isSweeping = false;
-        this.#arm(tracker, tracker.dueMs);
+        this.#isSweeping = false;
+        this.#arm(this.#dueMs);
       },
     );
   }
 
-  #arm(tracker: Leadership, dueMs: number): void {
+  #arm(dueMs: number): void {
     // Record the due time even during a scan, because a session may change after the scan has passed it.
-    tracker.dueMs = Math.min(tracker.dueMs, dueMs);
-    if (tracker.isSweeping || this.#tracker !== tracker) return;
-    tracker.cancelTimer?.();
-    tracker.cancelTimer = undefined;
-    tracker.dueMs = dueMs;
+    this.#dueMs = Math.min(this.#dueMs, dueMs);
+    if (this.#isSweeping || this.#tracker.hasEnded) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.#dueMs = dueMs;
     if (dueMs === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
-    tracker.cancelTimer = this.#ports.clock.after(delayMs, () => {
-      tracker.cancelTimer = undefined;
-      void this.#sweep(tracker);
+    this.#cancelTimer = this.#ports.clock.after(delayMs, () => {
+      this.#cancelTimer = undefined;
+      void this.#sweep();
     });
   }
 
-  async #sweep(tracker: Leadership): Promise<void> {
-    tracker.isSweeping = true;
-    while (this.#tracker === tracker) {
-      const { expired, idle } = await this.#due(tracker);
+  async #sweep(): Promise<void> {
+    this.#isSweeping = true;
+    while (!this.#tracker.hasEnded) {
+      const { expired, idle } = await this.#due();
       if (expired.length + idle.length === 0) break;
       // Wait before expiring sessions. After a process pause, an active session can appear idle because its keep-alives
       // have not been read yet.
-      const isConfirmed = rules.isConfirmedBy(tracker, await this.#readPoint(tracker));
-      const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));
-      if (isConfirmed && isSteady) await this.#proposeDue(tracker);
+      const isConfirmed = rules.isConfirmedBy(this.#tracker, await tryReadIndex(this.#ports));
+      const isSteady = !this.#tracker.hasEnded && (await this.#sleep(this.#options.heartbeatMs));
+      if (isConfirmed && isSteady) await this.#proposeDue();
     }
-    tracker.isSweeping = false;
-    if (this.#tracker === tracker) this.#armEarliest(tracker);
+    this.#isSweeping = false;
+    if (!this.#tracker.hasEnded) this.#armEarliest();
   }
 
   /**
    * Proposes the due expiries and progress records a few batches at a time, so that they do not delay writes.
    * If a session becomes due after the scan, the next call handles it.
    */
-  async #proposeDue(tracker: Leadership): Promise<void> {
+  async #proposeDue(): Promise<void> {
     const { maxSessionsPerBatch: batchSize, maxBatchesInFlight: inFlight } = this.#options;
-    const { expired, idle } = await this.#due(tracker);
-    if (this.#tracker !== tracker) return;
+    const { expired, idle } = await this.#due();
+    if (this.#tracker.hasEnded) return;
     const expiries = splitIntoBatches(expired, batchSize, ({ session }) => weightOf(this.#session(session)));
     const records = splitIntoBatches(idle, batchSize, () => 0);
     const batches = Array.from({ length: Math.max(expiries.length, records.length) }, (_, at): Due => {
       return { expired: expiries[at] ?? [], idle: records[at] ?? [] };
     });
     batches.reverse();
-    await Promise.all(Array.from({ length: inFlight }, () => this.#proposeBatches(tracker, batches)));
+    await Promise.all(Array.from({ length: inFlight }, () => this.#proposeBatches(batches)));
   }
 
   /**
@@ -383,35 +312,35 @@ export class SessionExpirer {
    * waits for pending keep-alives before it continues. Under overload every batch is slow, so stopping after a slow
    * batch would leave most sessions unexpired.
    */
-  async #proposeBatches(tracker: Leadership, batches: Due[]): Promise<void> {
+  async #proposeBatches(batches: Due[]): Promise<void> {
     const { clock } = this.#ports;
     for (let due = batches.pop(); due !== undefined; due = batches.pop()) {
       const startMs = clock.bootMs();
       const outcomes = await Promise.all([
-        this.#proposeAction(tracker, "expired", due.expired),
-        this.#proposeAction(tracker, "idle", due.idle),
+        this.#proposeAction("expired", due.expired),
+        this.#proposeAction("idle", due.idle),
       ]);
       await yieldTurn(clock);
       const isSteady = clock.bootMs() - startMs < this.#options.electionTimeoutMinMs;
-      const canContinue = this.#tracker === tracker && outcomes.every((isApplied) => isApplied);
-      if (!canContinue || !(isSteady || (await this.#sharedSleep(tracker)))) batches.length = 0;
+      const canContinue = !this.#tracker.hasEnded && outcomes.every((isApplied) => isApplied);
+      if (!canContinue || !(isSteady || (await this.#sharedSleep()))) batches.length = 0;
     }
   }
 
   /** Waits for one heartbeat interval. Concurrent callers share the wait. */
-  #sharedSleep(tracker: Leadership): Promise<boolean> {
-    tracker.sharedSleep ??= this.#sleep(tracker, this.#options.heartbeatMs).finally(() => {
-      tracker.sharedSleep = undefined;
+  #sharedSleep(): Promise<boolean> {
+    this.#sleeping ??= this.#sleep(this.#options.heartbeatMs).finally(() => {
+      this.#sleeping = undefined;
     });
-    return tracker.sharedSleep;
+    return this.#sleeping;
   }
 
-  #due(tracker: Leadership): Promise<Due> {
+  #due(): Promise<Due> {
     const nowMs = this.#ports.clock.bootMs();
     const due: Due = { expired: [], idle: [] };
     const visit = (batch: readonly SessionEntry[]): void => {
       for (const [session, state] of batch) {
-        const action = rules.dueAction(tracker, session, state, nowMs);
+        const action = rules.dueAction(this.#tracker, session, state, nowMs);
         if (action !== undefined) due[action].push({ session, renewals: state.renewals });
       }
     };
@@ -419,28 +348,25 @@ export class SessionExpirer {
   }
 
   /** Resolves to false if a command was proposed and not applied. */
-  async #proposeAction(tracker: Leadership, action: ExpiryAction, batch: SessionRef[]): Promise<boolean> {
+  async #proposeAction(action: ExpiryAction, batch: SessionRef[]): Promise<boolean> {
     const { clock, logger } = this.#ports;
-    const command = rules.startAction(tracker, this.#ports.store.sessions, { action, batch }, clock.bootMs());
+    const command = rules.startAction(
+      this.#tracker,
+      this.#ports.store.sessions,
+      { action, batch },
+      clock.bootMs(),
+    );
     if (command === undefined) return true;
     const outcome = await this.#propose(command);
-    rules.finishAction(tracker, this.#ports.store.sessions, { command, outcome }, clock.bootMs());
+    rules.finishAction(this.#tracker, this.#ports.store.sessions, { command, outcome }, clock.bootMs());
     if (outcome === "applied" && action === "expired") {
-      logger.info({ sessions: command.sessions.length, term: tracker.term }, "Expired idle sessions.");
+      logger.info({ sessions: command.sessions.length, term: this.#tracker.term }, "Expired idle sessions.");
     }
     return outcome === "applied";
   }
 
-  async #propose(command: Command): Promise<ProposalOutcome> {
-    try {
-      await this.#ports.node.propose(
-        encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: this.#ports.clock.wallMs() }),
-      );
-      return "applied";
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      return error.outcome;
-    }
+  #propose(command: Command): Promise<ProposalOutcome> {
+    return proposeOwn(this.#ports, command, this.#ports.clock.wallMs());
   }
 }
 

@@ -8,10 +8,10 @@
  */
 
 import { type Logger, QuorateError, release } from "@quorate/base";
-import { type CommandResult, encodeProposal } from "@quorate/protocol";
+import type { CommandResult } from "@quorate/protocol";
 import { membersOf, nodeIdOf, type RaftNode } from "@quorate/raft";
-import { notLeader } from "../errors.ts";
 import type { MachineHost } from "../stateMachine.ts";
+import { proposeOwn, type TermScope } from "./termScope.ts";
 
 export interface UpgradePorts {
   readonly node: Pick<RaftNode<CommandResult>, "member" | "propose" | "status">;
@@ -21,28 +21,19 @@ export interface UpgradePorts {
 
 export class ClusterUpgrade {
   readonly #ports: UpgradePorts;
-  /** The Raft term in which this node leads and has applied all earlier entries. */
-  #leaderTerm: number | undefined;
+  readonly #scope: TermScope;
   #isProposing = false;
 
-  constructor(ports: UpgradePorts) {
+  constructor(ports: UpgradePorts, scope: TermScope) {
     this.#ports = ports;
-  }
-
-  leadershipGained(leaderTerm: number): void {
-    this.#leaderTerm = leaderTerm;
-  }
-
-  leadershipLost(): void {
-    this.#leaderTerm = undefined;
+    this.#scope = scope;
     // Accept older peers again. If a pending `raiseVersion` still commits, this node rejects older peers once it has
     // applied that entry.
-    this.#ports.host.requireVersion(1);
+    scope.onEnd(() => ports.host.requireVersion(1));
   }
 
   /** Like `enable`, for the newest version that a member supports. */
   enableNewest(): QuorateError | undefined {
-    if (this.#leaderTerm === undefined) return notLeader();
     return this.enable(Math.max(...this.#members().map(({ supported }) => supported)));
   }
 
@@ -53,7 +44,6 @@ export class ClusterUpgrade {
   enable(version: number): QuorateError | undefined {
     const { store } = this.#ports.host;
     if (version <= store.version) return undefined;
-    if (this.#leaderTerm === undefined) return notLeader();
     const obstacles = this.#members().flatMap(({ name, supported, isConnected }) => {
       if (!isConnected) return `${name} is not connected`;
       return supported < version ? `${name} supports only version ${supported}` : [];
@@ -64,7 +54,7 @@ export class ClusterUpgrade {
         "Upgrade, start or remove these members, and try again.";
       return new QuorateError("UPGRADE_PENDING", message, { retryable: true });
     }
-    if (!this.#isProposing) void this.#propose(this.#leaderTerm, version);
+    if (!this.#isProposing) void this.#propose(version);
     return new QuorateError("OVERLOADED", `The cluster version is being raised to ${version}.`, {
       retryable: true,
     });
@@ -84,23 +74,20 @@ export class ClusterUpgrade {
     });
   }
 
-  async #propose(leaderTerm: number, version: number): Promise<void> {
-    const { node, host, logger } = this.#ports;
+  async #propose(version: number): Promise<void> {
+    const { host, logger } = this.#ports;
+    const { leaderTerm } = this.#scope;
     const command = { kind: "raiseVersion", leaderTerm, version, release } as const;
     host.requireVersion(version);
     this.#isProposing = true;
-    try {
-      await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
-      if (host.store.version >= version)
-        logger.warn(
-          { version },
-          "The cluster version was raised. Releases without it can no longer run a member.",
-        );
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      logger.debug({ version, code: error.code }, "The cluster version could not be raised yet.");
-      if (error.outcome === "none") host.requireVersion(1);
-    }
+    const outcome = await proposeOwn(this.#ports, command);
+    // After the end of this term, the requirement may be that of a later term.
+    if (outcome === "none" && !this.#scope.ended) host.requireVersion(1);
+    if (outcome === "applied" && host.store.version >= version)
+      logger.warn(
+        { version },
+        "The cluster version was raised. Releases without it can no longer run a member.",
+      );
     this.#isProposing = false;
   }
 }

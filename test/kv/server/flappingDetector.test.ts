@@ -2,23 +2,22 @@ import { silentLogger } from "@quorate/base";
 import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/protocol";
 import { beforeEach, describe, expect, it } from "vitest";
 import {
+  FlappingDetector,
   flappingLosses,
   flappingWindowMs,
-  LeaseStats,
-} from "../../../packages/kv/src/server/tasks/leaseStats.ts";
+} from "../../../packages/kv/src/server/tasks/flappingDetector.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 
 const clock = virtualClock();
 let warnings: string[];
-let ends: LeaseStats;
+let ends: FlappingDetector;
 
 beforeEach(() => {
   warnings = [];
-  ends = new LeaseStats(clock, {
+  ends = new FlappingDetector(clock, {
     ...silentLogger,
     warn: (_fields: unknown, message: string) => void warnings.push(message),
   });
-  ends.leadershipGained();
 });
 
 function end(name: ByteString, how: GrantEnd, times = 1): void {
@@ -27,27 +26,26 @@ function end(name: ByteString, how: GrantEnd, times = 1): void {
 
 describe("flapping detection", () => {
   it("logs once and shows a status warning while the lease is flapping", () => {
-    end("x", "expired", flappingLosses - 2);
+    end("x", "expired", flappingLosses - 3);
+    end("x", "unclaimed");
     end("x", "lost");
-    expect([ends.flapping, ends.warnings, warnings]).toEqual([[], [], []]);
+    expect([ends.names, ends.warnings, warnings]).toEqual([[], [], []]);
     end("x", "revoked");
-    expect(ends.flapping).toEqual(["x"]);
+    expect(ends.names).toEqual(["x"]);
     end("x", "revoked", 2);
     expect(ends.warnings).toEqual([
       expect.stringMatching(/^The lease "x" was lost 5 times within 5 minutes/),
     ]);
     expect(warnings).toEqual(ends.warnings);
     clock.stall(flappingWindowMs + 1);
-    expect([ends.flapping, ends.warnings]).toEqual([[], []]);
+    expect([ends.names, ends.warnings]).toEqual([[], []]);
   });
 
   it("ignores releases, and single losses of many leases", () => {
     end("lock", "released", 1_000);
     end("lock", "closed", 1_000);
     for (let n = 0; n < 20_000; n += 1) end(`crowd ${n}`, "expired");
-    expect(ends.flapping).toEqual([]);
-    expect(ends.counts.get("released")).toBe(1_000);
-    expect(ends.counts.get("expired")).toBe(20_000);
+    expect(ends.names).toEqual([]);
   });
 
   it("tracks a lease among thousands of others and eventually evicts it", () => {
@@ -58,23 +56,11 @@ describe("flapping detection", () => {
       crowd(n * 4_000, 4_000);
       end("x", "expired");
     }
-    expect(ends.flapping).toEqual(["x"]);
+    expect(ends.names).toEqual(["x"]);
     crowd(50_000, 10_100);
-    expect(ends.flapping).toEqual([]);
+    expect(ends.names).toEqual([]);
     end("x", "expired", flappingLosses - 1);
-    expect(ends.flapping).toEqual([]);
-  });
-
-  it("counts only losses in the current leader term", () => {
-    ends.leadershipLost();
-    end("x", "expired", 10);
-    ends.leadershipGained();
-    end("x", "expired", flappingLosses - 1);
-    expect(ends.flapping).toEqual([]);
-    end("x", "unclaimed");
-    expect(ends.flapping).toEqual(["x"]);
-    ends.leadershipLost();
-    expect(ends.flapping).toEqual([]);
+    expect(ends.names).toEqual([]);
   });
 
   it("shows the lease name as Unicode text", () => {

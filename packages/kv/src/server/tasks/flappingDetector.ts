@@ -1,5 +1,5 @@
 /**
- * Counts how many grants have ended for each reason, and detects flapping leases.
+ * Detects flapping leases.
  *
  * Frequent releases are normal for a lock. A loss is a grant that ends involuntarily. Frequent losses (flapping)
  * suggest that the TTL is too short or that the holders crash. Only the leader detects flapping, based on the losses in
@@ -7,7 +7,7 @@
  */
 
 import type { Clock, Logger } from "@quorate/base";
-import { type ByteString, type GrantEnd, grantEnds, textOfByteString } from "@quorate/protocol";
+import { type ByteString, type GrantEnd, textOfByteString } from "@quorate/protocol";
 import type { EndedGrant } from "../../machine/index.ts";
 
 /** A lease is flapping if it is lost this many times within `flappingWindowMs`. */
@@ -27,10 +27,9 @@ const losses: ReadonlySet<GrantEnd> = new Set([
   "disconnected",
 ]);
 
-export class LeaseStats {
+export class FlappingDetector {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   /**
    * The times at which each lease was recently lost. When this map is full, it becomes the new `#previous`. The old
    * entries of `#previous` are all dropped at once. Evicting single keys would be slow, because finding the first key
@@ -41,23 +40,14 @@ export class LeaseStats {
   #previous: Map<ByteString, readonly number[]> = new Map();
   /** The names of the leases that were found to be flapping. Some of them may have stopped flapping since then. */
   readonly #flapping: Set<ByteString> = new Set();
-  #isLeader = false;
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
   }
 
-  /**
-   * The number of grants that have ended since the process started, by reason. After a restart, a grant is also counted
-   * if the log entry that ended it is replayed.
-   */
-  get counts(): ReadonlyMap<GrantEnd, number> {
-    return this.#counts;
-  }
-
-  /** The names of flapping leases. Empty unless this node is the leader. */
-  get flapping(): readonly ByteString[] {
+  /** The names of flapping leases. */
+  get names(): readonly ByteString[] {
     for (const name of this.#flapping) {
       if (this.#recent(name).length < flappingLosses) this.#flapping.delete(name);
     }
@@ -65,26 +55,11 @@ export class LeaseStats {
   }
 
   get warnings(): readonly string[] {
-    return this.flapping.slice(-maxWarnings).map(flappingMessage);
-  }
-
-  leadershipGained(): void {
-    this.leadershipLost();
-    this.#isLeader = true;
-  }
-
-  leadershipLost(): void {
-    this.#current.clear();
-    this.#previous.clear();
-    this.#flapping.clear();
-    this.#isLeader = false;
+    return this.names.slice(-maxWarnings).map(flappingMessage);
   }
 
   applied(ended: readonly EndedGrant[]): void {
-    for (const { name, end } of ended) {
-      this.#counts.set(end, (this.#counts.get(end) ?? 0) + 1);
-      if (this.#isLeader && losses.has(end)) this.#lose(name);
-    }
+    for (const { name, end } of ended) if (losses.has(end)) this.#lose(name);
   }
 
   #lose(name: ByteString): void {

@@ -1,0 +1,130 @@
+/**
+ * Everything that a node does only as the leader. Each Raft term gets new tasks, so no task has state to reset.
+ *
+ *     elected ── a read index of this term ──▶ ready
+ *        └───────────── end() ◀─────────────────┘
+ *
+ * A leader accepts requests as soon as it is elected, so the tasks that serve requests exist from then on. No timer
+ * counts before the term is ready, because the store may lack entries of earlier terms until then.
+ */
+
+import type { Clock, Logger } from "@quorate/base";
+import type { CommandResult } from "@quorate/protocol";
+import type { RaftNode, ReadPoint } from "@quorate/raft";
+import type { Applied } from "../../machine/index.ts";
+import type { AutopilotTask, MembershipService } from "../handlers/members.ts";
+import { QueueLines } from "../handlers/queues.ts";
+import type { MachineHost } from "../stateMachine.ts";
+import { FlappingDetector } from "./flappingDetector.ts";
+import { KeyExpirer } from "./keyExpirer.ts";
+import { LeaseTimers } from "./leaseTimers.ts";
+import { MachineImages } from "./machineImages.ts";
+import { SessionExpirer, type SessionExpirerOptions } from "./sessionExpirer.ts";
+import { SessionReleaser } from "./sessionReleaser.ts";
+import { TermScope, tryReadIndex } from "./termScope.ts";
+import { ClusterUpgrade } from "./upgrade.ts";
+
+export interface TermPorts {
+  readonly node: RaftNode<CommandResult>;
+  readonly host: MachineHost;
+  readonly membership: Pick<MembershipService, "createAutopilot">;
+  readonly waits: { leadershipLost(): void };
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** For messages whose rate depends on clients. The limit outlasts a term. */
+  readonly limitedLogger: Logger;
+}
+
+export interface TermOptions extends SessionExpirerOptions {
+  readonly electionTimeoutMaxMs: number;
+}
+
+interface ReadyTasks {
+  readonly leaseTimers: LeaseTimers;
+  readonly keyExpirer: KeyExpirer;
+  readonly sessionReleaser: SessionReleaser;
+  readonly upgrade: ClusterUpgrade;
+  readonly flapping: FlappingDetector;
+}
+
+export class LeaderTerm {
+  readonly sessionExpirer: SessionExpirer;
+  readonly lines: QueueLines;
+  readonly images: MachineImages;
+  readonly #autopilot: AutopilotTask;
+  readonly #ports: TermPorts;
+  readonly #options: TermOptions;
+  readonly #scope: TermScope;
+  #ready: ReadyTasks | undefined;
+
+  /** `previousTermMs` is how long the previous leader is known to have led. */
+  constructor(ports: TermPorts, options: TermOptions, term: number, previousTermMs: number) {
+    const { node, host, clock } = ports;
+    const scope = new TermScope(term, clock);
+    this.#ports = ports;
+    this.#options = options;
+    this.#scope = scope;
+    const expiring = { node, clock, logger: ports.limitedLogger, store: host.store };
+    this.sessionExpirer = new SessionExpirer(expiring, options, scope, previousTermMs);
+    this.lines = new QueueLines(clock, node.scheduler.queue("node"), host);
+    this.images = new MachineImages(ports, scope);
+    this.#autopilot = ports.membership.createAutopilot(scope);
+    void this.#confirm();
+  }
+
+  get term(): number {
+    return this.#scope.leaderTerm;
+  }
+
+  /** The tasks that exist only once the term is ready. */
+  get ready(): ReadyTasks | undefined {
+    return this.#ready;
+  }
+
+  applied(applied: Applied): void {
+    if (applied.result.kind === "sessionOpened") this.sessionExpirer.opened(applied.result.session);
+    this.lines.applied(applied);
+    if (this.#ready === undefined) return;
+    const { leaseTimers, keyExpirer, sessionReleaser, flapping } = this.#ready;
+    leaseTimers.applied(applied.leases);
+    keyExpirer.schedule();
+    sessionReleaser.applied();
+    flapping.applied(applied.ended);
+  }
+
+  /** Ends all tasks, and sends the requests that wait on the leader to the next one. */
+  end(): void {
+    this.#scope.abort();
+    this.#ports.waits.leadershipLost();
+    this.lines.end();
+  }
+
+  async #confirm(): Promise<void> {
+    const point = await tryReadIndex({ node: this.#ports.node, logger: this.#ports.limitedLogger });
+    if (this.#scope.ended) return;
+    if (point?.asLeader === true && point.term === this.term) this.#start(point);
+    else this.#scope.after(this.#options.heartbeatMs, () => void this.#confirm());
+  }
+
+  #start(point: ReadPoint): void {
+    const scope = this.#scope;
+    const ports = { ...this.#ports, store: this.#ports.host.store };
+    const { electionTimeoutMaxMs } = this.#options;
+    // A waiter must have time to find a new leader before it claims its grant.
+    const timing = {
+      claimWindowMs: Math.max(1_000, 4 * electionTimeoutMaxMs),
+      retryMs: electionTimeoutMaxMs,
+    };
+    const lastSeenMs = (session: number): number => this.sessionExpirer.lastSeenMs(session);
+    this.sessionExpirer.start(point); // The lease timers count from the times of the sessions.
+    this.#ready = {
+      leaseTimers: new LeaseTimers({ ...ports, lastSeenMs }, timing, scope),
+      keyExpirer: new KeyExpirer(ports, scope),
+      sessionReleaser: new SessionReleaser(ports, scope),
+      upgrade: new ClusterUpgrade(ports, scope),
+      flapping: new FlappingDetector(ports.clock, ports.limitedLogger),
+    };
+    this.#autopilot.start();
+    this.lines.start();
+  }
+}
