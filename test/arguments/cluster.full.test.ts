@@ -85,7 +85,7 @@ const cluster: Calls<Q.Cluster> = {
   close: [{}],
 };
 
-covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain", "requestJoin"]);
+covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain"]);
 covers("a namespace", (client, name) => client.namespace(name), recipes);
 covers("a node", (_, __, world) => world.node("n1").node, { status: [], transferLeadership: [o] });
 covers("a snapshot", (client) => client.snapshot(), { content: [] });

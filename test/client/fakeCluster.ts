@@ -290,7 +290,7 @@ export class FakeCluster {
       status: {
         id: node.id,
         pid: 42,
-        lifecycle: "initialized",
+        standing: "voter",
         clusterId: node.clusterId,
         role: node.id === this.leader ? "leader" : node.role,
         term: this.term,

@@ -399,7 +399,7 @@ export const responseExamples = examples<ResponseBody>({
       status: {
         id: "a",
         pid: 1,
-        lifecycle: "initialized",
+        standing: "voter",
         clusterId,
         role: "leader",
         term,

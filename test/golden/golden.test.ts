@@ -93,6 +93,7 @@ it("encodes disk records as recorded", async () => {
     last: { index: asIndex(20), term: asTerm(8), chain: 4 },
     membership,
     promisedTo: member,
+    isJoinOnly: true,
     peersChecksum: 5,
     rollbackReport: {
       reporters: ["b" as never],

@@ -81,7 +81,7 @@ async function start(fleet: Fleet) {
   };
   const expectConverged = async (members = [n1, n2, n3]): Promise<void> => {
     await world.sleep(2_000);
-    expect(members.map(({ node }) => node.raft.status().lifecycle)).not.toContain("closed");
+    expect(members.map(({ node }) => node.raft.status().standing)).not.toContain("closed");
     expect(new Set(members.map(({ node }) => hashState(node.host.store))).size).toBe(1);
   };
   return { n1, n2, n3, app, world, boot, lead, write, expectConverged };

@@ -253,13 +253,13 @@ describe("a node that is removed", () => {
       expect(await watched).toMatchObject({ code: "CLOSED" });
       const late = await errorFrom(leaves.kv.get("key"));
       expect(late).toMatchObject({ code: "CLOSED", message: expect.stringContaining("was removed from") });
-      const { lifecycle, removedAt, warnings } = leaves.node.status();
-      expect([lifecycle, warnings.at(-1)?.message]).toEqual([
+      const { standing, removedAt, warnings } = leaves.node.status();
+      expect([standing, warnings.at(-1)?.message]).toEqual([
         "closed",
         `Log entry ${removedAt} removed this node from the cluster.`,
       ]);
     }
-    const last = clusters.find((one) => one.node.status().lifecycle !== "closed") as NodeCluster;
+    const last = clusters.find((one) => one.node.status().standing !== "closed") as NodeCluster;
     await last.kv.put("key", "one is left");
     expect(await errorFrom(last.members.remove(last.node.id))).toMatchObject({
       code: "MEMBERSHIP_CHANGE_REJECTED",
@@ -281,7 +281,7 @@ it("a new member becomes a voter after all other nodes have changed their addres
   const moved = { a: "ws://10.0.1.1:7101", b: "ws://10.0.1.2:7101", c: "ws://10.0.1.3:7101" };
   await startAll(moved);
   const { node } = await start("d", { listen: "ws://10.0.1.4:7101", seeds: Object.values(moved) });
-  await expect.poll(() => node.status().membership, { timeout: 60_000 }).toBe("voter");
+  await expect.poll(() => node.status().standing, { timeout: 60_000 }).toBe("voter");
 });
 
 describe("a node whose storage fails", () => {

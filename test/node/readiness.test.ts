@@ -57,10 +57,8 @@ describe("a node is ready", () => {
       fleet.wipe(follower);
       await fleet.deploy(follower);
       await untilReady(fleet, follower);
-      const { membership, configuration, configurationIndex, commitIndex } = fleet
-        .node(follower)
-        .raft.status();
-      expect([membership, isJoint(configuration!), commitIndex >= configurationIndex]).toEqual([
+      const { standing, configuration, configurationIndex, commitIndex } = fleet.node(follower).raft.status();
+      expect([standing, isJoint(configuration!), commitIndex >= configurationIndex]).toEqual([
         "voter",
         false,
         true,
@@ -74,7 +72,7 @@ describe("a node is ready", () => {
       const closed = fleet.node(follower).close();
       await fleet.until(() => reasonOf(fleet, follower) !== undefined);
       expect(reasonOf(fleet, follower)).toBe("This node is stopping.");
-      expect(fleet.node(follower).raft.status().membership).toBe("voter");
+      expect(fleet.node(follower).raft.status().standing).toBe("voter");
       await closed;
     }));
 
@@ -82,8 +80,8 @@ describe("a node is ready", () => {
     started("123", async ({ fleet }) => {
       await fleet.deploy("456");
       await untilReady(fleet, "456");
-      const memberships = ["n4", "n5", "n6"].map((name) => fleet.node(name).raft.status().membership);
-      expect(memberships.sort()).toEqual(["client", "learner", "learner"]);
+      const standings = ["n4", "n5", "n6"].map((name) => fleet.node(name).raft.status().standing);
+      expect(standings.sort()).toEqual(["client", "learner", "learner"]);
     }));
 
   it("only while its disk responds, and warns otherwise", () =>

@@ -1,6 +1,7 @@
 /** Generators of protocol values for property tests. */
 
 import type { WarningCode } from "@quorate/base";
+import { standings } from "@quorate/base";
 import type {
   ByteString,
   Command,
@@ -363,12 +364,7 @@ const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   release: fc.string(),
   supportedVersion: counts,
   version: counts,
-  lifecycle: fc.constantFrom(
-    "uninitialized" as const,
-    "metadataLost" as const,
-    "initialized" as const,
-    "closed" as const,
-  ),
+  standing: fc.constantFrom(...standings),
   clusterId: fc.string(),
   role: fc.constantFrom(
     "follower" as const,

@@ -301,7 +301,7 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [12, /format 12; this version reads up to format 11/],
+    [13, /format 13; this version reads up to format 12/],
     [1, /written by a pre-release build/],
     [9, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
@@ -311,7 +311,7 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      const changed = json.toString("utf8").replace('"format":11', `"format":${format}`);
+      const changed = json.toString("utf8").replace('"format":12', `"format":${format}`);
       superblock.set(encodeChecked([Buffer.from(changed)]), copy);
     }
     writeFileSync(path, superblock);

@@ -37,16 +37,8 @@ import {
 } from "./rpc/retry.ts";
 import { executedOf, unexpected } from "./session/writer.ts";
 
-export interface JoinRequest {
-  readonly member: string;
-  readonly endpoint: string;
-  readonly votes: boolean;
-}
-
 const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
-/** Joining is idempotent. */
-const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true };
 
 const withKind = satisfying("an object with a kind", (value) => typeof Object(value).kind === "string");
 
@@ -88,16 +80,8 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
   };
 }
 
-/** Asks the leader to add a new node. */
-export function requestJoin(
-  ports: RequestPorts,
-  request: JoinRequest,
-  options: RequestOptions,
-): Promise<MemberList> {
-  return requestMembers(ports, { kind: "joinCluster", ...request }, joining, options);
-}
-
-async function requestMembers(
+/** Sends a request that returns the member list. */
+export async function requestMembers(
   ports: RequestPorts,
   body: RequestBody,
   policy: CallPolicy,

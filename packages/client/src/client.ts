@@ -12,20 +12,11 @@ import {
   QuorateError,
   type Random,
   randomHex,
-  within,
 } from "@quorate/base";
 import type { Command, CommandResult, ReportedStatus, RequestBody, ResponseBody } from "@quorate/protocol";
 import { accessMethods } from "./access.ts";
-import {
-  clusterMembers,
-  clusterSessions,
-  type JoinRequest,
-  requestJoin,
-  takeSnapshot,
-  transferLeadership,
-  upgrade,
-} from "./admin.ts";
-import type { Cluster, ClusterStatus, MemberList } from "./api/cluster.ts";
+import { clusterMembers, clusterSessions, takeSnapshot, transferLeadership, upgrade } from "./admin.ts";
+import type { Cluster } from "./api/cluster.ts";
 import type { ClusterHealth } from "./api/metrics.ts";
 import type { StopOptions } from "./api/recipes.ts";
 import type { RequestOptions } from "./api/types.ts";
@@ -35,7 +26,8 @@ import { FencedCalls } from "./lease/fencedCalls.ts";
 import { leaseStore } from "./lease/store.ts";
 import { machineClient } from "./machine.ts";
 import { MetricsCollector } from "./metrics/collector.ts";
-import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
+import { fetchClusterStatus, statusTimeoutMs } from "./metrics/fetchStatus.ts";
+import { healthOf } from "./metrics/health.ts";
 import { withNamespaces } from "./namespace.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
 import { queueRequests, requestsByMethod } from "./queueRequests.ts";
@@ -49,8 +41,8 @@ import { queueMethod } from "./recipes/queue/queue.ts";
 import { CloseHooks, type RecipePorts } from "./recipes/recipe.ts";
 import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import { createShards } from "./recipes/shards/shards.ts";
-import type { ConnectionLimits } from "./rpc/connection.ts";
-import { type CallContext, CallTracker, callOptions } from "./rpc/context.ts";
+import { connectionLimits as limits } from "./rpc/connection.ts";
+import { CallTracker } from "./rpc/context.ts";
 import { type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
 import { Router, type RouterPorts } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
@@ -77,23 +69,10 @@ export interface ClusterOptions extends ResolvedClientOptions {
    * The node that serves this client's reads whenever that node is available. An embedded client prefers its own node.
    */
   readonly preferredEndpoint?: string;
-  /** See `RouterOptions.clusterId`. */
-  readonly clusterId?: string | undefined;
 }
-
-const limits: ConnectionLimits = {
-  maxRequests: 4_096,
-  maxBufferedBytes: 64 * 1024 * 1024,
-  dialTimeoutMs: 1_000,
-  lateMs: 100,
-  silenceMs: 1_000,
-  streamQuietMs: 4_000,
-};
 
 const maxCalls = 16_384;
 const maxWaitingWrites = 8_192;
-/** How long `status` and `health` wait for unresponsive nodes by default. */
-const statusTimeoutMs = 1_000;
 /** How long `close` waits for unresponsive nodes. */
 const closeTimeoutMs = 1_000;
 
@@ -105,8 +84,6 @@ export interface ClientCluster extends Cluster {
   stop(reason: string, hasFailed?: boolean): Promise<void>;
   /** Stops the jobs, as `close` does first. Returns undefined if there are none. */
   drain(options: StopOptions): Promise<unknown> | undefined;
-  /** Asks the cluster to add a node. Idempotent. */
-  requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
   /** Methods that send raw commands and requests to the leader, for protocol adapters such as the etcd API. */
   readonly raw: {
     execute(command: Command): Promise<CommandResult>;
@@ -188,7 +165,6 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),
     machine: (definition) => machineClient({ ...shared, writer }, definition),
     onSessionLost: (listener) => losses.subscribe(listener),
-    requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     raw: rawMethods(requestPorts, router, writer),
     status: async (given = {}) => fetchClusterStatus(router, calls, checkOptions("cluster.status", given)),
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
@@ -261,41 +237,6 @@ function problemIn(error: unknown): { readonly problem: string } {
   if (!(error instanceof QuorateError)) throw error;
   if (error.code === "ABORTED" || error.code === "CLOSED") throw error;
   return { problem: error.message };
-}
-
-/**
- * Queries the known endpoints. If their responses list members that were not known before, queries those members too.
- */
-async function fetchClusterStatus(
-  router: Router,
-  calls: CallTracker,
-  options: RequestOptions,
-): Promise<ClusterStatus> {
-  const contextOptions = callOptions({ timeoutMs: statusTimeoutMs, ...options }, statusTimeoutMs);
-  return calls.run(contextOptions, async (context) => {
-    const replies = new Map<string, StatusReply>();
-    for (let wave = 0; wave < 2; wave += 1) {
-      const remaining = router.endpointSet.all.filter((endpoint) => !replies.has(endpoint));
-      const responses = await Promise.all(
-        remaining.map((endpoint) => fetchNodeStatus(router, endpoint, context)),
-      );
-      for (const response of responses) replies.set(response.endpoint, response);
-    }
-    router.trim();
-    if (context.ended?.kind === "aborted") {
-      throw new QuorateError("ABORTED", "The request was aborted.", {
-        cause: context.ended.reason,
-      });
-    }
-    return clusterStatus([...replies.values()], router.endpointSet.members, router.clusterId);
-  });
-}
-
-async function fetchNodeStatus(router: Router, endpoint: string, context: CallContext): Promise<StatusReply> {
-  const response = await within(router.fetchStatus(endpoint), context);
-  if (response?.kind === "answered") return { endpoint, status: response.status, problem: "" };
-  const problem = response?.reason ?? `${endpoint} did not respond within ${context.timeoutMs} ms`;
-  return { endpoint, status: undefined, problem };
 }
 
 type Recipes = Pick<

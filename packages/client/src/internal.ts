@@ -1,5 +1,6 @@
 /** Unstable API for other Quorate packages. Does not load the WebSocket library. */
 
+export { requestMembers } from "./admin.ts";
 export type { ClientOptions, Environment } from "./api/cluster.ts";
 export type { ClusterMetrics } from "./api/metrics.ts";
 export {
@@ -19,6 +20,7 @@ export {
 } from "./environment.ts";
 export { processHolder } from "./lease/options.ts";
 export { decodeMachineValue, encodeMachineValue, type ResolvedMachine, resolveMachine } from "./machine.ts";
+export { fetchClusterStatus } from "./metrics/fetchStatus.ts";
 export {
   histogramSamples,
   type Metric,
@@ -42,7 +44,10 @@ export {
 export { listAlarms, listQueues } from "./queueRequests.ts";
 export { listGroups } from "./recipes/group/group.ts";
 export { listSchedules } from "./recipes/schedule/control.ts";
-export { holdProcess } from "./rpc/context.ts";
+export { connectionLimits } from "./rpc/connection.ts";
+export { CallTracker, holdProcess } from "./rpc/context.ts";
+export { Retrier } from "./rpc/retry.ts";
+export { Router } from "./rpc/router.ts";
 export { lifelineName, lifelinePath, lifelineServer, processLifeline } from "./session/lifeline.ts";
 export { onClose, processWide } from "./shared.ts";
 export { abandonAfterMs, defaultCloseTimeoutMs } from "./supervision/supervisor.ts";

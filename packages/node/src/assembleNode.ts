@@ -16,6 +16,7 @@ import {
   type Clock,
   type HandshakeResult,
   type Hello,
+  invariant,
   type Listener,
   type Logger,
   type Network,
@@ -40,11 +41,13 @@ import {
   type WitnessPorts,
 } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
-import type { CommandResult, JobState } from "@quorate/protocol";
+import { type CommandResult, departureTimeoutMs, type JobState } from "@quorate/protocol";
 import {
   type LogStore,
+  type MembershipOptions,
   memberId,
   type NodeStatus,
+  type PeerAddress,
   type StartOptions,
   type StateMachine,
   startNode,
@@ -58,10 +61,12 @@ import {
   onBehalfOf,
   peerRole,
 } from "@quorate/transport/links";
+import { mayHandOver } from "./autopilot/autopilot.ts";
 import { membershipService } from "./autopilot/requests.ts";
 import { EmbeddedClient, type OwnNode } from "./embeddedClient.ts";
 import { AlarmScan } from "./jobs/jobAlarms.ts";
-import { NodeLifecycle, type Replica } from "./lifecycle.ts";
+import { NodeLifecycle, type NodeParts } from "./lifecycle.ts";
+import { MemberRequestSender } from "./memberRequests.ts";
 import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
@@ -70,12 +75,11 @@ export interface NodePorts {
   readonly log: LogStore;
   /**
    * Archives the closed log and opens an empty one. With the new log, the node can join a cluster but cannot bootstrap
-   * a cluster (see `joinOnly`). Returns the ports that replace the node's previous ports. Autopilot requires this
-   * function.
+   * a cluster. Returns the ports that replace the node's previous ports. Autopilot requires this function.
    */
-  readonly renew?: (old: NodeStatus) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
-  /** Called when the node rejoins its cluster. `replica` contains the new Raft node, state machine and server. */
-  readonly renewed?: (replica: Replica) => void;
+  readonly archive?: (old: NodeStatus) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
+  /** Called when the node rejoins its cluster. `parts` contains the new Raft node, state machine and server. */
+  readonly replaced?: (parts: NodeParts) => void;
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
@@ -138,7 +142,7 @@ export interface NodeCluster extends Cluster {
 }
 
 /** `raft`, `host` and `server` are replaced if the node rejoins its cluster. */
-export interface AssembledNode extends NodeCluster, Replica {
+export interface AssembledNode extends NodeCluster, NodeParts {
   readonly local: LocalEndpoint;
 }
 
@@ -156,6 +160,7 @@ const inProcessAddress = "ws://in-process:1";
 export async function assembleNode(ports: NodePorts, options: NodeOptions): Promise<AssembledNode> {
   const acceptor = new Acceptor();
   let listener: Listener | undefined;
+  let assembly: Assembly;
   try {
     if (options.listen !== undefined) {
       listener = await listenWithRetry(ports, options.listen, acceptor, options.signal);
@@ -163,9 +168,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     const address = options.peers?.[options.id] ?? options.advertise ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
     const local = await loopback.listen(address, acceptor.accept);
-    const joins = await joinThroughSeeds(ports, options, address);
-    return assemble(ports, options, {
-      joins,
+    assembly = assemble(ports, options, {
       acceptor,
       application: {},
       address,
@@ -178,6 +181,8 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     await ports.log.close();
     throw error;
   }
+  await assembly.started;
+  return assembly.node;
 }
 
 const listenTimeoutMs = 30_000;
@@ -197,32 +202,7 @@ function listenWithRetry(
   });
 }
 
-const joinTimeoutMs = 30_000;
-
-/**
- * Sends a join request to the seeds and returns the cluster id. Returns undefined if the node has no seeds,
- * is already initialized or is not needed as a member.
- */
-async function joinThroughSeeds(
-  { network, clock, random, logger, log, hold }: NodePorts,
-  { seeds, client, signal }: NodeOptions,
-  address: string,
-): Promise<string | undefined> {
-  if (seeds === undefined || log.lifecycle.kind !== "uninitialized") return undefined;
-  const ports = { network, clock, random, logger, hold };
-  const cluster = createCluster(ports, { ...client, session: false, endpoints: seeds.endpoints });
-  const { nodeId, incarnation } = log.identity;
-  const request = { member: memberId(nodeId, incarnation), endpoint: address, votes: seeds.votes };
-  try {
-    const { clusterId, members } = await cluster.requestJoin(request, { timeoutMs: joinTimeoutMs, signal });
-    return members.some(({ member }) => member === request.member) ? clusterId : undefined;
-  } finally {
-    await cluster.close();
-  }
-}
-
 interface Endpoints {
-  readonly joins: string | undefined;
   readonly acceptor: Acceptor;
   readonly application: { jobState?: JobState };
   readonly address: string;
@@ -248,12 +228,44 @@ function createHost({ machines, log, logger }: NodePorts, options: NodeOptions):
   return host;
 }
 
-function startReplica(
+interface PartsContext {
+  readonly witness: WitnessPorts | undefined;
+  readonly formerMembers?: readonly PeerAddress[];
+  readonly rejoin: NodeLifecycle["rejoin"];
+}
+
+function membershipOptions(
+  { network, clock, random, logger, log }: NodePorts,
+  options: NodeOptions,
+  address: string,
+  { formerMembers, rejoin }: Omit<PartsContext, "witness">,
+): MembershipOptions {
+  const { seeds, autopilot, client } = options;
+  const requests = new MemberRequestSender(
+    { network, clock, random, logger },
+    {
+      member: memberId(log.identity.nodeId, log.identity.incarnation),
+      address,
+      votes: seeds?.votes ?? true,
+      configured: otherAddresses(options, address),
+      followUnrelatedCluster: client.followUnrelatedCluster,
+    },
+  );
+  return {
+    requests,
+    departureTimeoutMs,
+    hasSeeds: seeds !== undefined,
+    formerMembers,
+    autopilot: autopilot && { bootstrapDelayMs: autopilot.bootstrapDelayMs, mayHandOver, rejoin },
+  };
+}
+
+function startParts(
   ports: NodePorts,
   options: NodeOptions,
-  { acceptor, address, application, joins, listeners }: Endpoints,
-  witness: WitnessPorts | undefined,
-): Replica {
+  { acceptor, address, application, listeners }: Endpoints,
+  { witness, ...rejoining }: PartsContext,
+): NodeParts {
   const { clock, random, logger, network, log, observer, wrap } = ports;
   const { id, raft: raftOptions, autopilot } = options;
   const peers = options.peers ?? { [id]: address };
@@ -264,11 +276,8 @@ function startReplica(
   const raft = startNode({
     nodeId: id,
     peers,
-    joins,
     bootstrap: options.bootstrap,
-    autoJoin: autopilot && {
-      bootstrapDelayMs: mayBootstrap ? autopilot.bootstrapDelayMs : Number.POSITIVE_INFINITY,
-    },
+    membership: membershipOptions(ports, options, address, rejoining),
     address,
     isVolatile: options.isVolatile,
     isBound: options.listen === undefined || listeners.at(-1)?.address === address,
@@ -293,7 +302,7 @@ function startReplica(
     },
   );
   const alarms = new AlarmScan({ host, clock });
-  const server: Replica["server"] = createClientServer(
+  const server: NodeParts["server"] = createClientServer(
     { node: raft, host, membership, witness, network, clock, logger },
     {
       pid: options.pid,
@@ -320,19 +329,20 @@ function startReplica(
 
 function localEndpoint(
   ports: NodePorts,
-  { client, peers = {}, seeds }: NodeOptions,
+  nodeOptions: NodeOptions,
   listening: Endpoints,
   lifecycle: () => NodeLifecycle,
 ): LocalEndpoint {
   const { acceptor, address, application } = listening;
-  const endpoints = endpointsOf(address, [...Object.values(peers), ...(seeds?.endpoints ?? [])]);
-  const options = { ...client, endpoints, preferredEndpoint: address };
+  // The local node comes first, because the client reaches it without a socket.
+  const endpoints = [address, ...otherAddresses(nodeOptions, address)];
+  const options = { ...nodeOptions.client, endpoints, preferredEndpoint: address };
   return {
     options,
     address,
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
     clientFor: (caller) => createCluster(clientPorts(ports, listening, caller), options),
-    status: () => lifecycle().replica.raft.status(),
+    status: () => lifecycle().status(),
     setJobState(state) {
       application.jobState = state;
     },
@@ -349,10 +359,16 @@ function clientPorts(
   return { network: limited, clock, random, logger, hold, holder, lifeline };
 }
 
-function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
-  const { clock, random, logger, network, renew, lifelines } = ports;
+interface Assembly {
+  readonly node: AssembledNode;
+  /** Resolves at once, unless a new node waits for the answer of its seeds. */
+  readonly started: Promise<void>;
+}
+
+function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): Assembly {
+  const { logger, archive, lifelines } = ports;
   const { address, listeners } = listening;
-  const { id, peers = {}, seeds } = options;
+  const { id, seeds, signal } = options;
   const local = localEndpoint(ports, options, listening, () => lifecycle);
   const embedded = new EmbeddedClient(clientPorts(ports, listening, { kind: "peer" }), local.options, local);
   const client = embedded.cluster;
@@ -360,68 +376,56 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     lifelines,
     submit: (proposal) => client.raw.request({ kind: "execute", proposal }),
   };
-  const replica = startReplica(ports, options, listening, witness);
+  const context: PartsContext = { witness, rejoin: (members) => lifecycle.rejoin(members) };
+  let hasStarted = false;
   const lifecycle: NodeLifecycle = new NodeLifecycle(
     {
-      clock,
       logger,
-      connect: (more, clusterId) =>
-        createCluster(
-          { network, clock, random, logger },
-          {
-            ...options.client,
-            session: false,
-            followUnrelatedCluster: false,
-            clusterId,
-            endpoints: [...new Set([...local.options.endpoints.slice(1), ...more])],
-          },
-        ),
-      renew:
-        options.autopilot &&
-        renew &&
-        (async (old) => {
-          const changed = await renew(old);
-          const empty = startReplica(
-            { ...ports, ...changed },
-            options,
-            { ...listening, joins: undefined },
-            witness,
-          );
-          ports.renewed?.(empty);
-          return empty;
-        }),
+      async startEmpty(old, formerMembers) {
+        invariant(archive !== undefined, "a node with autopilot can archive its data", { id });
+        const parts = startParts({ ...ports, ...(await archive(old)) }, options, listening, {
+          ...context,
+          formerMembers,
+        });
+        ports.replaced?.(parts);
+        return parts;
+      },
       async stopClient(reason, hasFailed) {
         if (ports.etcd !== undefined) await ports.etcd.close();
-        if (ports.stopClient !== undefined) await ports.stopClient(reason, hasFailed);
+        // An application in another thread creates its client only after the start.
+        if (hasStarted && ports.stopClient !== undefined) await ports.stopClient(reason, hasFailed);
         await client.stop(reason, hasFailed);
       },
       closeListeners: () => Promise.all([...listeners.map((listener) => listener.close()), lifelines?.saved]),
     },
-    { ...options.client, ...options.raft, address, peers, votes: seeds?.votes ?? true },
-    replica,
+    startParts(ports, options, listening, context),
   );
-  return {
+  const start = async (): Promise<void> => {
+    if (seeds !== undefined) await lifecycle.untilAnswered(signal).finally(ports.hold?.());
+    hasStarted = true;
+  };
+  const node: AssembledNode = {
     ...embedded.publicMethods(),
     local,
     node: nodeControl({ id, address, etcdUrl: ports.etcd?.urlFor(address) }, lifecycle),
     get raft() {
-      return lifecycle.replica.raft;
+      return lifecycle.parts.raft;
     },
     get host() {
-      return lifecycle.replica.host;
+      return lifecycle.parts.host;
     },
     get server() {
-      return lifecycle.replica.server;
+      return lifecycle.parts.server;
     },
     get alarms() {
-      return lifecycle.replica.alarms;
+      return lifecycle.parts.alarms;
     },
   };
+  return { node, started: start() };
 }
 
-/** Lists the local node first, because the client reaches it without a socket. */
-function endpointsOf(address: string, others: readonly string[]): readonly string[] {
-  return [...new Set([address, ...others])];
+function otherAddresses({ peers = {}, seeds }: NodeOptions, own: string): readonly string[] {
+  return [...new Set([...Object.values(peers), ...(seeds?.endpoints ?? [])])].filter((one) => one !== own);
 }
 
 /** Returns a network that uses `loopback` to dial the local node's address, and `network` for everything else. */
@@ -439,9 +443,9 @@ function nodeControl(
   return {
     ...names,
     // Return a copy, because the status contains the configuration object that Raft uses.
-    status: () => structuredClone(lifecycle.replica.raft.status()),
+    status: () => structuredClone(lifecycle.status()),
     transferLeadership: async (options) =>
-      lifecycle.replica.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
+      lifecycle.parts.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
     closed: lifecycle.closed,
   };
 }

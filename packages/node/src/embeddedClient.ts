@@ -65,7 +65,7 @@ export class EmbeddedClient {
 
   /** Returns the methods that the application gets. */
   publicMethods(): Cluster {
-    const { stop, drain, requestJoin, raw, ...methods } = this.cluster;
+    const { stop, drain, raw, ...methods } = this.cluster;
     return {
       ...methods,
       close: (options) => this.#close(options),
@@ -127,7 +127,7 @@ export class EmbeddedClient {
   }
 
   async #isQuorumAtRisk(): Promise<boolean> {
-    if (this.#node.status().membership !== "voter") return false;
+    if (this.#node.status().standing !== "voter") return false;
     this.#fetching ??= this.#fetchOthers().finally(() => {
       this.#fetching = undefined;
     });

@@ -15,7 +15,6 @@ import {
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
 import { latestClusterVersion } from "@quorate/protocol";
 import { incarnationOf, type LogStore, type NodeStatus } from "@quorate/raft";
-import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory, openStorage } from "@quorate/storage";
 import { archivePath, replaceDirectory } from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
@@ -30,7 +29,7 @@ import { loadMachines } from "./hosting/runner.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess, memoryLimitBytes, memoryWarnings } from "./isolation/tuning.ts";
-import type { Replica } from "./lifecycle.ts";
+import type { NodeParts } from "./lifecycle.ts";
 import { createLifelineFile } from "./lifelineFiles.ts";
 import { openLifelines } from "./lifelines.ts";
 import {
@@ -135,12 +134,12 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
   await archives.refresh();
   const shared = { clock, random, logger, credentials: network.credentials, allowedHosts };
   const etcd = await openEtcd(resolved, options, { ...shared, routes: (each) => routes.handle(each) }, log);
-  const openRoutes = (replica: Replica): void => {
-    if (etcd === undefined) withdrawUrl(assembled, { ...replica }, shared);
-    else etcd.serve(assembled, replica);
+  const openRoutes = (parts: NodeParts): void => {
+    if (etcd === undefined) withdrawUrl(assembled, { ...parts }, shared);
+    else etcd.serve(assembled, parts);
     routes.open({
       ...assembled,
-      ...replica,
+      ...parts,
       credentialStatus: network.credentialStatus,
       clock,
       delays,
@@ -154,10 +153,10 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
     {
       ...ports,
       holder: processHolder(),
-      renew: async (old) => ({
-        log: await renewStorage(resolved, old, random, logger).finally(() => archives.refresh()),
+      archive: async (old) => ({
+        log: await archiveDirectory(resolved, old, random, logger).finally(() => archives.refresh()),
       }),
-      renewed: openRoutes,
+      replaced: openRoutes,
       stopClient: host?.stopClient,
       lifeline: processLifeline,
       warnings: (quota) => [
@@ -179,7 +178,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
 }
 
 /** Names the directory, because an unexpected bootstrap often means that `dataDir` points to the wrong place. */
-function logBootstrap({ raft }: Replica, log: LogStore, dataDir: string, logger: Logger): void {
+function logBootstrap({ raft }: NodeParts, log: LogStore, dataDir: string, logger: Logger): void {
   if (log.lifecycle.kind !== "uninitialized") return;
   raft.observe(({ kind }) => {
     if (kind !== "initialized" || log.lifecycle.kind !== "initialized") return;
@@ -233,10 +232,10 @@ function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logg
 }
 
 /**
- * See `NodePorts.renew`. The data directory is replaced atomically, so a crash never leaves an empty directory from
+ * See `NodePorts.archive`. The data directory is replaced atomically, so a crash never leaves an empty directory from
  * which the node could bootstrap a new cluster.
  */
-async function renewStorage(
+async function archiveDirectory(
   { dataDir, nodeId }: ResolvedJoin,
   old: NodeStatus,
   random: Random,
@@ -246,7 +245,7 @@ async function renewStorage(
     const archiveId = `rejoin-${incarnationOf(old.member)}`;
     await replaceDirectory(dataDir, { archiveId }, async (staging) => {
       const log = await openDirectory(staging, { nodeId, random });
-      await log.promise(joinOnly).finally(() => log.close());
+      await log.ruleOutBootstrap().finally(() => log.close());
     });
     const archive = archivePath(dataDir, archiveId);
     // A node that the leader cannot reach is added and removed repeatedly, and never receives anything.
@@ -257,6 +256,6 @@ async function renewStorage(
     else logger.warn({}, `Moved the old data to ${archive}. You can delete it.`);
   }
   const log = await openStorage(dataDir, { nodeId, random, logger });
-  if (dataDir === undefined) await log.promise(joinOnly);
+  if (dataDir === undefined) await log.ruleOutBootstrap();
   return log;
 }

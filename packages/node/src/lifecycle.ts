@@ -1,58 +1,67 @@
 /**
- * Runs a node from its start to its shutdown. If the node was removed from the cluster but may join again, its
- * `Replica` (the Raft node, state machine and server) is replaced with an empty `Replica`. The listeners and the local
- * client, with its sessions and leases, are not affected.
+ * Starts and closes the parts of a node in the right order. If the node joins its cluster again, its parts are replaced
+ * with empty ones. The listeners and the local client, with its sessions and leases, are not affected.
  */
 
-import { deferred, errorText, QuorateError } from "@quorate/base";
+import { cancellable, deferred, errorText, type Logger, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
-import { type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
-import { depart, Joiner, type JoinerOptions, type MembershipPorts } from "./autopilot/joiner.ts";
+import type { NodeStatus, PeerAddress, RaftNode } from "@quorate/raft";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
-import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./removalDetector.ts";
 
 /** The parts of a node that belong to one incarnation. */
-export interface Replica {
+export interface NodeParts {
   readonly raft: RaftNode<CommandResult>;
   readonly host: MachineHost;
   readonly server: ClientServer;
   readonly alarms: AlarmScan;
 }
 
-interface LifecyclePorts extends Omit<MembershipPorts, "node"> {
-  /** Archives the data of the closed replica and starts an empty replica. Undefined if autopilot is off. */
-  readonly renew: ((old: NodeStatus) => Promise<Replica>) | undefined;
+interface LifecyclePorts {
+  readonly logger: Logger;
+  /** Archives the data of the closed parts, and starts empty ones. */
+  startEmpty(old: NodeStatus, formerMembers: readonly PeerAddress[]): Promise<NodeParts>;
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
   closeListeners(): Promise<unknown>;
 }
 
-/**
- * How often the node checks whether it has been removed from the cluster, in election timeouts. The interval is shorter
- * with autopilot, because removals are then common.
- */
-const removalCheckTimeouts = { manual: 10, autopilot: 4 };
-
 export class NodeLifecycle {
   /** See `NodeControl.closed`. */
   readonly closed: Promise<void>;
-  replica: Replica;
+  parts: NodeParts;
   readonly #ports: LifecyclePorts;
-  readonly #options: JoinerOptions;
-  #stopTasks: () => void = () => {};
-  #renewing: Promise<void> | undefined;
+  #rejoining: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #failure: unknown;
   readonly #closed = deferred();
 
-  constructor(ports: LifecyclePorts, options: JoinerOptions, replica: Replica) {
+  constructor(ports: LifecyclePorts, parts: NodeParts) {
     this.#ports = ports;
-    this.#options = options;
-    this.replica = replica;
+    this.parts = parts;
     this.closed = this.#closed.promise;
     // Awaiting `closed` is optional, so a rejection of `closed` must not be reported as unhandled.
     this.closed.catch(() => {});
-    this.#startTasks();
+    this.#closeWithRaft();
+  }
+
+  /** The node as a whole is not closed while its parts are being replaced. */
+  status(): NodeStatus {
+    const status = this.parts.raft.status();
+    return this.#rejoining === undefined ? status : { ...status, standing: "rejoining" };
+  }
+
+  /** Waits until the leader has answered the join request of a new node. If it rejects, the node is closed. */
+  async untilAnswered(signal: AbortSignal | undefined): Promise<void> {
+    const { raft } = this.parts;
+    if (raft.status().standing !== "joining") return;
+    const standing = await cancellable<string>(signal, (resolve) =>
+      raft.observe((event) => event.kind === "standingChanged" && resolve(event.standing)),
+    );
+    if (standing === "closed") await this.closed;
+    if (standing !== undefined) return;
+    const message = "The start was aborted while the node waited for its seeds.";
+    await this.close(message);
+    throw new QuorateError("ABORTED", message, { outcome: "unknown", cause: signal?.reason });
   }
 
   close(reason: string, leave: boolean = false): Promise<void> {
@@ -60,80 +69,44 @@ export class NodeLifecycle {
     this.#closing = this.#end(reason, leave);
     this.#closed.resolve(
       this.#closing.then(async () => {
-        await this.replica.raft.closed;
+        await this.parts.raft.closed;
         if (this.#failure !== undefined) throw this.#failure;
       }),
     );
     return this.#closing;
   }
 
-  #startTasks(): void {
-    const { clock, logger, renew } = this.#ports;
-    const { electionTimeoutMaxMs } = this.#options;
-    const { raft: node, server } = this.replica;
-    const stopped = new AbortController();
-    const removal = new RemovalDetector({
-      node,
-      clock,
-      logger,
-      checkIntervalMs: removalCheckTimeouts[renew ? "autopilot" : "manual"] * electionTimeoutMaxMs,
-      graceMs: electionTimeoutMaxMs,
-      queryMembers: (endpoints, signal) => this.#fetchMembership(endpoints, signal),
-      removed: (error) => this.#fail(error),
-      rejoin:
-        renew &&
-        (() => {
-          this.#renewing = this.#rejoin(renew).catch((error: unknown) => this.#taskFailed(error));
-        }),
+  rejoin(formerMembers: readonly PeerAddress[]): void {
+    this.#rejoining = this.#replaceParts(formerMembers).catch((error: unknown) => {
+      const code = error instanceof QuorateError ? error.code : undefined;
+      this.#ports.logger.error({ code }, `Stopping the node: ${errorText(error)}`);
+      this.#fail(error);
     });
-    this.#stopTasks = () => {
-      removal.stop();
-      stopped.abort();
-    };
-    if (renew !== undefined) {
-      new Joiner({ ...this.#ports, node }, this.#options, stopped.signal)
-        .run()
-        .catch((error: unknown) => this.#taskFailed(error));
+  }
+
+  async #replaceParts(formerMembers: readonly PeerAddress[]): Promise<void> {
+    const { raft, server } = this.parts;
+    const old = raft.status();
+    try {
+      server.close("this node is joining again");
+      await raft.close();
+      await raft.closed;
+      this.parts = await this.#ports.startEmpty(old, formerMembers);
+    } finally {
+      this.#rejoining = undefined;
     }
-    node.closed.then(
-      () => void (stopped.signal.aborted || this.close("The node was closed.")),
+    this.#closeWithRaft();
+  }
+
+  #closeWithRaft(): void {
+    const { raft, server } = this.parts;
+    raft.closed.then(
+      () => void (this.#rejoining ?? this.close("The node was closed.")),
       (error: unknown) => {
         server.close("this node stopped after an error");
         this.#fail(error);
       },
     );
-  }
-
-  async #rejoin(renew: (old: NodeStatus) => Promise<Replica>): Promise<void> {
-    const { raft, server } = this.replica;
-    const reason = "This node is no longer a member. It is joining again as a new member.";
-    const old = raft.status();
-    const members = old.peers.map(({ member, address }) => ({ nodeId: nodeIdOf(member), address }));
-    this.#ports.logger.warn({ member: raft.member }, reason);
-    this.#stopTasks();
-    server.close("this node is joining again");
-    await raft.close();
-    await raft.closed;
-    this.replica = await renew(old);
-    this.replica.raft.joining({ reason, members: [...members, ...old.discovered] });
-    if (this.#closing === undefined) this.#startTasks();
-  }
-
-  async #fetchMembership(endpoints: readonly string[], signal: AbortSignal): Promise<RemoteMembership> {
-    const client = this.#ports.connect(endpoints, this.replica.raft.status().clusterId);
-    try {
-      const { nodes } = await client.status({ signal });
-      const list = await client.members.list({ signal });
-      return { list, commitIndex: commitIndexIn(list, nodes) };
-    } finally {
-      await client.close();
-    }
-  }
-
-  #taskFailed(error: unknown): void {
-    const code = error instanceof QuorateError ? error.code : undefined;
-    this.#ports.logger.error({ code }, `Stopping the node: ${errorText(error)}`);
-    this.#fail(error);
   }
 
   #fail(error: unknown): void {
@@ -147,12 +120,9 @@ export class NodeLifecycle {
    * fail over immediately.
    */
   async #end(reason: string, leave: boolean): Promise<void> {
-    this.#stopTasks();
-    if (this.#renewing !== undefined) await this.#renewing;
-    const { raft, server } = this.replica;
-    await raft.retire();
-    if (leave || this.#ports.renew !== undefined)
-      await depart({ ...this.#ports, node: raft }, this.#options, leave ? "leave" : "handOver");
+    if (this.#rejoining !== undefined) await this.#rejoining;
+    const { raft, server } = this.parts;
+    await raft.retire(leave ? "leave" : "handOver");
     await server.drain();
     await this.#ports.stopClient(reason, this.#failure !== undefined);
     server.close("this node is closing");

@@ -84,7 +84,7 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/healthz": {
       access: "public",
       handle: ({ sources }) =>
-        probe(sources.raft.status().lifecycle === "closed" ? "This node is closed." : undefined),
+        probe(sources.raft.status().standing === "closed" ? "This node is closed." : undefined),
     },
     "/readyz": { access: "public", handle: ({ sources }) => probe(sources.raft.status().notReadyReason) },
     "/metrics": {

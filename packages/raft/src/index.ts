@@ -7,7 +7,6 @@ export type {
   Applied,
   ChangeOptions,
   DiskStatus,
-  JoinProgress,
   LowDisk,
   NodeEvent,
   NodeStatus,
@@ -21,5 +20,6 @@ export type {
   TransferResult,
   WaitOptions,
 } from "./node/raftNode.ts";
-export type { StartOptions } from "./node/startOptions.ts";
+export type { Departure } from "./node/standing/contract.ts";
+export type { MembershipOptions, StartOptions } from "./node/startOptions.ts";
 export * from "./ports/index.ts";

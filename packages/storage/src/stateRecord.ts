@@ -19,7 +19,7 @@ import {
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked } from "./bytes.ts";
 
-export const recordFormat = 11;
+export const recordFormat = 12;
 
 /**
  * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 to 3, with or
@@ -79,6 +79,8 @@ export interface StateRecord extends Ownership {
   /** Undefined while the node is uninitialized. */
   readonly membership: Membership | undefined;
   readonly promisedTo: MemberId | undefined;
+  /** See `LogStore.ruleOutBootstrap`. */
+  readonly isJoinOnly?: true | undefined;
   /** The checksum of the stored peer watermarks (the highest counters that each peer has reported). */
   readonly peersChecksum: number;
   readonly rollbackReport: RollbackReport | undefined;
@@ -156,7 +158,7 @@ export function isMembership(value: unknown): value is Membership {
 /** Validates the type of each field, because a checksum proves only that the bytes are unchanged. */
 function validateRecord(value: Fields): StateRecord | undefined {
   const { member, sequence, generation, bootCount, term, vote, recoveryTarget, lastIncluded, last } = value;
-  const { membership, promisedTo, peersChecksum, rollbackReport, isRestoring } = value;
+  const { membership, promisedTo, isJoinOnly, peersChecksum, rollbackReport, isRestoring } = value;
   if (!isMember(member) || !isCount(sequence) || !isCount(generation)) return undefined;
   if (!isCount(bootCount) || !isCount(term) || !isCount(peersChecksum)) return undefined;
   if (!isPosition(lastIncluded) || !isPosition(last)) return undefined;
@@ -165,7 +167,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (membership !== undefined && !isMembership(membership)) return undefined;
   if (promisedTo !== undefined && !isMember(promisedTo)) return undefined;
   if (rollbackReport !== undefined && !isRollbackReport(rollbackReport)) return undefined;
-  if (isRestoring !== undefined && isRestoring !== true) return undefined;
+  if ([isJoinOnly, isRestoring].some((flag) => flag !== undefined && flag !== true)) return undefined;
   return {
     ...ownershipOf(value),
     member,
@@ -181,7 +183,8 @@ function validateRecord(value: Fields): StateRecord | undefined {
     promisedTo,
     peersChecksum,
     rollbackReport,
-    ...(isRestoring && { isRestoring }),
+    ...(isJoinOnly === true && { isJoinOnly }),
+    ...(isRestoring === true && { isRestoring }),
   };
 }
 

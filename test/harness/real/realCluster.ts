@@ -238,7 +238,8 @@ function followOneLeader(views: readonly NodeView[]): boolean {
   if (first === undefined || first.leader === "") return false;
   return views.every(
     (view) =>
-      view.lifecycle === "initialized" &&
+      view.clusterId !== "" &&
+      view.standing !== "closed" &&
       !view.recovering &&
       view.term === first.term &&
       view.leader === first.leader,

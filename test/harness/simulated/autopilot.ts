@@ -43,8 +43,10 @@ export class Replicas extends Fleet {
   async reaches(pattern: string): Promise<void> {
     const wanted = new RegExp(`^${pattern.replace("+", "\\+").replaceAll("?", "(10|[1-9])")}$`);
     const hasPlace = ({ running }: SimulatedHost): boolean => {
-      const { membership, leader } = running?.raft.status() ?? {};
-      return membership === "client" || (membership !== "none" && leader !== undefined);
+      const { standing, leader } = running?.raft.status() ?? {};
+      return (
+        standing === "client" || ((standing === "voter" || standing === "learner") && leader !== undefined)
+      );
     };
     const untilMs = this.world.nowMs + 30_000;
     while (!wanted.test(this.members) || !this.stage.cluster.up().every(hasPlace)) {

@@ -40,7 +40,6 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   onChange: () => Promise<void> | undefined = () => undefined;
   readonly changes: { readonly changes: readonly MemberChange[]; readonly ifIndex: Index | undefined }[] = [];
   configuration: Configuration | undefined;
-  removedAt: Index | undefined;
   leaderAddress: string | undefined;
   candidateAddress: string | undefined;
   readonly #machine: StateMachine<CommandResult>;
@@ -115,11 +114,6 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     for (const listener of this.#listeners) listener(event);
   }
 
-  removeAt(index: number): void {
-    this.removedAt = asIndex(index);
-    for (const listener of this.#listeners) listener({ kind: "removed", index: this.removedAt });
-  }
-
   async changeMembers(
     changes: readonly MemberChange[],
     { ifIndex }: ChangeOptions = {},
@@ -128,8 +122,6 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     await this.onChange();
     return { index: asIndex(this.#index), configuration: this.configuration ?? votersOnly([]) };
   }
-
-  joining(): void {}
 
   lowDisks(): readonly LowDisk[] {
     return [];
@@ -142,9 +134,8 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   status(): NodeStatus {
     return {
       member: this.member,
-      lifecycle: "initialized",
       notReadyReason: this.#leads ? undefined : "This node has no leader.",
-      membership: "voter",
+      standing: "voter",
       discovered: [],
       initialVoters: 1,
       clusterId: "0123456789abcdef0123456789abcdef",
@@ -161,7 +152,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
       snapshot: undefined,
       configuration: this.configuration,
       configurationIndex: asIndex(this.#index),
-      removedAt: this.removedAt,
+      removedAt: undefined,
       recoveryTarget: undefined,
       bootCount: 1,
       disk: undefined,

@@ -164,7 +164,7 @@ describe("random messages from a member", () => {
       // A node ignores messages from older terms.
       batch.sort((x, y) => ("term" in x ? x.term : 0) - ("term" in y ? y.term : 0));
       for (const message of batch) link?.send(encodeFrame(0, [message]));
-      await until(() => a.node.status().term > term || a.node.status().lifecycle === "closed", "an effect");
+      await until(() => a.node.status().term > term || a.node.status().standing === "closed", "an effect");
     }
   });
 });

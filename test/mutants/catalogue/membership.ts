@@ -5,8 +5,8 @@ const core = "packages/raft/src/core";
 const limits = "test/raft/core/membershipLimits.test.ts";
 const transfer = "test/raft/core/transfer.test.ts";
 const changes = "test/raft/core/membership.test.ts";
-const removalDetector = "packages/node/src/removalDetector.ts";
-const removal = "test/node/autopilot/removalDetector.test.ts";
+const removalRules = "packages/raft/src/node/standing/removal.ts";
+const removal = "test/raft/node/standing/removal.test.ts";
 const needsRareRejoin = unsearched(
   "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",
 );
@@ -110,10 +110,9 @@ export const membership: readonly Mutant[] = [
     id: "removal-from-own-log",
     name: "a node concludes from its own log alone that it was removed",
     source: "found in this project: a rejoined node stopped while it replayed its log",
-    file: removalDetector,
-    find: "if (remote.list.members.some(({ member }) => member === node.member)) return;",
-    replace:
-      "if (node.status().removedAt === undefined && remote.list.members.some(({ member }) => member === node.member)) return;",
+    file: removalRules,
+    find: 'list.self === "member"',
+    replace: '(list.self === "member" && facts.removedAt === undefined)',
     killedBy: removal,
     search: needsRareRejoin,
   },
@@ -121,9 +120,9 @@ export const membership: readonly Mutant[] = [
     id: "removal-uncommitted",
     name: "a node acts on an uncommitted removal",
     source: "the dissertation, §4.1: a configuration is in force before it is committed",
-    file: removalDetector,
-    find: "if (remote.list.index > Math.max(remote.commitIndex, commitIndex)) return;",
-    replace: "if (remote.list.index > Math.max(remote.list.index, commitIndex)) return;",
+    file: removalRules,
+    find: "commitIndex >= list.index",
+    replace: "commitIndex >= 0",
     killedBy: removal,
     search: needsRareRejoin,
   },
@@ -131,9 +130,9 @@ export const membership: readonly Mutant[] = [
     id: "removal-other-cluster",
     name: "a node trusts the commit index of another cluster's node with a member's name",
     source: "found in this project: a new cluster at the addresses of an old one",
-    file: removalDetector,
-    find: "(node) => node.clusterId === clusterId && members.some(({ id }) => id === node.id),",
-    replace: "(node) => clusterId !== node.id && members.some(({ id }) => id === node.id),",
+    file: removalRules,
+    find: "clusterId === list.clusterId",
+    replace: "clusterId !== undefined",
     killedBy: removal,
     search: needsRareRejoin,
   },

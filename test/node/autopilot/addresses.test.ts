@@ -96,7 +96,7 @@ describe("a node with an empty directory", () => {
     const [a, b, c] = await hosts.cluster("abc");
     await hosts.result(c!.close());
     const d = await hosts.start("d", { peers: { ...peersOf("ab"), d: addressOf("c") } });
-    await hosts.until(() => d.node.status().membership === "voter" && a!.node.status().peers.length === 2);
+    await hosts.until(() => d.node.status().standing === "voter" && a!.node.status().peers.length === 2);
     await hosts.result(b!.close());
     const again = await hosts.start("b", { peers: peersOf("abc") });
     await hosts.until(() => isReady(again));
@@ -157,7 +157,7 @@ it("autopilot gives the vote of a preferred node that lacks a machine to a spare
     nodes.push(await hosts.start(id, { peers: peersOf("abc"), listen: addressOf(id), machines }));
   }
   await hosts.until(() => nodes.every(isReady));
-  const roles = () => nodes.map(({ node }) => node.status().membership).join();
+  const roles = () => nodes.map(({ node }) => node.status().standing).join();
   await hosts.clock.pass(3_000);
   expect(roles()).toBe("voter,voter,voter,learner");
   await hosts.result(nodes[0]!.machine(machine).propose(1));

@@ -74,7 +74,7 @@ describe("one configuration", () => {
       fleet.kill("67");
       await fleet.deploy("67", "67");
       await world.sleep(3_000);
-      expect(fleet.node("n6").node.status().membership).toBe("none");
+      expect(fleet.node("n6").node.status().standing).toBe("joining");
     }));
 
   it("does not bootstrap from new replicas while a listed member is unreachable", () =>
@@ -167,7 +167,7 @@ describe("autopilot", () => {
         expect(world.nowMs - startMs).toBeLessThan(serial === 2 ? 4_000 : 100);
         await world.sleep(2_000);
       }
-      expect((await app.health()).problems).toEqual([noticeWith("NODE_NOT_READY", "is not a member")]);
+      expect((await app.health()).problems).toEqual([noticeWith("NODE_NOT_READY", "cannot reach the leader")]);
       world.heal();
       await fleet.reaches("123+4");
       expect(lease.signal.reason).toBeUndefined();

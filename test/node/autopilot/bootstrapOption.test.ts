@@ -66,7 +66,7 @@ it("lets a node with bootstrap: false join a running cluster", async () => {
   await c.kv.get("k");
   await a.close();
   const { node } = await start("a", { bootstrap: false, dataDir: `${directory}/new` });
-  await expect.poll(() => node.status().membership, patiently).not.toBe("none");
+  await expect.poll(() => node.status().standing, patiently).toMatch(/learner|voter/);
   expect(node.status().clusterId).toBe(b.node.status().clusterId);
   expect(node.status().warnings.map(toMessage).join()).not.toContain(ruledOut);
   expect(log()).not.toContain(`${directory}/new`);

@@ -32,14 +32,13 @@ async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdi
       const own = await cluster.view(node.id);
       if (own === undefined) return undefined;
       const newest = Math.max(...(await cluster.views()).map((view) => view.term));
-      const follows =
-        own.lifecycle === "initialized" && !own.recovering && own.leader !== "" && own.term === newest;
+      const follows = own.standing === "voter" && !own.recovering && own.leader !== "" && own.term === newest;
       if (follows) return { kind: "voter" } as const;
       // Give a recovering node time to catch up.
       await pause(500);
       const later = await cluster.view(node.id);
       const isOut =
-        later !== undefined && (later.recovering || later.lifecycle !== "initialized" || later.leader === "");
+        later !== undefined && (later.recovering || later.standing !== "voter" || later.leader === "");
       if (!isOut || later.warnings.length === 0) return undefined;
       return { kind: "out", message: later.warnings.map(toMessage).join("\n") } as const;
     },

@@ -86,7 +86,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
       /^quorate_client_lease_held_term.name="job"/m.test(await (await fetch(url)).text()),
     );
     await Promise.all([cluster.close(), cluster.close(), cluster.node.closed]);
-    expect(cluster.node.status().lifecycle).toBe("closed");
+    expect(cluster.node.status().standing).toBe("closed");
     await expect(cluster.kv.get("small")).rejects.toMatchObject({ code: "CLOSED" });
   });
 
@@ -153,7 +153,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     else process.kill(pid, "SIGKILL");
     await expect(cluster.node.closed).rejects.toMatchObject({ code: "NODE_CRASHED" });
     expect(await writes).toMatchObject({ code: "CLOSED" });
-    expect(cluster.node.status()).toMatchObject({ lifecycle: "closed", role: "follower" });
+    expect(cluster.node.status()).toMatchObject({ standing: "closed", role: "follower" });
     await using restarted = await join({ ...options, isolation: "inline" });
     expect((await restarted.kv.put("key", 2)).revision).toBeGreaterThan(acknowledged);
   });

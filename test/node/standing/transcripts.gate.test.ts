@@ -34,18 +34,9 @@ const commands: Record<string, (fleet: Replicas, nodes: string, peers?: string) 
   wait: ({ world }, seconds) => world.sleep(Number(seconds) * 1_000),
 };
 
-function describeHost({
-  name,
-  isUp,
-  running,
-  stopReason = "killed",
-  archives,
-  promisedTo,
-}: SimulatedHost): string {
+function describeHost({ name, isUp, running, stopReason = "killed", archives }: SimulatedHost): string {
   if (!isUp) return `${name} (${stopReason.split(":")[0]})`;
-  const { membership } = running!.raft.status();
-  const standing =
-    membership !== "none" ? membership : promisedTo?.startsWith("existing") ? "joining" : "bootstrapping";
+  const { standing } = running!.store!.node.status();
   return `${name} ${standing}${archives === 0 ? "" : ` (archives: ${archives})`}`;
 }
 

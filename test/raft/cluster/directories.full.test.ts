@@ -25,7 +25,7 @@ describe("a directory that was wiped", () => {
     cluster.start(victim);
     await sim.runFor(simulation, 8_000);
     const status = victim.running?.raft.status();
-    expect(status?.lifecycle).toBe("uninitialized");
+    expect(status?.standing).toBe("bootstrapping");
     expect(status?.warnings.map(toMessage).join()).toMatch(/wiped/);
     expect(await outcomeOf(simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(true);
     await converge(simulation);

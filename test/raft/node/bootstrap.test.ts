@@ -278,7 +278,7 @@ describe("bootstrap", () => {
     const closing = fixture.add("e", ["e"], "0000000000000001", { joins: clusterIdOf(coordinator)! });
     fixture.link(coordinator, joining);
     await fixture.deliver();
-    closing.process.stop();
+    await closing.standing.stop("none");
     // The commit is acknowledged when it is repeated.
     for (let round = 0; round < 2; round += 1) {
       await fixture.repeat();

@@ -1,5 +1,5 @@
 /** Runs the bootstrap protocol without a network or disk. */
-import { QuorateError } from "@quorate/base";
+import { QuorateError, silentLogger } from "@quorate/base";
 import {
   type BootstrapMessage,
   type BootstrapRecord,
@@ -10,6 +10,7 @@ import {
   type NodeId,
 } from "@quorate/raft";
 import { Bootstrapper } from "../../../packages/raft/src/node/bootstrap.ts";
+import { StandingDriver } from "../../../packages/raft/src/node/standing/driver.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 import { emptyRestored } from "./restored.ts";
 
@@ -17,6 +18,7 @@ export interface Node {
   readonly member: MemberId;
   readonly log: LogStore & { lifecycle: Lifecycle };
   readonly process: Bootstrapper;
+  readonly standing: StandingDriver;
   readonly warnings: string[];
   readonly bootstrapRecords: BootstrapRecord[];
 }
@@ -49,6 +51,7 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
       log.lifecycle = { kind: "initialized", bootstrap, restored };
       return Promise.resolve(restored);
     },
+    ruleOutBootstrap: () => Promise.resolve(),
     write: () => Promise.resolve(),
     read: () => Promise.resolve([]),
     get snapshots() {
@@ -85,14 +88,31 @@ export class BootstrapFixture {
     const log = fakeLog(name, incarnation);
     const warnings: string[] = [];
     const bootstrapRecords: BootstrapRecord[] = [];
-    const process = new Bootstrapper({
+    const peers = [...list].sort().map((nodeId) => ({ nodeId: nodeId as NodeId, address: `ws://${nodeId}` }));
+    const shared = {
       log,
-      random: { uint32: () => ++this.#draws },
       self: member,
-      peers: [...list].sort().map((nodeId) => ({ nodeId: nodeId as NodeId, address: `ws://${nodeId}` })),
-      joins,
       clock: this.clock,
+      failed: (error: unknown) => void this.failures.push(error),
+    };
+    const standing = new StandingDriver({
+      ...shared,
+      joins,
+      address: `ws://${name}`,
+      configuredPeers: peers,
       electionTimeoutMaxMs: 300,
+      logger: silentLogger,
+      status: () => ({ member, peers: [], discovered: [] }) as never,
+      changed() {},
+      coordinateBootstrap: () => process.coordinate(),
+      stopDialling() {},
+      transferLeadership: () => Promise.resolve(),
+    });
+    const process: Bootstrapper = new Bootstrapper({
+      ...shared,
+      peers,
+      random: { uint32: () => ++this.#draws },
+      standing: () => standing.state,
       isMember: (id) => {
         const { lifecycle } = log;
         const isInitialVoter =
@@ -101,13 +121,15 @@ export class BootstrapFixture {
         return isInitialVoter || members.includes(id);
       },
       send: (to, message) => this.queue.push({ from: member, to, message }),
-      initialized: (bootstrap) => bootstrapRecords.push(bootstrap),
+      initialized: (bootstrap) => {
+        bootstrapRecords.push(bootstrap);
+        standing.observe({ kind: "initialized" });
+      },
       warn: (message) => warnings.push(message),
-      failed: (error) => void this.failures.push(error),
     });
-    const node = { member, log, process, warnings, bootstrapRecords };
+    const node = { member, log, process, standing, warnings, bootstrapRecords };
     this.nodes.set(member, node);
-    process.start();
+    standing.start();
     return node;
   }
 

@@ -135,14 +135,14 @@ describe("a cluster of three nodes", () => {
     const a = await world.start("a", names);
     await world.start("b", names);
     await until("a is waiting for bootstrap", () =>
-      a.node.status().lifecycle === "uninitialized" ? true : undefined,
+      a.node.status().standing === "bootstrapping" ? true : undefined,
     );
     await expect(a.node.propose(encoder.encode("x"))).rejects.toMatchObject({
       code: "UNAVAILABLE",
       outcome: "none",
     });
     const c = await world.start("c", names);
-    await until("c is initialized", () => (c.node.status().lifecycle === "initialized" ? true : undefined));
+    await until("c is initialized", () => (c.node.status().standing === "voter" ? true : undefined));
   });
 });
 
@@ -172,7 +172,7 @@ describe("a node", () => {
     await expect(one.node.closed).rejects.toMatchObject({ code: "STATE_MACHINE_FAILED" });
     await expect(one.node.readIndex()).rejects.toBeInstanceOf(QuorateError);
     const status: NodeStatus = one.node.status();
-    expect(status.lifecycle).toBe("closed");
+    expect(status.standing).toBe("closed");
   });
 
   it("stops at the first failed write and does not acknowledge it", async () => {

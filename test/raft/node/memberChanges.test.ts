@@ -84,7 +84,7 @@ describe("a node that joins a running cluster", () => {
     const d = await joinTo(world, nodes, "d");
     for (const running of [...nodes, d]) await becomes(running, "abcd");
     await until("the whole log", () => (d.applied.length === 50 ? true : undefined));
-    expect(d.node.status()).toMatchObject({ lifecycle: "initialized", warnings: [] });
+    expect(d.node.status()).toMatchObject({ standing: "voter", warnings: [] });
     expect(d.node.status().clusterId).toBe(leader.node.status().clusterId);
   });
 

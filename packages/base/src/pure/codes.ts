@@ -16,6 +16,7 @@ export const warningCodes = [
   "OTHER_CLUSTER",
   "REFUSED_BY_PEER",
   "PEER_OUTDATED",
+  "LINK_BROKEN",
   "ELECTIONS_REPEATING",
   "DISK_STALLED",
   // The store and its host

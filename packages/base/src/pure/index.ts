@@ -8,5 +8,6 @@ export * from "./codes.ts";
 export * from "./histogram.ts";
 export * from "./invariant.ts";
 export * from "./search.ts";
+export * from "./standing.ts";
 export * from "./values.ts";
 export * from "./version.ts";

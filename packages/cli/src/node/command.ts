@@ -125,8 +125,8 @@ async function reportReady(
   pollNow: () => void,
 ): Promise<StopReason> {
   for (;;) {
-    const { notReadyReason, lifecycle } = cluster.node.status();
-    if (lifecycle === "closed") return { kind: "stop", why: "closed", withinMs: 0 };
+    const { notReadyReason, standing } = cluster.node.status();
+    if (standing === "closed") return { kind: "stop", why: "closed", withinMs: 0 };
     if (notReadyReason === undefined) break;
     await sleep(clock, readyPollMs);
   }
@@ -149,7 +149,7 @@ export function summarize(status: NodeStatus): NodeSummary {
 }
 
 function roleOf(status: NodeStatus): NodeSummary["role"] {
-  if (status.lifecycle === "uninitialized" || status.lifecycle === "metadataLost") return "uninitialized";
+  if (status.clusterId === undefined) return "uninitialized";
   if (status.recoveryTarget !== undefined) return "recovering";
   return status.role === "preCandidate" ? "candidate" : status.role;
 }

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Network, Notice, Random } from "@quorate/base";
+import type { Clock, Logger, Network, Notice, Random, Standing } from "@quorate/base";
 import type { MembershipChange } from "@quorate/protocol";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
@@ -30,6 +30,8 @@ export interface NodeReport {
   readonly pid: number | null;
   /** Null if the node is unreachable or does not belong to a cluster yet. */
   readonly clusterId: string | null;
+  /** The node's place in its cluster, as the node sees it. Null if the node is unreachable. */
+  readonly standing: Standing | null;
   /** A `client` is a node that holds no data, because the cluster already has enough members. */
   readonly role:
     | "leader"

@@ -173,6 +173,7 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     id: status.id,
     pid: status.pid,
     clusterId: status.clusterId === "" ? null : status.clusterId,
+    standing: status.standing,
     role: roleOf(status),
     term: status.term,
     commitIndex: status.commitIndex,
@@ -187,9 +188,10 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
 }
 
 function roleOf(status: ReportedStatus): NodeReport["role"] {
-  if (status.lifecycle === "closed") return "unreachable";
-  if (status.lifecycle === "uninitialized" || status.lifecycle === "client") return status.lifecycle;
-  if (status.lifecycle === "metadataLost" || status.recovering) return "recovering";
+  if (status.standing === "closed") return "unreachable";
+  if (status.standing === "client") return "client";
+  if (status.recovering) return "recovering";
+  if (status.clusterId === "") return "uninitialized";
   return status.role === "preCandidate" ? "candidate" : status.role;
 }
 
@@ -198,6 +200,7 @@ function unreachableReport(id: string, endpoint: string, problem: string): NodeR
     id,
     pid: null,
     clusterId: null,
+    standing: null,
     role: "unreachable",
     term: null,
     commitIndex: null,

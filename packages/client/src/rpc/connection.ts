@@ -56,6 +56,15 @@ export interface ConnectionLimits {
   readonly streamQuietMs: number;
 }
 
+export const connectionLimits: ConnectionLimits = {
+  maxRequests: 4_096,
+  maxBufferedBytes: 64 * 1024 * 1024,
+  dialTimeoutMs: 1_000,
+  lateMs: 100,
+  silenceMs: 1_000,
+  streamQuietMs: 4_000,
+};
+
 export interface ConnectionPorts {
   readonly network: Network;
   readonly clock: Clock;

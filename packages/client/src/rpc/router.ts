@@ -37,6 +37,7 @@ import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
 
 export interface RouterPorts extends PoolPorts {
   readonly random: Random;
+  readonly connectionClosed?: () => void;
 }
 
 export interface RouterOptions {
@@ -47,6 +48,8 @@ export interface RouterOptions {
   /** The cluster to use. Default: the first cluster that responds. */
   readonly clusterId?: string | undefined;
   readonly followUnrelatedCluster?: boolean | undefined;
+  /** If false, the router uses only direct connections. Default: true. */
+  readonly mayRelay?: boolean;
 }
 
 export type Target = "leader" | "home";
@@ -574,6 +577,7 @@ export class Router {
       const { endpoint } = connection;
       if (connection === this.#leader || warmEndpoints(this.endpointSet).includes(endpoint))
         void this.#pool.redial(endpoint);
+      this.#ports.connectionClosed?.();
     });
   }
 }
@@ -582,8 +586,8 @@ function leads(status: ReportedStatus): boolean {
   return status.role === "leader" && mayLead(status);
 }
 
-function mayLead({ lifecycle, recovering }: ReportedStatus): boolean {
-  return lifecycle === "initialized" && !recovering;
+function mayLead({ standing, clusterId, recovering }: ReportedStatus): boolean {
+  return clusterId !== "" && standing !== "closed" && !recovering;
 }
 
 /**
@@ -602,14 +606,13 @@ function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }
 
 /** Summarizes a node's status for error messages. */
 function formatStatus(status: ReportedStatus): string {
-  const { role, term, leader, lifecycle } = status;
+  const { role, term, leader, standing } = status;
   const warning = status.warnings.at(-1)?.message;
   const why = warning === undefined ? "" : ` (${warning})`;
-  if (lifecycle === "uninitialized") return `the cluster is not bootstrapped yet${why}`;
-  if (lifecycle === "client") return "not a member";
-  if (lifecycle === "metadataLost" || status.recovering)
-    return `the node is recovering and cannot vote${why}`;
-  if (lifecycle === "closed") return "shutting down";
+  if (standing === "closed") return "shutting down";
+  if (standing === "client") return "not a member";
+  if (status.recovering) return `the node is recovering and cannot vote${why}`;
+  if (status.clusterId === "") return `the cluster is not bootstrapped yet${why}`;
   if (role === "leader") return `leader in term ${term}`;
   if (leader === "") return `no known leader in term ${term}${why}`;
   return `follower of ${leader} in term ${term}`;

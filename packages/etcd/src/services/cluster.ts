@@ -55,8 +55,7 @@ export async function health(
 
 export async function status(context: Context): Promise<ResponseOf<"Status">> {
   const { backend } = context;
-  const { member, leader, term, commitIndex, appliedIndex, membership, notReadyReason } =
-    backend.node.status();
+  const { member, leader, term, commitIndex, appliedIndex, standing, notReadyReason } = backend.node.status();
   return {
     header: context.header(),
     version: etcdVersion,
@@ -72,7 +71,7 @@ export async function status(context: Context): Promise<ResponseOf<"Status">> {
       ...(notReadyReason === undefined ? [] : [notReadyReason]),
       ...(backend.isFull() ? [`memberID:${numericId(member)} alarm:NOSPACE`] : []),
     ],
-    isLearner: membership === "learner",
+    isLearner: standing === "learner",
   };
 }
 

@@ -318,7 +318,14 @@ function bootCountOf({ member: self, bootCount, peers }: NodeStatus, id: MemberI
   return id === self ? bootCount : peers.find(({ member }) => member === id)?.bootCount;
 }
 
+/** Returns false if the cluster has no spare or no quorum. A node then stops without delay. */
+export function mayHandOver(status: NodeStatus): boolean {
+  const { configuration } = status;
+  if (configuration === undefined || sparesOf(configuration).length === 0) return false;
+  return hasQuorum(configuration, (id) => isConnected(status, id));
+}
+
 /** A node counts as connected to itself. */
-export function isConnected({ member: self, peers }: NodeStatus, id: MemberId): boolean {
+function isConnected({ member: self, peers }: NodeStatus, id: MemberId): boolean {
   return id === self || peers.some(({ member, connected }) => member === id && connected);
 }

@@ -21,7 +21,7 @@ import { quotaAlarm, readOnlyTransaction, readRangeInSteps, revisionStatus } fro
 import { changeBytes, type Principal, type WatchRequest } from "@quorate/protocol";
 import { nodeIdOf } from "@quorate/raft";
 import type { AssembledNode } from "../assembleNode.ts";
-import type { Replica } from "../lifecycle.ts";
+import type { NodeParts } from "../lifecycle.ts";
 import { publishUrl } from "./memberUrl.ts";
 
 interface BackendPorts {
@@ -39,12 +39,12 @@ export interface EtcdBackend extends Backend {
 const retryMs = 25;
 const minIdleMs = 60_000;
 
-export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend {
-  const { raft, host, server } = replica;
+export function etcdBackend(parts: NodeParts, ports: BackendPorts): EtcdBackend {
+  const { raft, host, server } = parts;
   const { store } = host;
   const clients = new Clients(ports);
-  const hubs = hubsOf(replica);
-  const stopPublishing = publishUrl(replica, ports, ports.clientUrl, (command) =>
+  const hubs = hubsOf(parts);
+  const stopPublishing = publishUrl(parts, ports, ports.clientUrl, (command) =>
     clients.of({ kind: "peer" }).raw.execute(command),
   );
   return {
@@ -56,7 +56,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
     minLeaseTtlMs: server.minSessionTtlMs,
     unsent: server.unsent,
     watches: hubs,
-    catchUp: catchUpOf(replica, ports),
+    catchUp: catchUpOf(parts, ports),
     authenticate: (caller) => server.access.authenticate(caller),
     recordRefusal: (caller, reason) => server.access.audit.refused(caller, reason),
     forwarder: (caller, principal) => clients.of(caller, principal).raw,
@@ -92,7 +92,7 @@ export function etcdBackend(replica: Replica, ports: BackendPorts): EtcdBackend 
  * Creates separate hubs for etcd watches. Unlike native watches, etcd watches stay open if the client is slow
  * or the node has no leader.
  */
-function hubsOf({ raft, host }: Replica): WatchHubs {
+function hubsOf({ raft, host }: NodeParts): WatchHubs {
   const hubs = new WatchHubs({ scheduler: raft.scheduler, store: () => host.store });
   host.observe({ applied: () => hubs.applied(), restored: () => hubs.replaced() });
   return hubs;
@@ -132,7 +132,7 @@ function watchOf(hubs: WatchHubs, request: WatchRequest, sink: WatchSink, accoun
  * Returns a function that waits until this node can serve a linearizable read. During an election, the function retries
  * until the request timeout expires.
  */
-function catchUpOf({ raft, host }: Replica, { clock, local }: BackendPorts): () => Promise<void> {
+function catchUpOf({ raft, host }: NodeParts, { clock, local }: BackendPorts): () => Promise<void> {
   type Read = (error?: QuorateError) => void;
   const pending = new Set<Read>();
   // Retry all failed reads together. Thousands of separate retries would use the CPU time that the election needs.

@@ -4,7 +4,7 @@ import type { Cancel, Clock, Logger } from "@quorate/base";
 import type { Command, CommandResult } from "@quorate/protocol";
 import { nodeIdOf } from "@quorate/raft";
 import type { AssembledNode } from "../assembleNode.ts";
-import type { Replica } from "../lifecycle.ts";
+import type { NodeParts } from "../lifecycle.ts";
 
 interface UrlPorts {
   readonly clock: Clock;
@@ -18,7 +18,7 @@ const retryMs = 100;
  * raises the revision to 1. If `url` is empty, removes the recorded URL.
  */
 export function publishUrl(
-  { raft, host }: Replica,
+  { raft, host }: NodeParts,
   { clock, logger }: UrlPorts,
   url: string,
   execute: (command: Command) => Promise<CommandResult>,
@@ -50,8 +50,8 @@ export function publishUrl(
  * not contain the URL until the node has caught up with the log, so this function checks again whenever an entry is
  * applied or a snapshot is restored.
  */
-export function withdrawUrl({ local }: AssembledNode, replica: Replica, ports: UrlPorts): void {
-  const { raft, host } = replica;
+export function withdrawUrl({ local }: AssembledNode, parts: NodeParts, ports: UrlPorts): void {
+  const { raft, host } = parts;
   const node = nodeIdOf(raft.member);
   const closed = raft.closed.catch(() => {});
   const execute = (command: Command): Promise<CommandResult> => {
@@ -63,7 +63,7 @@ export function withdrawUrl({ local }: AssembledNode, replica: Replica, ports: U
   const check = (): void => {
     if (isStarted || !host.store.etcdUrls.has(node)) return;
     isStarted = true;
-    ports.clock.defer(() => void closed.then(publishUrl(replica, ports, "", execute)));
+    ports.clock.defer(() => void closed.then(publishUrl(parts, ports, "", execute)));
   };
   host.observe({ applied: check, restored: check });
   check();

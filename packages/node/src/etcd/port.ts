@@ -7,7 +7,7 @@ import { defaultServerLimits } from "@quorate/kv";
 import { CredentialStore, formatAddress, type HttpRoutes, parseAddress } from "@quorate/transport/internal";
 import type { AssembledNode } from "../assembleNode.ts";
 import { type EtcdSettings, isWildcard } from "../etcdOptions.ts";
-import type { Replica } from "../lifecycle.ts";
+import type { NodeParts } from "../lifecycle.ts";
 import type { JoinOptions } from "../options.ts";
 import { retryAtStartup } from "../startupRetry.ts";
 import { type EtcdBackend, etcdBackend } from "./backend.ts";
@@ -27,8 +27,8 @@ export interface EtcdPorts {
 export interface EtcdPort {
   /** Returns the etcd URL to advertise, given the node's main (`ws://` or `wss://`) address. */
   urlFor(address: string): string;
-  /** Starts serving. Called again with the new `replica` if the node rejoins its cluster. */
-  serve(node: AssembledNode, replica: Replica): void;
+  /** Starts serving. Called again with the new `parts` if the node rejoins its cluster. */
+  serve(node: AssembledNode, parts: NodeParts): void;
   close(): Promise<void>;
 }
 
@@ -66,9 +66,9 @@ export async function openEtcdPort(
   let backend: EtcdBackend | undefined;
   return {
     urlFor,
-    serve({ node, local }, replica) {
+    serve({ node, local }, parts) {
       void backend?.close();
-      backend = etcdBackend(replica, { ...ports, local, clientUrl: urlFor(node.address) });
+      backend = etcdBackend(parts, { ...ports, local, clientUrl: urlFor(node.address) });
       listener.serve(new Services(backend));
       logger.info({}, `Serving the etcd API at ${backend.clientUrl}.`);
     },

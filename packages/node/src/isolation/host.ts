@@ -161,7 +161,7 @@ class IsolatedNode {
     this.#ports.logger.error({ err: error }, error.message);
     this.#status &&= {
       ...this.#status,
-      lifecycle: "closed",
+      standing: "closed",
       role: "follower",
       leader: undefined,
       leaderAddress: undefined,

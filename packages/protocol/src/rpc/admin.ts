@@ -8,6 +8,7 @@ import {
   oneOf,
   optional,
   positive,
+  standings,
   struct,
   text,
   union,
@@ -105,8 +106,7 @@ const warning = struct({ code: idField as Field<WarningCode>, message: truncated
 export const reportedStatus = struct({
   id: idField,
   pid: nonNegative,
-  /** `client` means that the node is a plain client: it holds no data, because the cluster has enough members. */
-  lifecycle: oneOf(["uninitialized", "metadataLost", "initialized", "closed", "client"]),
+  standing: oneOf(standings),
   /** Empty while the node is uninitialized. */
   clusterId: idField,
   role: oneOf(["follower", "preCandidate", "candidate", "leader"]),

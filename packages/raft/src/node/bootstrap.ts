@@ -14,6 +14,7 @@ import { votersOnly } from "../core/quorum.ts";
 import { type Configuration, type Member, type MemberId, type NodeId, nodeIdOf } from "../core/types.ts";
 import type { BootstrapRecord, LogStore } from "../ports/index.ts";
 import type { BootstrapMessage, PeerAddress } from "../ports/transport.ts";
+import type { StandingState } from "./standing/contract.ts";
 
 export interface BootstrapPorts {
   readonly log: LogStore;
@@ -21,17 +22,11 @@ export interface BootstrapPorts {
   readonly self: MemberId;
   /** All initial nodes, including this one, sorted by id. */
   readonly peers: readonly PeerAddress[];
-  /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
-  readonly joins: string | undefined;
   /** See `StartOptions.bootstrap`. */
   readonly isRuledOut?: boolean | undefined;
-  /**
-   * How long the coordinator delays the bootstrap, so that an existing cluster can contact it first. The delay starts
-   * when `reached` is called. Default: 0.
-   */
-  readonly delayMs?: number | undefined;
   readonly clock: Clock;
-  readonly electionTimeoutMaxMs: number;
+  /** The standing decides whether this node may coordinate, promise or accept a bootstrap record. */
+  standing(): StandingState;
   /** Returns true if the member is in the effective configuration. Called only on an initialized node. */
   isMember(member: MemberId): boolean;
   send(to: MemberId, message: BootstrapMessage): void;
@@ -41,18 +36,7 @@ export interface BootstrapPorts {
   failed(error: unknown): void;
 }
 
-/**
- * The id of a coordinator that does not exist. A node can promise to join only one coordinator, so a node that makes
- * its promise to this id never takes part in a bootstrap. The node can then only join an existing cluster.
- */
-export const joinOnly: MemberId = "existing-cluster.0000000000000000" as MemberId;
-
 const repeatMs = 200;
-/**
- * How long a joining node waits for the bootstrap record, in election timeouts. The wait is long enough for the cluster
- * to elect a leader.
- */
-const joinTimeouts = 10;
 
 export class Bootstrapper {
   readonly #ports: BootstrapPorts;
@@ -60,67 +44,21 @@ export class Bootstrapper {
   readonly #uninitialized = new Map<NodeId, MemberId>();
   readonly #promised = new Map<NodeId, MemberId>();
   #isInitializing = false;
-  #cancelWait: Cancel | undefined;
   #cancelRepeat: Cancel | undefined;
   #isStopped = false;
-  /** The delay before a bootstrap. It is `unreached` until this node is known to be reachable at its address. */
-  #delay: "unreached" | "running" | "over";
-  #cancelDelay: Cancel | undefined;
-  #joins: string | undefined;
-  #isJoinOnly: boolean;
 
   constructor(ports: BootstrapPorts) {
     this.#ports = ports;
-    this.#joins = ports.joins;
-    this.#delay = (ports.delayMs ?? 0) > 0 ? "unreached" : "over";
-    const { lifecycle } = ports.log;
-    const isMarked = lifecycle.kind === "uninitialized" && lifecycle.promisedTo === joinOnly;
-    this.#isJoinOnly = isMarked || ports.delayMs === Number.POSITIVE_INFINITY;
   }
 
-  get isJoinOnly(): boolean {
-    return this.#isJoinOnly;
-  }
-
-  /**
-   * Records that a cluster exists, so that this directory never bootstraps another one. If that cluster has added this
-   * node, `joins` is the cluster's id.
-   */
-  clusterExists(joins?: string): void {
-    const { log, failed } = this.#ports;
-    if (log.lifecycle.kind !== "uninitialized" || this.#isInitializing || this.#isStopped) return;
-    this.#isJoinOnly = true;
-    this.#joins = joins ?? this.#joins;
-    if (log.lifecycle.promisedTo !== undefined) return;
-    // Ignore a refusal. It means that an earlier bootstrap promise already rules out every other coordinator.
-    log.promise(joinOnly).catch((error: unknown) => isRefusal(error) || failed(error));
-  }
-
-  start(): void {
+  /** Called when this node becomes the coordinator. */
+  coordinate(): void {
+    this.#sendToAll();
     this.#commitIfAllPromised();
-    this.#startJoinTimeout();
-  }
-
-  /** True if this node would coordinate a bootstrap, but no connection has arrived at its address yet. */
-  get awaitsContact(): boolean {
-    return this.#delay === "unreached" && this.#mayCoordinate();
-  }
-
-  /** Records that this node is reachable. An existing cluster could not have contacted it any earlier. */
-  reached(): void {
-    if (!this.awaitsContact || this.#isStopped) return;
-    this.#delay = "running";
-    this.#cancelDelay = this.#ports.clock.after(this.#ports.delayMs ?? 0, () => {
-      this.#delay = "over";
-      this.#sendToAll();
-      this.#commitIfAllPromised();
-    });
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelDelay?.();
-    this.#cancelWait?.();
     this.#cancelRepeat?.();
   }
 
@@ -180,24 +118,6 @@ export class Bootstrapper {
     }
   }
 
-  /**
-   * Limits how long a joining node waits for a member to contact it. If the cluster removes the node before that
-   * contact, no member notifies the node. Without a timeout, the node would wait forever.
-   */
-  #startJoinTimeout(): void {
-    const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
-    if (joins === undefined || log.lifecycle.kind !== "uninitialized") return;
-    const ownAddress = peers.find(({ nodeId }) => nodeId === nodeIdOf(self))?.address;
-    const withinMs = joinTimeouts * electionTimeoutMaxMs;
-    this.#cancelWait = clock.after(withinMs, () => {
-      const message =
-        `${nodeIdOf(self)} was added to cluster ${joins}, but no member contacted it within ${withinMs} ms. Either no ` +
-        `member can reach it at ${ownAddress}, or it was removed again. Restart it with a reachable listen address, ` +
-        `or remove member ${nodeIdOf(self)} if it is still listed.`;
-      failed(new QuorateError("TIMED_OUT", message, { retryable: true }));
-    });
-  }
-
   #sendTo(peer: MemberId): void {
     const { lifecycle } = this.#ports.log;
     if (lifecycle.kind === "initialized") {
@@ -237,9 +157,10 @@ export class Bootstrapper {
     }
     if (lifecycle.kind === "metadataLost")
       return "it lost its cluster metadata and must get it from an existing member.";
-    if (this.#ports.joins !== undefined) return `it is joining cluster ${this.#ports.joins}.`;
-    if (this.#isJoinOnly) return "it has found an existing cluster, and can only join that one.";
     if (this.#ports.isRuledOut) return "its bootstrap option is false.";
+    const { kind } = this.#ports.standing();
+    if (kind === "stopping" || kind === "closed") return "it is stopping.";
+    if (kind !== "bootstrapping") return "it has found an existing cluster, and can only join that one.";
     if (!sameNodes(peers, proposedPeers)) {
       return `its peers are ${list(peers)}, but the coordinator's are ${list(proposedPeers)}. Give every node the same peers.`;
     }
@@ -286,8 +207,9 @@ export class Bootstrapper {
     // A member that joined later is not in the bootstrap configuration, so it can recognize its cluster only by the
     // cluster id.
     const isOwn = log.lifecycle.kind === "metadataLost" && log.lifecycle.clusterId === clusterId;
-    if (isOwn || this.#joins === clusterId || hasVoter(bootstrap.configuration, self))
-      this.#initialize(bootstrap);
+    const standing = this.#ports.standing();
+    const wasAdded = standing.kind === "added" && standing.search.clusterId === clusterId;
+    if (isOwn || wasAdded || hasVoter(bootstrap.configuration, self)) this.#initialize(bootstrap);
   }
 
   get #clusterId(): string | undefined {
@@ -298,7 +220,6 @@ export class Bootstrapper {
   #initialize(bootstrap: BootstrapRecord): void {
     const { log, initialized, failed } = this.#ports;
     this.#isInitializing = true;
-    this.#cancelWait?.();
     log
       .initialize(bootstrap)
       .then(() => {
@@ -309,17 +230,8 @@ export class Bootstrapper {
   }
 
   #isCoordinator(): boolean {
-    return this.#delay === "over" && this.#mayCoordinate();
-  }
-
-  #mayCoordinate(): boolean {
-    return (
-      this.#ports.log.lifecycle.kind === "uninitialized" &&
-      this.#ports.joins === undefined &&
-      !this.#isJoinOnly &&
-      !this.#ports.isRuledOut &&
-      this.#ports.peers[0]?.nodeId === nodeIdOf(this.#ports.self)
-    );
+    const standing = this.#ports.standing();
+    return standing.kind === "bootstrapping" && standing.step === "coordinating";
   }
 }
 

@@ -48,12 +48,3 @@ export class LocalMembership {
     return isMember(configuration, this.#self);
   }
 }
-
-/** Returns the error message for a removed node. `evidence` describes how the removal was detected. */
-export function removalMessage(member: MemberId, clusterId: string, evidence: string): string {
-  return (
-    `${member} was removed from cluster ${clusterId}: ${evidence}. ` +
-    "The node cannot rejoin with this data directory. " +
-    "To add the node again, empty the directory and start the node again."
-  );
-}

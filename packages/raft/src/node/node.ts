@@ -21,13 +21,16 @@ import {
 import {
   type ConfigurationAt,
   type Index,
+  isMember,
+  isVoter,
   type MemberChange,
   type MemberId,
   type MembershipView,
-  maxVoters,
   memberId,
   type NodeId,
+  newestConfiguration,
   nodeIdOf,
+  type RaftState,
   type RestoredState,
   type RoleChange,
 } from "../core/index.ts";
@@ -44,7 +47,7 @@ import { Bootstrapper } from "./bootstrap.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
 import { formatFeatures } from "./features.ts";
-import { Greeter, unreached } from "./greeter.ts";
+import { Greeter } from "./greeter.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { commandRefusal, coreOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
@@ -52,7 +55,6 @@ import { PeerRegistry } from "./peerRegistry.ts";
 import type {
   Applied,
   ChangeOptions,
-  JoinProgress,
   LowDisk,
   NodeEvent,
   NodeStatus,
@@ -67,6 +69,8 @@ import type {
 import { Readiness } from "./readiness.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
+import type { Departure } from "./standing/contract.ts";
+import { StandingDriver } from "./standing/driver.ts";
 import { resolvePeers, type StartOptions } from "./startOptions.ts";
 import { dataLossWarning, isTransient, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
 import { MembershipWaiters, Waiters } from "./waiters.ts";
@@ -92,7 +96,6 @@ export function startNode<Result>(options: StartOptions<Result>): RaftNode<Resul
     ...options,
     self: memberId(identity.nodeId, identity.incarnation),
     configuredPeers: peers,
-    joins: options.joins,
     resolved,
     logger: guardLogger(options.logger),
     observer: options.observer ?? {},
@@ -101,24 +104,13 @@ export function startNode<Result>(options: StartOptions<Result>): RaftNode<Resul
   return node;
 }
 
-interface RunningOptions<Result>
-  extends Omit<StartOptions<Result>, "options" | "logger" | "observer" | "joins"> {
+interface RunningOptions<Result> extends Omit<StartOptions<Result>, "options" | "logger" | "observer"> {
   readonly self: MemberId;
-  readonly joins: string | undefined;
   readonly configuredPeers: readonly PeerAddress[];
   readonly resolved: ResolvedRaftOptions;
   readonly logger: NonNullable<StartOptions<Result>["logger"]>;
   readonly observer: CoreObserver;
 }
-
-const searching =
-  "This node is not a member yet, and is looking for its existing cluster. " +
-  "To create a new cluster instead, start all peers with empty data directories.";
-
-const bootstrapRuledOut =
-  "This node has no data, and waits for an existing cluster because its bootstrap option is false. " +
-  "Check the data directory and the peers. If all data is lost, restore a backup. " +
-  "To create a new cluster instead, restart all peers without that option.";
 
 class RunningNode<Result> implements RaftNode<Result> {
   readonly member: MemberId;
@@ -139,8 +131,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #warnings: Warnings;
   readonly #roles: RoleLogger;
   readonly #disk: DiskMonitor;
-  #join: JoinProgress | undefined;
-  #isStopping = false;
+  readonly #standing: StandingDriver;
   #closing: Promise<void> | undefined;
   readonly #closed = deferred();
 
@@ -164,7 +155,7 @@ class RunningNode<Result> implements RaftNode<Result> {
         required: () => options.machine.versions?.required ?? 1,
         warn: (message, peer) => this.#warnings.add("PEER_OUTDATED", message, peer),
       },
-      options.autoJoin !== undefined,
+      options.membership?.autopilot !== undefined,
     );
     this.#rollback = new RollbackGuard({
       log: options.log,
@@ -191,11 +182,9 @@ class RunningNode<Result> implements RaftNode<Result> {
       random: options.random,
       self: options.self,
       peers: options.configuredPeers,
-      joins: options.joins,
       isRuledOut: options.bootstrap === false,
-      delayMs: options.autoJoin?.bootstrapDelayMs,
       clock: options.clock,
-      electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
+      standing: () => this.#standing.state,
       isMember: (member) => this.#peers.isMember(member),
       send: (to, message) => options.transport.send(to, [message]),
       initialized: (bootstrap) => this.#onInitialized(bootstrap),
@@ -204,28 +193,41 @@ class RunningNode<Result> implements RaftNode<Result> {
     });
     const intervalMs = options.resolved.electionTimeoutMaxMs;
     this.#greeter = new Greeter({ ...options, intervalMs, targets: () => this.#greetingTargets() });
+    this.#standing = this.#createStandingDriver();
+  }
+
+  #createStandingDriver(): StandingDriver {
+    const { resolved, transport, configuredPeers } = this.#options;
+    return new StandingDriver({
+      ...this.#options,
+      electionTimeoutMaxMs: resolved.electionTimeoutMaxMs,
+      status: () => this.status(),
+      changed: (standing) => this.#emit({ kind: "standingChanged", standing }),
+      coordinateBootstrap: () => this.#bootstrapper.coordinate(),
+      stopDialling: () => {
+        transport.setPeers([]);
+        for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
+      },
+      transferLeadership: () => this.#leadership.retire(),
+      failed: (error) => this.#fail(error),
+    });
   }
 
   start(): void {
-    const { log, transport, logger, bootstrap, joins } = this.#options;
+    const { log, transport, logger, isBound, configuredPeers, membership } = this.#options;
     transport.start(this.#transportHandlers());
     this.#followFeatures();
     this.#disk.refresh();
     const { lifecycle } = log;
     this.#warnings.add("ROLLED_BACK", this.#rollback.warning, this.member);
     if (lifecycle.kind === "metadataLost") this.#warnings.add("RECOVERING", dataLossWarning(lifecycle));
+    if (lifecycle.kind !== "initialized") transport.setPeers(this.#peers.targets());
+    this.#standing.start();
     if (lifecycle.kind === "initialized") this.#run();
-    else transport.setPeers(this.#peers.targets());
-    this.#bootstrapper.start();
-    if (this.#options.isBound && this.#options.configuredPeers.length === 1) this.#bootstrapper.reached();
-    if (this.#options.autoJoin !== undefined) this.#greeter.start();
-    if (this.#bootstrapper.isJoinOnly) this.joining({ reason: searching, members: [] });
-    else if (lifecycle.kind === "uninitialized" && bootstrap === false && joins === undefined) {
-      this.#join = { reason: bootstrapRuledOut, members: [] };
-      logger.warn({ member: this.member }, bootstrapRuledOut);
-    }
+    if (isBound && configuredPeers.length === 1) this.#standing.observe({ kind: "reached" });
+    if (membership?.autopilot !== undefined) this.#greeter.start();
     logger.info(
-      { member: this.member, lifecycle: lifecycle.kind, bootCount: log.bootCount },
+      { member: this.member, standing: this.#standing.state.kind, bootCount: log.bootCount },
       "The node started.",
     );
   }
@@ -283,19 +285,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     return driver instanceof QuorateError ? Promise.reject(driver) : driver.snapshot(signal);
   }
 
-  retire(): Promise<void> {
-    this.#isStopping = true;
-    return this.#leadership.retire();
-  }
-
-  joining(progress: JoinProgress): void {
-    const { log, transport, configuredPeers } = this.#options;
-    if (log.lifecycle.kind !== "uninitialized") return;
-    this.#join = progress;
-    this.#bootstrapper.clusterExists(progress.addedTo);
-    // Stop dialling. The members refuse this node until it is added, and then they open the connections themselves.
-    transport.setPeers([]);
-    for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
+  retire(departure: Departure = "none"): Promise<void> {
+    return this.#standing.stop(departure);
   }
 
   get hasCaughtUp(): boolean {
@@ -319,11 +310,10 @@ class RunningNode<Result> implements RaftNode<Result> {
       peers: this.#peers,
       ownAddress: this.#options.address,
       own: this.#localMembership,
-      join: this.#join ?? (this.#greetsItself ? { reason: unreached, members: [] } : undefined),
+      greetsItself: this.#greetsItself,
       disk: this.#disk,
       warnings: this.#warnings.all,
-      closed: this.#closing !== undefined,
-      isStopping: this.#isStopping,
+      standing: this.#standing.state,
       isSuspended: this.#rollback.suspension !== undefined,
     });
   }
@@ -373,7 +363,12 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   get #greetsItself(): boolean {
-    return this.#bootstrapper.awaitsContact && this.#options.configuredPeers.length === 1;
+    const { state } = this.#standing;
+    return (
+      state.kind === "bootstrapping" &&
+      state.step === "unreached" &&
+      this.#options.configuredPeers.length === 1
+    );
   }
 
   #greetingTargets(): readonly PeerTarget[] {
@@ -385,7 +380,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #reached(peer: PeerHello): void {
     if (peer.clusterId !== undefined) this.#contactedBy(peer);
-    else this.#bootstrapper.reached();
+    else this.#standing.observe({ kind: "reached" });
   }
 
   #admit(peer: PeerHello): Refusal | undefined {
@@ -410,20 +405,13 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   /** Returns true for a refusal that needs no warning, because the refused node is about to join. */
   #precedesJoin({ code }: Refusal): boolean {
-    return this.#options.autoJoin !== undefined && (code === "NOT_MEMBER" || code === "OTHER_INCARNATION");
+    const { membership } = this.#options;
+    const joinsByItself = membership?.autopilot !== undefined || membership?.hasSeeds === true;
+    return joinsByItself && (code === "NOT_MEMBER" || code === "OTHER_INCARNATION");
   }
 
-  /** A hello from a member proves that the cluster exists, and may be the only way to learn a member's address. */
   #contactedBy({ member, address }: PeerHello): void {
-    if (this.#options.autoJoin === undefined || this.#options.log.lifecycle.kind !== "uninitialized") return;
-    const nodeId = nodeIdOf(member);
-    const others = this.#join?.members.filter((other) => other.nodeId !== nodeId) ?? [];
-    this.#join = {
-      reason: searching,
-      ...this.#join,
-      members: [{ nodeId, address }, ...others.slice(0, maxVoters)],
-    };
-    this.#bootstrapper.clusterExists();
+    this.#standing.observe({ kind: "contacted", by: { nodeId: nodeIdOf(member), address } });
   }
 
   #retarget(): void {
@@ -499,7 +487,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #onInitialized(bootstrap: BootstrapRecord): void {
     if (this.#closing !== undefined) return;
-    this.#join = undefined;
+    this.#standing.observe({ kind: "initialized" });
     this.#run();
     this.#emit({ kind: "initialized", clusterId: bootstrap.clusterId });
   }
@@ -544,7 +532,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     });
     this.#readiness = new Readiness(this.#driver, clock, logger);
     this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
-    this.#localMembership.follow(this.#driver.state);
+    this.#followConfiguration(this.#driver.state);
     for (const difference of this.#peers.differences()) {
       logger.info(difference, "The peers option differs from the log. Using the members in the log.");
     }
@@ -575,7 +563,17 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#options.transport.setPeers(this.#peers.targets());
     this.#leadership.peersChanged();
     this.#emit({ kind: "membershipChanged", ...effective });
-    if (this.#driver !== undefined) this.#localMembership.follow(this.#driver.state);
+    if (this.#driver !== undefined) this.#followConfiguration(this.#driver.state);
+  }
+
+  #followConfiguration(state: RaftState): void {
+    this.#localMembership.follow(state);
+    const { configuration } = newestConfiguration(state.log);
+    const role = isVoter(configuration, this.member) ? "voter" : "learner";
+    this.#standing.observe({
+      kind: "configured",
+      as: isMember(configuration, this.member) ? role : "unconfirmed",
+    });
   }
 
   #emit(event: NodeEvent): void {
@@ -597,6 +595,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #end(reason: QuorateError | undefined): Promise<void> {
     this.#closing ??= this.#shutDown(reason);
+    this.#standing.observe({ kind: "closed" });
     return this.#closing;
   }
 

@@ -1,6 +1,6 @@
 /** The interface of a node, as returned by `startNode`. */
 
-import type { Latencies, Notice, Scheduler } from "@quorate/base";
+import type { Latencies, Notice, Scheduler, Standing } from "@quorate/base";
 import type { MemberChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
 import type {
@@ -14,6 +14,7 @@ import type {
 } from "../core/types.ts";
 import type { DiskLevel, FeatureVersions } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
+import type { Departure } from "./standing/contract.ts";
 
 export interface WaitOptions {
   /** If this signal aborts, the call rejects with `ABORTED`. The outcome of an aborted proposal is unknown. */
@@ -105,20 +106,10 @@ export interface LowDisk {
   readonly level: Exclude<DiskLevel, "ok" | "tight">;
 }
 
-/** What an uninitialized node has found out about an existing cluster. */
-export interface JoinProgress {
-  /** The id of the cluster. Set once the cluster has added this node as a member. */
-  readonly addedTo?: string;
-  /** True if this node runs as a plain client, because the cluster is available and has enough members. */
-  readonly isClient?: boolean;
-  /** Why the node is not a member yet. */
-  readonly reason: string;
-  readonly members: readonly PeerAddress[];
-}
-
 /** A node's local status, as plain data. */
 export interface RaftStatus {
   readonly member: MemberId;
+  readonly standing: Standing;
   /**
    * Why the node is not ready, or undefined if it is. Once a restarted node is ready, an operator may stop the next
    * node. All readiness checks report this value.
@@ -144,13 +135,6 @@ export interface RaftStatus {
 
 /** A node's local status, with its peers and its disk. */
 export interface NodeStatus extends RaftStatus {
-  /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
-  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
-  /**
-   * `client`: the cluster has enough members, so this node holds no data. `none`: the node is waiting to
-   * bootstrap or join, or it was removed.
-   */
-  readonly membership: "voter" | "learner" | "client" | "none";
   /** The nodes of the cluster that this node has found, other than through its log. Empty while it knows a leader. */
   readonly discovered: readonly PeerAddress[];
   /** The number of voters that bootstrapped the cluster, or 0 if that number is unknown. */
@@ -176,6 +160,7 @@ export interface NodeStatus extends RaftStatus {
 /** The events that `RaftNode.observe` reports. */
 export type NodeEvent =
   | { readonly kind: "initialized"; readonly clusterId: string }
+  | { readonly kind: "standingChanged"; readonly standing: Standing }
   | {
       readonly kind: "roleChanged";
       readonly role: Role;
@@ -270,18 +255,13 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
    */
   lowDisks(): readonly LowDisk[];
   /**
-   * If this node is the leader, transfers leadership and waits until the new leader serves requests. Takes at
-   * most one election timeout and never rejects.
+   * If this node is the leader, transfers leadership and waits until the new leader serves requests. That takes at
+   * most one election timeout. Then asks the leader for the `departure`, by default `none`. Never rejects.
    *
    * `close` calls this automatically. Call `retire` earlier to redirect clients to the new leader before closing.
    * From then on, the node is not ready.
    */
-  retire(): Promise<void>;
-  /**
-   * Tells an uninitialized node that its cluster exists. The node then never takes part in a bootstrap with this data
-   * directory. On a node that is not in the `uninitialized` state, the call does nothing. See `StartOptions.autoJoin`.
-   */
-  joining(progress: JoinProgress): void;
+  retire(departure?: Departure): Promise<void>;
   status(): NodeStatus;
 }
 

@@ -1,10 +1,36 @@
 /** What a node is started with: its peers and its ports. */
 import { type Clock, invalidArgument, type Logger, type Random } from "@quorate/base";
 import { isNodeId, maxVoters, type NodeId } from "../core/index.ts";
-import type { LogStore, MachinePort, PeerAddress, Transport } from "../ports/index.ts";
+import type { LogStore, MachinePort, MemberRequests, PeerAddress, Transport } from "../ports/index.ts";
 import type { CoreObserver } from "./coreDriver.ts";
 import type { Features } from "./features.ts";
 import type { RaftOptions } from "./options.ts";
+import type { NodeStatus } from "./raftNode.ts";
+
+/** Lets a node ask the members to add or remove it, and whether it is still one of them. */
+export interface MembershipOptions {
+  readonly requests: MemberRequests;
+  /** How long a stopping node tries to tell the leader. */
+  readonly departureTimeoutMs: number;
+  /** If true, a node without data never bootstraps. It asks to join, and stops if it is refused or gets no answer. */
+  readonly hasSeeds: boolean;
+  /** The members that the previous incarnation knew, if this node is joining again. */
+  readonly formerMembers?: readonly PeerAddress[] | undefined;
+  /**
+   * If set, a node without data always looks for an existing cluster. `peers` may then omit this node, which rules out
+   * a bootstrap, and may list more nodes than the maximum number of voters.
+   */
+  readonly autopilot?: AutopilotHooks | undefined;
+}
+
+interface AutopilotHooks {
+  /** How long the coordinator of a bootstrap waits for an existing cluster, once it is known to be reachable. */
+  readonly bootstrapDelayMs: number;
+  /** Returns false if a stopping node need not ask the leader to move its vote. */
+  mayHandOver(status: NodeStatus): boolean;
+  /** Must close this node, and start one with an empty directory and with these `formerMembers`. */
+  rejoin(members: readonly PeerAddress[]): void;
+}
 
 export interface StartOptions<Result> {
   readonly nodeId: string;
@@ -19,15 +45,7 @@ export interface StartOptions<Result> {
    * initialized.
    */
   readonly joins?: string | undefined;
-  /**
-   * Set this option if your code searches for an existing cluster and asks that cluster to add this node. Report the
-   * progress of the search through `RaftNode.joining`. Before the coordinator (the peer with the lowest id) bootstraps
-   * a new cluster, it waits `bootstrapDelayMs` for an existing member to contact it. That delay starts when the
-   * coordinator is known to be reachable. If the delay is `Infinity`, the
-   * node never bootstraps, and `peers` need not list this node. With this option, `peers` may list more nodes than the
-   * maximum number of voters.
-   */
-  readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
+  readonly membership?: MembershipOptions | undefined;
   /**
    * If false, the node neither coordinates a bootstrap nor promises to take part in one. The setting is not stored, so
    * the same directory can bootstrap after a restart without it. Default: true.
@@ -60,8 +78,8 @@ export interface StartOptions<Result> {
 export function resolvePeers({
   nodeId,
   peers,
-  autoJoin,
-}: Pick<StartOptions<unknown>, "nodeId" | "peers" | "autoJoin">): readonly PeerAddress[] {
+  membership,
+}: Pick<StartOptions<unknown>, "nodeId" | "peers" | "membership">): readonly PeerAddress[] {
   const names = Object.keys(peers).sort();
   for (const name of [nodeId, ...names]) {
     if (!isNodeId(name)) {
@@ -71,12 +89,12 @@ export function resolvePeers({
       );
     }
   }
-  if (!names.includes(nodeId) && autoJoin?.bootstrapDelayMs !== Number.POSITIVE_INFINITY) {
+  if (!names.includes(nodeId) && membership?.autopilot === undefined) {
     throw invalidArgument(
       `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
     );
   }
-  if (names.length > maxVoters && autoJoin === undefined) {
+  if (names.length > maxVoters && membership?.autopilot === undefined) {
     throw invalidArgument(
       `The peers option lists ${names.length} nodes, but a cluster can have at most ${maxVoters} voters.`,
     );

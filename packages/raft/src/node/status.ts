@@ -15,7 +15,6 @@ import {
   asTerm,
   type Configuration,
   isMember,
-  isVoter,
   type MemberId,
   membersOf,
   newestConfiguration,
@@ -26,10 +25,12 @@ import {
 import type { Lifecycle, LogStore } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
+import { unreached } from "./greeter.ts";
 import type { LocalMembership } from "./localMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
-import type { JoinProgress, NodeStatus, PeerStatus } from "./raftNode.ts";
+import type { NodeStatus, PeerStatus } from "./raftNode.ts";
 import type { Readiness } from "./readiness.ts";
+import { foundMembers, type StandingState } from "./standing/contract.ts";
 
 export interface StatusSources<Result> {
   readonly member: MemberId;
@@ -40,11 +41,11 @@ export interface StatusSources<Result> {
   readonly ownAddress: string;
   readonly own: Pick<LocalMembership, "removedAt">;
   readonly warnings: readonly Notice[];
-  readonly closed: boolean;
-  readonly isStopping: boolean;
+  readonly standing: StandingState;
   /** True while peers report the data directory as an older copy. */
   readonly isSuspended: boolean;
-  readonly join: JoinProgress | undefined;
+  /** True while a node that would bootstrap alone cannot reach its own address. */
+  readonly greetsItself: boolean;
   readonly disk: Pick<DiskMonitor, "status" | "hasReportedLow">;
 }
 
@@ -59,24 +60,23 @@ const notInConfiguration =
   "The node was removed, or has not yet received the entry that adds it.";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
-  const { member, log, driver, warnings, closed, join } = sources;
+  const { member, log, driver, warnings, standing } = sources;
   const { lifecycle } = log;
   const common = {
     member,
-    lifecycle: closed ? ("closed" as const) : lifecycle.kind,
+    standing: standing.kind,
     clusterId: lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
     bootCount: log.bootCount,
     disk: sources.disk.status,
     warnings,
   };
   if (driver === undefined) {
+    const joining = joinWarning(sources);
     return {
       ...common,
       notReadyReason: notReadyReason(sources),
-      warnings:
-        join === undefined || join.isClient ? warnings : [...warnings, notice("JOINING", join.reason)],
-      membership: join?.isClient ? "client" : "none",
-      discovered: join?.members ?? [],
+      warnings: joining === undefined ? warnings : [...warnings, joining],
+      discovered: foundMembers(standing),
       initialVoters: 0,
       role: "follower",
       term: asTerm(0),
@@ -102,7 +102,7 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
 function runningStatus<Result>(
   sources: StatusSources<Result>,
   driver: CoreDriver<Result>,
-  common: Pick<NodeStatus, "lifecycle" | "clusterId" | "bootCount">,
+  common: Pick<NodeStatus, "standing" | "clusterId" | "bootCount">,
 ): NodeStatus {
   const { member, own } = sources;
   const { lifecycle } = sources.log;
@@ -112,13 +112,12 @@ function runningStatus<Result>(
     // This function must be fast, because it runs for client requests. It avoids `...common`, because V8 is much slower
     // at adding properties after a spread.
     member,
-    lifecycle: common.lifecycle,
+    standing: common.standing,
     clusterId: common.clusterId,
     bootCount: common.bootCount,
     disk: sources.disk.status,
     notReadyReason: notReadyReason(sources),
     warnings: warningsOf(sources, configuration, state.leader),
-    membership: membershipIn(configuration, member),
     discovered:
       state.leader === undefined
         ? sources.peers.unknownPeers().map(({ id, address }) => ({ nodeId: nodeIdOf(id), address }))
@@ -144,18 +143,19 @@ function runningStatus<Result>(
 }
 
 function notReadyReason<Result>(sources: StatusSources<Result>): string | undefined {
-  const { closed, isStopping, isSuspended, readiness, join, log } = sources;
-  if (closed) return "This node is closed.";
-  if (isStopping) return "This node is stopping.";
+  const { standing, isSuspended, readiness, log } = sources;
+  if (standing.kind === "closed") return "This node is closed.";
+  if (standing.kind === "stopping") return "This node is stopping.";
   if (isSuspended) return "This node is suspended, because its data directory is an older copy.";
   if (readiness !== undefined) return readiness.notReadyReason;
   // No quorum depends on a plain client.
-  return join?.isClient ? undefined : (join?.reason ?? notRunningReason[log.lifecycle.kind]);
+  if (standing.kind === "client") return undefined;
+  return joinWarning(sources)?.message ?? notRunningReason[log.lifecycle.kind];
 }
 
-function membershipIn(configuration: Configuration, member: MemberId): NodeStatus["membership"] {
-  if (isVoter(configuration, member)) return "voter";
-  return isMember(configuration, member) ? "learner" : "none";
+function joinWarning<Result>({ standing, greetsItself }: StatusSources<Result>): Notice | undefined {
+  if (standing.kind === "joining" || standing.kind === "added") return standing.search.reason;
+  return greetsItself ? notice("JOINING", unreached) : undefined;
 }
 
 function warningsOf<Result>(

@@ -1,5 +1,13 @@
 /** The interfaces through which a node performs I/O. */
 
+export type {
+  MemberListing,
+  MemberRequest,
+  MemberRequests,
+  MemberResponse,
+  Survey,
+  SurveyedNode,
+} from "./members.ts";
 export {
   type ClusterVersions,
   continuesFromLog,

@@ -32,8 +32,11 @@ export interface BootstrapRecord {
 }
 
 export type Lifecycle =
-  /** The node was never a member. If `promisedTo` is set, the node accepts only that bootstrap coordinator. */
-  | { readonly kind: "uninitialized"; readonly promisedTo: MemberId | undefined }
+  /**
+   * The node was never a member. If `promisedTo` is set, the node accepts only that bootstrap coordinator. If
+   * `isJoinOnly` is set, it accepts none.
+   */
+  | { readonly kind: "uninitialized"; readonly promisedTo: MemberId | undefined; readonly isJoinOnly?: true }
   /** The node lost its bootstrap record. It must get the record from a member. It never bootstraps a new cluster. */
   | { readonly kind: "metadataLost"; readonly clusterId: string; readonly recoveryTarget: RecoveryTarget }
   | { readonly kind: "initialized"; readonly bootstrap: BootstrapRecord; readonly restored: RestoredState };
@@ -72,9 +75,11 @@ export interface LogStore {
 
   /**
    * Durably records that this node accepts only `coordinator` as its bootstrap coordinator. Rejects with `CONFLICT` if
-   * the node has already recorded another coordinator.
+   * the node has already recorded another coordinator, or has ruled out a bootstrap.
    */
   promise(coordinator: MemberId): Promise<void>;
+  /** Durably records that this node can only join an existing cluster. Does nothing if it already belongs to one. */
+  ruleOutBootstrap(): Promise<void>;
   /** Persists the bootstrap record, which makes the lifecycle `initialized`. Idempotent for an equal record. */
   initialize(bootstrap: BootstrapRecord): Promise<RestoredState>;
   /** Writes atomically and durably. The caller must have at most one write outstanding. */

@@ -143,7 +143,7 @@ export class SimulatedHost {
 
   /** True if the node runs as a plain client, because autopilot does not need it as a member. */
   get isPlainClient(): boolean {
-    return this.member?.isInitialized === false && this.running?.raft.status().membership === "client";
+    return this.member?.isInitialized === false && this.running?.raft.status().standing === "client";
   }
 
   /** The bootstrap coordinator that this node has promised to follow. Set only until the node is initialized. */

@@ -21,7 +21,6 @@ import {
   type RaftOptions,
   startNode,
 } from "@quorate/raft";
-import { joinOnly } from "@quorate/raft/internal";
 import { openLog } from "@quorate/storage/internal";
 import { createTransport } from "@quorate/transport/links";
 import { SimulatedDirectory } from "../disk/directory.ts";
@@ -76,7 +75,7 @@ async function openLogIn(
  * Gives the node a new directory. Like `replaceDirectory`, this function builds the new directory separately and then
  * installs it atomically.
  */
-async function renewPorts(
+async function archiveDirectory(
   cluster: SimulatedCluster,
   host: SimulatedHost,
   process: SimulatedProcess,
@@ -84,7 +83,7 @@ async function renewPorts(
   host.archives += 1;
   const staging = new SimulatedDirectory(cluster.world.random(`staging ${host.name} ${host.archives}`));
   const { log } = await openLogIn(cluster, host, process, staging);
-  await log.promise(joinOnly);
+  await log.ruleOutBootstrap();
   await log.close();
   if (host.member !== undefined) cluster.checks.ended(host.member);
   host.directory.restore(staging.copy());
@@ -223,7 +222,7 @@ export function storeNodeFactory(
           lifeline: () => lifelines.open(process, [host.name]),
           lifelines: lifelines.portOf(process, host.name),
           machines: await loadMachines(host.machines, opened.logger, process.clock),
-          renew: async () => checkedPorts(cluster, host, await renewPorts(cluster, host, process)),
+          archive: async () => checkedPorts(cluster, host, await archiveDirectory(cluster, host, process)),
         },
         {
           id: host.name,

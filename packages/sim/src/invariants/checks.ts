@@ -133,6 +133,7 @@ export class Checks {
         return inner.peerWatermarks;
       },
       promise: (coordinator) => inner.promise(coordinator),
+      ruleOutBootstrap: () => inner.ruleOutBootstrap(),
       initialize: async (bootstrap) => {
         const restored = await inner.initialize(bootstrap);
         this.joined(member, bootstrap.clusterId);

@@ -132,10 +132,20 @@ export class ChainedLog implements LogStore {
       const { currentLifecycle: lifecycle } = this;
       if (lifecycle.kind !== "uninitialized")
         throw this.refused(`it already belongs to a cluster (${lifecycle.kind})`);
+      if (lifecycle.isJoinOnly) throw this.refused("it can only join an existing cluster");
       if (lifecycle.promisedTo === coordinator) return;
       if (lifecycle.promisedTo !== undefined) throw this.refused(promisedElsewhere(lifecycle.promisedTo));
       await this.commit([], { promisedTo: coordinator });
       this.currentLifecycle = { kind: "uninitialized", promisedTo: coordinator };
+    });
+  }
+
+  ruleOutBootstrap(): Promise<void> {
+    return this.enqueue(async () => {
+      const { currentLifecycle: lifecycle } = this;
+      if (lifecycle.kind !== "uninitialized" || lifecycle.isJoinOnly) return;
+      await this.commit([], { isJoinOnly: true });
+      this.currentLifecycle = { ...lifecycle, isJoinOnly: true };
     });
   }
 

@@ -193,8 +193,9 @@ function openingRecord(plan: RecoveryPlan, last: Position): StateRecord {
 }
 
 function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: RecoveryPlan): Lifecycle {
-  const { membership, promisedTo, recoveryTarget, last } = record;
-  if (membership === undefined) return { kind: "uninitialized", promisedTo };
+  const { membership, promisedTo, isJoinOnly, recoveryTarget, last } = record;
+  if (membership === undefined)
+    return { kind: "uninitialized", promisedTo, ...(isJoinOnly && { isJoinOnly }) };
   if (bootstrap === undefined) {
     const { clusterId } = membership;
     return {

@@ -59,10 +59,10 @@ function hasQuorumWithout({ configuration, member, peers }: NodeStatus, disks: r
 }
 
 /** Returns a warning if this node's disk is running out of space. */
-export function diskWarning({ disk, membership }: NodeStatus): string | undefined {
+export function diskWarning({ disk, standing }: NodeStatus): string | undefined {
   if (disk === undefined || disk.level === "ok") return undefined;
   const consequence =
-    membership !== "voter"
+    standing !== "voter"
       ? "The node stops if the disk fills."
       : `The cluster ${disk.level === "tight" ? "will soon refuse" : "refuses"} writes that add data.`;
   const free = Math.floor(disk.freeBytes / 1_048_576);

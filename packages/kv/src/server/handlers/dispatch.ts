@@ -363,7 +363,7 @@ export function statusReport(sources: ReportSources): ReportedStatus {
   return {
     id: nodeIdOf(status.member),
     pid,
-    lifecycle: status.membership === "client" && status.lifecycle !== "closed" ? "client" : status.lifecycle,
+    standing: status.standing,
     clusterId: status.clusterId ?? "",
     role: status.role,
     term: status.term,
