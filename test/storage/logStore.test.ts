@@ -85,6 +85,17 @@ describe("A log store", () => {
     expect((await rejection(store.promise(member("c")))).message).toContain(member("b"));
   });
 
+  it("makes no promise after it has ruled out a bootstrap, but can still join", async () => {
+    const first = await openOn(blank);
+    await first.store.ruleOutBootstrap();
+    const { store } = await openOn(first.disk());
+    expect(store.lifecycle).toEqual({ kind: "uninitialized", isJoinOnly: true });
+    expect((await rejection(store.promise(member("b")))).code).toBe("CONFLICT");
+    await store.initialize(bootstrapRecordOf(store.identity));
+    await store.ruleOutBootstrap();
+    expect(store.lifecycle.kind).toBe("initialized");
+  });
+
   it("is initialized once and remembers its cluster", async () => {
     const { store, disk } = await initializedOn(blank);
     const bootstrap = bootstrapRecordOf(store.identity);

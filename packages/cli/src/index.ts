@@ -7,6 +7,7 @@ export {
   type Outcome,
   type ProblemCode,
   QuorateError,
+  type Standing,
   type WarningCode,
 } from "@quorate/base";
 export {

@@ -1,6 +1,6 @@
 /** Raft without the key-value store. See docs/guide/raft.md. */
 
-export type { Notice, WarningCode } from "@quorate/base";
+export type { Notice, Standing, WarningCode } from "@quorate/base";
 export type {
   CommandEntry,
   RestoreContext,

@@ -5,7 +5,7 @@
  * it. It has only those argument types that applications commonly pass around.
  */
 
-export type { Clock, Notice, ProblemCode, WarningCode } from "@quorate/base";
+export type { Clock, Notice, ProblemCode, Standing, WarningCode } from "@quorate/base";
 export type {
   CompareOperator,
   Format,

@@ -52,7 +52,7 @@ class Hosts {
 
   async until(isDone: () => boolean): Promise<void> {
     for (let waitedMs = 0; !isDone(); waitedMs += 100) {
-      expect(waitedMs).toBeLessThan(30_000);
+      expect(waitedMs).toBeLessThan(40_000);
       await this.clock.pass(100);
     }
   }
@@ -128,6 +128,36 @@ describe("a node with an empty directory", () => {
       undefined,
       expect.stringMatching(/node a, but this is node x/),
     ]);
+  });
+});
+
+describe("a node with seeds", () => {
+  const optionsOf = (id: string) => ({ seeds: [addressOf("a")], listen: addressOf(id) });
+
+  it("names the seeds that do not respond, can be aborted, and frees its address", async () => {
+    const hosts = new Hosts();
+    await expect(hosts.start("d", optionsOf("d"))).rejects.toMatchObject({
+      code: "TIMED_OUT",
+      outcome: "none",
+      message: expect.stringContaining(addressOf("a")),
+    });
+    const abort = new AbortController();
+    hosts.clock.after(5_000, () => abort.abort());
+    await expect(hosts.start("d", { ...optionsOf("d"), signal: abort.signal })).rejects.toMatchObject({
+      code: "ABORTED",
+    });
+    await hosts.cluster("abc");
+    const d = await hosts.start("d", optionsOf("d"));
+    await hosts.until(() => isReady(d));
+  });
+
+  it("does not bootstrap if the cluster does not need it, even without autopilot", async () => {
+    const hosts = new Hosts();
+    await hosts.cluster("abc");
+    for (const id of "de") await hosts.start(id, optionsOf(id));
+    const { node } = await hosts.start("f", { ...optionsOf("f"), autopilot: false });
+    await hosts.clock.pass(35_000);
+    expect(node.status()).toMatchObject({ clusterId: undefined, standing: "client" });
   });
 });
 
