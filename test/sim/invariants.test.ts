@@ -18,7 +18,14 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
   prepare(member);
   checks
     .transport(
-      { start: () => {}, greet: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
+      {
+        start: () => {},
+        greet: async () => false,
+        brokenLinks: () => [],
+        setPeers: () => {},
+        send: () => {},
+        close: async () => {},
+      },
       member,
     )
     .send(other, [message]);
@@ -66,7 +73,14 @@ describe("a rejected append", () => {
       } as unknown as PeerMessage;
       checks
         .transport(
-          { start: () => {}, greet: () => {}, setPeers: () => {}, send: () => {}, close: async () => {} },
+          {
+            start: () => {},
+            greet: async () => false,
+            brokenLinks: () => [],
+            setPeers: () => {},
+            send: () => {},
+            close: async () => {},
+          },
           member,
         )
         .send(other, [message]);

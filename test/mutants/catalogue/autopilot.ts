@@ -76,7 +76,7 @@ export const autopilot: readonly Mutant[] = [
     id: "silent-peers-not-greeted",
     name: "a member without a leader waits for its old connections to time out",
     file: "packages/raft/src/node/greeter.ts",
-    find: "transport.greet(target)",
+    find: "void transport.greet(target)",
     replace: "void transport",
     killedBy: oneCluster,
   },

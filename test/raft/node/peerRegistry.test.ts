@@ -183,6 +183,23 @@ describe("after a membership change", () => {
     expect(peers.targets()).toEqual([]);
   });
 
+  it.for(["before", "after"])(
+    "a member that disconnects %s its removal is forgotten until it sends again",
+    (when) => {
+      const peers = registry(initialized);
+      peers.recordHello(hello({}));
+      const steps = [() => peers.lost(b), () => setPeers(peers, [])];
+      for (const step of when === "before" ? steps : steps.toReversed()) {
+        expect(peers.helloOf(b)).toBeDefined();
+        step();
+      }
+      expect(peers.helloOf(b)).toBeUndefined();
+      peers.restoreHello(hello({}));
+      expect(peers.recordMessage(b)).toBe(true);
+      expect(peers.targets()).toMatchObject([{ nodeId: "b" }]);
+    },
+  );
+
   it("a new member is dialled at its address in the log, and then at the configured one", () => {
     const peers = registry(initialized);
     setPeers(peers, [{ id: wipedB, address: "ws://new" }]);

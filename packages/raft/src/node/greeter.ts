@@ -40,7 +40,7 @@ export class Greeter {
     const { clock, intervalMs, targets, transport } = this.#ports;
     this.#cancel = clock.after(intervalMs, () => this.start());
     for (const target of targets()) {
-      if (!target.members?.some((member) => this.#heard.has(member))) transport.greet(target);
+      if (!target.members?.some((member) => this.#heard.has(member))) void transport.greet(target);
     }
     this.#heard.clear();
   }

@@ -308,6 +308,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       driver: this.#driver,
       readiness: this.#readiness,
       peers: this.#peers,
+      brokenLinks: this.#options.transport.brokenLinks(),
       ownAddress: this.#options.address,
       own: this.#localMembership,
       greetsItself: this.#greetsItself,
@@ -354,7 +355,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       reached: (peer) => this.#guard(() => this.#reached(peer)),
       admit: (peer) => this.#admit(peer),
       connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
-      received: (from, sequence, messages, runId) => this.#received(from, sequence, messages, runId),
+      received: (from, sequence, messages, hello) => this.#received(from, sequence, messages, hello),
       receiving: (from) => this.#accepts(from) && this.#driver?.push({ kind: "receiving", from }),
       disconnected: (peer) => this.#disconnected(peer),
       lost: (peer, cause) => this.#lost(peer, cause),
@@ -455,9 +456,10 @@ class RunningNode<Result> implements RaftNode<Result> {
     return !isRefused && this.#closing === undefined && this.#rollback.suspension === undefined;
   }
 
-  #received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void {
+  #received(from: MemberId, sequence: number, messages: readonly PeerMessage[], hello: PeerHello): void {
+    this.#peers.restoreHello(hello);
     if (!this.#accepts(from)) return;
-    this.#rollback.received(from, runId, sequence);
+    this.#rollback.received(from, hello.runId, sequence);
     this.#greeter.heardFrom(from);
     for (const message of messages) {
       if (message.kind === "timeoutNow" && this.#options.machine.stallReason?.() !== undefined) continue;

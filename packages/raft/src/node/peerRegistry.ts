@@ -29,7 +29,7 @@ export class PeerRegistry {
   readonly #self: MemberId;
   readonly #configured: readonly PeerAddress[];
   readonly #gate: VersionGate;
-  /** The newest hello of each peer. */
+  /** The newest hello of each member, and of each other peer that is still connected. */
   readonly #hellos = new Map<MemberId, PeerHello>();
   readonly #connected = new Set<MemberId>();
 
@@ -64,6 +64,25 @@ export class PeerRegistry {
     this.#view = view;
     for (const ids of [this.#wiped, this.#rolledBack])
       for (const id of ids) if (!this.isMember(id)) ids.delete(id);
+    for (const peer of this.#disconnected) this.#forgetIfGone(peer);
+  }
+
+  /** Keeps the hello of a peer in another cluster, because that hello is the reason for ignoring its messages. */
+  #forgetIfGone(peer: MemberId): void {
+    const isListed = this.#view?.peers.some(({ id }) => id === peer) ?? true;
+    if (isListed || this.#connected.has(peer) || this.isOfOtherCluster(peer)) return;
+    this.#hellos.delete(peer);
+    this.#disconnected.delete(peer);
+  }
+
+  /**
+   * Called for each frame. A peer that was forgotten when one of its connections closed may still have another. It may
+   * even be a leader that this node's log does not list yet.
+   */
+  restoreHello(hello: PeerHello): void {
+    if (this.#hellos.has(hello.member)) return;
+    this.#hellos.set(hello.member, hello);
+    this.#disconnected.add(hello.member);
   }
 
   /**
@@ -233,7 +252,9 @@ export class PeerRegistry {
   lost(peer: MemberId): boolean {
     if (!this.isMember(this.#self)) return false;
     this.#disconnected.add(peer);
-    return this.isUnknownPeer(peer);
+    const wasTarget = this.isUnknownPeer(peer);
+    this.#forgetIfGone(peer);
+    return wasTarget;
   }
 
   /** Records a message from the peer. Returns true if `targets` may have changed. */

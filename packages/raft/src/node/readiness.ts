@@ -11,11 +11,13 @@ import {
   isMember,
   type Member,
   newestConfiguration,
+  nodeIdOf,
   possibleConfigurations,
   type RaftState,
   stalledMs,
   type Term,
 } from "../core/index.ts";
+import type { BrokenLink } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 
 /** A node is not ready if it has more than this many committed entries still to store or apply. */
@@ -77,12 +79,16 @@ export class Readiness {
   }
 
   /** Returns undefined if the node is ready. The reasons are public, so they contain no names or addresses. */
-  get notReadyReason(): string | undefined {
+  notReadyReason(brokenLinks: readonly BrokenLink[]): string | undefined {
     const { state, appliedIndex } = this.#driver;
     if (this.diskWarning !== undefined) return diskWarning;
     if (!isMember(newestConfiguration(state.log).configuration, state.options.self))
       return "This node is not a member of its cluster.";
-    if (state.leader === undefined) return "This node has no leader.";
+    const { leader } = state;
+    if (leader === undefined) return "This node has no leader.";
+    // The leader's entries may still arrive, but this node cannot acknowledge them.
+    if (brokenLinks.some(({ nodeId }) => nodeId === nodeIdOf(leader)))
+      return "This node cannot reach its leader.";
     if (isBehind(state)) return "This node is receiving a snapshot.";
     if (state.recoveryTarget !== undefined) return "This node lost log entries and cannot vote yet.";
     // A follower can apply an entry before it has stored it, but only stored entries count towards a quorum.

@@ -22,7 +22,7 @@ import {
   type Progress,
   type RaftState,
 } from "../core/index.ts";
-import type { Lifecycle, LogStore } from "../ports/index.ts";
+import type { BrokenLink, Lifecycle, LogStore } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
 import { unreached } from "./greeter.ts";
@@ -38,6 +38,7 @@ export interface StatusSources<Result> {
   readonly driver: CoreDriver<Result> | undefined;
   readonly readiness: Readiness | undefined;
   readonly peers: PeerRegistry;
+  readonly brokenLinks: readonly BrokenLink[];
   readonly ownAddress: string;
   readonly own: Pick<LocalMembership, "removedAt">;
   readonly warnings: readonly Notice[];
@@ -147,7 +148,7 @@ function notReadyReason<Result>(sources: StatusSources<Result>): string | undefi
   if (standing.kind === "closed") return "This node is closed.";
   if (standing.kind === "stopping") return "This node is stopping.";
   if (isSuspended) return "This node is suspended, because its data directory is an older copy.";
-  if (readiness !== undefined) return readiness.notReadyReason;
+  if (readiness !== undefined) return readiness.notReadyReason(sources.brokenLinks);
   // No quorum depends on a plain client.
   if (standing.kind === "client") return undefined;
   return joinWarning(sources)?.message ?? notRunningReason[log.lifecycle.kind];
@@ -165,10 +166,18 @@ function warningsOf<Result>(
 ): readonly Notice[] {
   const { member, peers, readiness } = sources;
   const diskWarning = readiness?.diskWarning;
-  const warnings =
-    diskWarning === undefined ? sources.warnings : [...sources.warnings, notice("DISK_STALLED", diskWarning)];
+  const warnings = [...sources.brokenLinks.map((link) => linkWarning(member, link)), ...sources.warnings];
+  if (diskWarning !== undefined) warnings.push(notice("DISK_STALLED", diskWarning));
   if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
   return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLost] : warnings;
+}
+
+function linkWarning(self: MemberId, { nodeId, addresses, reason }: BrokenLink): Notice {
+  return notice(
+    "LINK_BROKEN",
+    `${nodeIdOf(self)} cannot reach ${nodeId} at ${addresses.join(" or ")}. If ${nodeId} is running, check the address ` +
+      `and the network between the two nodes. Last error: ${reason}`,
+  );
 }
 
 /** The warning does not tell the operator to act, because a later log entry may add the node again. */

@@ -49,6 +49,7 @@ export type {
   BootstrapPrepare,
   BootstrapPromise,
   BootstrapReject,
+  BrokenLink,
   DiskLevel,
   DiskReport,
   FeatureVersions,

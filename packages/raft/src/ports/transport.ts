@@ -62,6 +62,14 @@ export interface PeerTarget {
   readonly members?: readonly MemberId[];
 }
 
+/** A member to which every dial has failed for several seconds. */
+export interface BrokenLink {
+  readonly nodeId: NodeId;
+  readonly addresses: readonly string[];
+  /** Why the latest dial failed. */
+  readonly reason: string;
+}
+
 export interface TransportHandlers {
   /** Returns this node's current hello. */
   hello(): PeerHello;
@@ -79,9 +87,9 @@ export interface TransportHandlers {
   /** Called when the outgoing connection to the peer closes, before `lost`. */
   disconnected(peer: MemberId): void;
   /**
-   * `sequence` identifies the sender's last durable write at the time of sending. `runId` is from the sender's hello.
+   * `sequence` identifies the sender's last durable write at the time of sending. `hello` is that of the connection.
    */
-  received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void;
+  received(from: MemberId, sequence: number, messages: readonly PeerMessage[], hello: PeerHello): void;
   /** Called when a part of a frame arrives, so that a slow link does not look like a dead leader. */
   receiving?(from: MemberId): void;
   /**
@@ -100,9 +108,11 @@ export interface Transport {
   setPeers(peers: readonly PeerTarget[]): void;
   /**
    * Delivers this node's hello to each address of the target over a new connection, which then closes. The existing
-   * link to the target is not affected. The target may be this node.
+   * link to the target is not affected. The target may be this node. Resolves with true if the target received the
+   * hello and responded. Never rejects.
    */
-  greet(target: PeerTarget): void;
+  greet(target: PeerTarget): Promise<boolean>;
+  brokenLinks(): readonly BrokenLink[];
   /**
    * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft
    * retries.

@@ -176,6 +176,7 @@ export class Checks {
       start: (handlers) => inner.start(handlers),
       setPeers: (peers) => inner.setPeers(peers),
       greet: (target) => inner.greet(target),
+      brokenLinks: () => inner.brokenLinks(),
       send: (to, messages) => {
         for (const message of messages) this.sending(member, to, message);
         inner.send(to, messages);

@@ -20,6 +20,7 @@ import {
   type RefusalCode,
 } from "@quorate/base";
 import {
+  type BrokenLink,
   type MemberId,
   type NodeId,
   nodeIdOf,
@@ -56,6 +57,8 @@ const transientRefusals: ReadonlySet<RefusalCode> = new Set(["BUSY", "STARTING",
 const joinRefusals: ReadonlySet<RefusalCode> = new Set(["NOT_MEMBER", "OTHER_INCARNATION"]);
 
 const maxLoggedFailures = 32;
+/** A link counts as broken if its dials fail for this long. An ordinary restart of the peer is shorter. */
+const brokenAfterMs = 5_000;
 
 export class OutgoingLink {
   readonly #context: LinkContext;
@@ -65,6 +68,8 @@ export class OutgoingLink {
   #advertisedAddress: string | undefined;
   #state: State = { kind: "closed" };
   #failures = 0;
+  /** Set from the first failed dial until the link connects. */
+  #outage: { readonly sinceMs: number; readonly lastMs: number; readonly reason: string } | undefined;
   /** The failure messages that have been logged since the link was last connected. */
   readonly #loggedFailures = new Set<string>();
 
@@ -82,6 +87,22 @@ export class OutgoingLink {
     return this.#state.kind === "connected" ? this.#state.peer.member : undefined;
   }
 
+  get broken(): BrokenLink | undefined {
+    const outage = this.#outage;
+    if (outage === undefined || outage.lastMs - outage.sinceMs < brokenAfterMs || !this.#isMember)
+      return undefined;
+    return { nodeId: this.#node, addresses: this.#addresses, reason: outage.reason };
+  }
+
+  get #isMember(): boolean {
+    return (this.#target.members?.length ?? 0) > 0;
+  }
+
+  get #addresses(): readonly string[] {
+    const advertised = this.#advertisedAddress === undefined ? [] : [this.#advertisedAddress];
+    return [...new Set([...this.#target.addresses, ...advertised])];
+  }
+
   /**
    * Updates the target. Dials again immediately if the peer has a new incarnation. Also dials immediately if the link
    * is down and the peer has a new address.
@@ -97,6 +118,7 @@ export class OutgoingLink {
     const hasNewAddress = target.addresses.some((address) => !previous.addresses.includes(address));
     if (hasNewMember || (hasNewAddress && this.member === undefined)) {
       this.close("REPLACED", "the peer has a new incarnation");
+      this.#outage = undefined;
       this.#failures = 0;
       this.#dial();
     }
@@ -211,8 +233,7 @@ export class OutgoingLink {
   /** Tries each address in order, without a delay between attempts. */
   async #tryAll(signal: AbortSignal): Promise<Attempt> {
     let result: Attempt = "unreachable";
-    const advertised = this.#advertisedAddress === undefined ? [] : [this.#advertisedAddress];
-    for (const address of new Set([...this.#target.addresses, ...advertised])) {
+    for (const address of this.#addresses) {
       const attempt = await this.#try(address, signal);
       if (attempt === "linked" || signal.aborted) return attempt;
       if (attempt === "refused") result = "refused";
@@ -222,10 +243,9 @@ export class OutgoingLink {
 
   async #try(address: string, signal: AbortSignal): Promise<Attempt> {
     const { network, handlers, linkSettings, versions } = this.#context;
-    const isMember = (this.#target.members?.length ?? 0) > 0;
     const hello = {
       ...writePeerHello(handlers.hello(), versions, this.#node),
-      ...(isMember && { member: "1" }),
+      ...(this.#isMember && { member: "1" }),
     };
     let response: { readonly channel: Channel; readonly hello: Hello };
     try {
@@ -248,7 +268,13 @@ export class OutgoingLink {
     }
   }
 
+  #recordFailure(reason: string): void {
+    const lastMs = this.#context.clock.nowMs();
+    this.#outage = { sinceMs: this.#outage?.sinceMs ?? lastMs, lastMs, reason };
+  }
+
   #dialFailed(address: string, error: unknown): Attempt {
+    this.#recordFailure(errorText(error));
     if (error instanceof ConnectionRefusedError) {
       const { refusal } = error;
       const isTransient = transientRefusals.has(refusal.code);
@@ -284,6 +310,7 @@ export class OutgoingLink {
 
   #reject(address: string, channel: Channel, reason: string, attempt: Attempt): Attempt {
     channel.close("REFUSED", reason);
+    this.#recordFailure(reason);
     this.#logOnce("warn", `Rejected peer ${this.#node} at ${address}: ${reason}`, {});
     return attempt;
   }
@@ -293,6 +320,7 @@ export class OutgoingLink {
     const sinceMs = clock.nowMs();
     const state: Connected = { kind: "connected", channel, peer, sinceMs, cancelCongestionTimer: undefined };
     this.#state = state;
+    this.#outage = undefined;
     this.#loggedFailures.clear();
     channels.open(channel, {
       frame: () => {

@@ -14,6 +14,7 @@ import {
   type Clock,
   type CloseCause,
   type CloseCode,
+  ConnectionRefusedError,
   guardLogger,
   type HandshakeResult,
   type Hello,
@@ -27,6 +28,7 @@ import {
   withTimeout,
 } from "@quorate/base";
 import {
+  type BrokenLink,
   type MemberId,
   type NodeId,
   nodeIdOf,
@@ -132,21 +134,29 @@ class Links implements PeerTransport {
     }
   }
 
-  greet({ nodeId, addresses }: PeerTarget): void {
-    if (this.#context === undefined || this.#isClosing) return;
+  async greet({ nodeId, addresses }: PeerTarget): Promise<boolean> {
+    if (this.#context === undefined || this.#isClosing) return false;
     const { network, handlers, versions, linkSettings } = this.#context;
     const hello = { ...writePeerHello(handlers.hello(), versions, nodeId), greeting: "1" };
-    for (const address of addresses) {
-      const greeting = this.#greetings.run(new AbortScope(), async ({ signal }) => {
+    const greetings = addresses.map((address) =>
+      this.#greetings.run(new AbortScope(), async ({ signal }) => {
         const { channel } = await network.dial(address, hello, {
           signal,
           timeoutMs: linkSettings.dialTimeoutMs,
         });
         channel.close("UNUSED", "the greeting is complete");
-      });
-      // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
-      greeting.catch(() => {});
-    }
+      }),
+    );
+    // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
+    return (await Promise.allSettled(greetings)).some(
+      (result) => result.status === "fulfilled" || isReceipt(result.reason),
+    );
+  }
+
+  brokenLinks(): readonly BrokenLink[] {
+    const links: BrokenLink[] = [];
+    for (const { broken } of this.#outgoing.values()) if (broken !== undefined) links.push(broken);
+    return links;
   }
 
   send(to: MemberId, messages: readonly PeerMessage[]): void {
@@ -181,14 +191,20 @@ class Links implements PeerTransport {
       reached: (peer) => isOpen() && handlers.reached(peer),
       admit: (peer) => handlers.admit(peer),
       connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
-      received: (from, sequence, messages, runId) =>
-        isOpen() && handlers.received(from, sequence, messages, runId),
+      received: (from, sequence, messages, hello) =>
+        isOpen() && handlers.received(from, sequence, messages, hello),
       receiving: (from) => isOpen() && handlers.receiving?.(from),
       disconnected: (peer) => isOpen() && handlers.disconnected(peer),
       lost: (peer, cause) => isOpen() && handlers.lost(peer, cause),
       refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
     };
   }
+}
+
+/** A node may ask to join before its transport has started. */
+function isReceipt(error: unknown): boolean {
+  const code = error instanceof ConnectionRefusedError ? error.refusal.code : undefined;
+  return code === "GREETED" || code === "STARTING";
 }
 
 /**
@@ -317,7 +333,8 @@ class IncomingLinks {
     this.#onPeerConnected(peer);
   }
 
-  #received(channel: Channel, { member, runId }: PeerHello, bytes: Uint8Array): void {
+  #received(channel: Channel, hello: PeerHello, bytes: Uint8Array): void {
+    const { member } = hello;
     const frame = decodeFrame(bytes);
     if (frame === undefined) {
       const fields = { peer: member, bytes: bytes.length };
@@ -325,7 +342,7 @@ class IncomingLinks {
       channel.close("PROTOCOL_ERROR", "malformed frame");
       return;
     }
-    this.#context.handlers.received(member, frame.sequence, frame.messages, runId);
+    this.#context.handlers.received(member, frame.sequence, frame.messages, hello);
   }
 
   #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string, code: CloseCode): void {
