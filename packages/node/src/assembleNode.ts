@@ -293,7 +293,7 @@ function startParts(
     observer,
   });
   const membership = membershipService(
-    { node: raft, host, clock, logger },
+    { node: raft, host, transport, clock, logger },
     {
       ...raftOptions,
       autopilot,

@@ -83,7 +83,7 @@ export function serverOf(
   const configuredPeers = { a: "ws://10.0.0.1:7101" };
   const timing = { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 };
   const membership = membershipService(
-    { node, host, clock, logger },
+    { node, host, transport: { greet: async () => true }, clock, logger },
     { ...timing, configuredPeers, mayBootstrap: true },
   );
   return createClientServer(

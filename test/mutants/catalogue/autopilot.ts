@@ -73,6 +73,15 @@ export const autopilot: readonly Mutant[] = [
   },
   {
     ...common,
+    id: "unreachable-node-readmitted",
+    name: "a leader admits a node that it removed and still cannot reach",
+    file: "packages/node/src/autopilot/autopilot.ts",
+    find: "this.evictions.requireReached(member);",
+    replace: "",
+    killedBy: "test/node/autopilot/brokenLink.gate.test.ts",
+  },
+  {
+    ...common,
     id: "silent-peers-not-greeted",
     name: "a member without a leader waits for its old connections to time out",
     file: "packages/raft/src/node/greeter.ts",

@@ -209,6 +209,6 @@ it.each(["a", "b", "x"])(
       );
     await hosts.until(() => hasAlarm(b!) && hasAlarm(other));
     hosts.names.delete("a");
-    await hosts.until(() => warningsOf(b!) + warningsOf(other) === "");
+    await hosts.until(() => !warningsOf(b!).includes("Two clusters") && warningsOf(other) === "");
   },
 );

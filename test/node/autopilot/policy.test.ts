@@ -129,6 +129,7 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
       },
       host: { features: { offered: () => new Map(), used: () => new Map() } },
       clock: { nowMs: () => 0, after: () => expect.fail("There is nothing to wait for.") },
+      transport: { greet: () => expect.unreachable() },
       logger: silentLogger,
     },
     { autopilot: settings, configuredPeers: {}, mayBootstrap: false, electionTimeoutMaxMs: 300 },

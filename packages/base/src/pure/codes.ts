@@ -27,6 +27,7 @@ export const warningCodes = [
   "WITNESS_FULL",
   "GRACE_PERIOD",
   "PEERS_INCOMPLETE",
+  "MEMBER_EVICTED",
   "STATE_DIVERGED",
   "REVISION_LOW",
   "LEASE_FLAPPING",

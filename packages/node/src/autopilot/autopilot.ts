@@ -5,7 +5,8 @@
  * Each new leader starts counting from zero. A leader that was paused or has just been elected therefore never mistakes
  * a member for dead.
  */
-import { type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
+
+import { type Logger, QuorateError, sleep } from "@quorate/base";
 import { type TermScope, targetVoters } from "@quorate/kv";
 import {
   type Configuration,
@@ -23,6 +24,7 @@ import {
   type RaftNode,
 } from "@quorate/raft";
 import { isLow } from "@quorate/raft/internal";
+import { type EvictionPorts, Evictions } from "./evictions.ts";
 import type { AutopilotSettings } from "./options.ts";
 import {
   type Admission,
@@ -35,11 +37,10 @@ import {
   sparesOf,
 } from "./policy.ts";
 
-export interface AutopilotPorts {
+export interface AutopilotPorts extends EvictionPorts {
   readonly node: Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers" | "transferLeadership">;
   readonly host: { readonly features: Pick<Features, "offered" | "used"> };
-  readonly clock: Pick<Clock, "after" | "nowMs">;
-  readonly logger: Pick<Logger, "debug" | "info">;
+  readonly logger: Pick<Logger, "debug" | "info" | "warn">;
 }
 
 export interface LeaderOptions {
@@ -73,6 +74,7 @@ const confirmTimeouts = 3;
 const plainClientChecks = 7;
 
 export class Autopilot {
+  readonly evictions: Evictions;
   readonly #ports: AutopilotPorts;
   readonly #options: LeaderOptions;
   readonly #scope: Pick<TermScope, "after">;
@@ -91,6 +93,7 @@ export class Autopilot {
     this.#ports = ports;
     this.#options = options;
     this.#scope = scope;
+    this.evictions = new Evictions(ports, nodeIdOf(ports.node.status().member));
     const ids = Object.keys(options.configuredPeers).sort();
     // Ignore a list that contains only this node. The other nodes cannot have that same list, so using it would make
     // each leader prefer different voters.
@@ -107,7 +110,10 @@ export class Autopilot {
     const bootstrapsWith = mayBootstrap ? Object.keys(configuredPeers) : undefined;
     const rules = { replaceAfterMs: electionTimeoutMaxMs, ...autopilot, bootstrapsWith };
     const admission = admit(view, member, votes, rules);
-    if (Array.isArray(admission) && admission.length > 0) this.#quietChecks = 0;
+    if (Array.isArray(admission) && admission.length > 0) {
+      this.evictions.requireReached(member);
+      this.#quietChecks = 0;
+    }
     return admission;
   }
 
@@ -179,7 +185,8 @@ export class Autopilot {
     const { configuration, configurationIndex, commitIndex } = status;
     if (autopilot === undefined || configuration === undefined) return;
     if (isJoint(configuration) || commitIndex < configurationIndex) return;
-    const changes = nextChanges(this.#view(status, configuration), autopilot);
+    const view = this.#view(status, configuration);
+    const changes = nextChanges(view, autopilot);
     if (changes.length === 0) return;
     const retry = (error: unknown): void =>
       logger.debug({ changes, err: String(error) }, "Autopilot will retry a membership change.");
@@ -187,9 +194,14 @@ export class Autopilot {
     if (configuration.voters.length > 1 && changes.some((one) => "id" in one && one.id === status.member))
       node.transferLeadership().catch(retry);
     else {
-      node
-        .changeMembers(changes, { ifIndex: configurationIndex })
-        .then(() => logger.info({ changes }, "Autopilot changed the membership."), retry);
+      const removed = status.peers.find(({ member }) =>
+        changes.some((one) => one.kind === "remove" && one.id === member),
+      );
+      node.changeMembers(changes, { ifIndex: configurationIndex }).then(() => {
+        logger.info({ changes }, "Autopilot changed the membership.");
+        if (removed !== undefined && !view.healthOf(removed.member).isStopping)
+          this.evictions.record({ id: removed.member, address: removed.address }, autopilot.deadAfterMs);
+      }, retry);
     }
   }
 

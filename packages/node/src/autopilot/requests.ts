@@ -3,7 +3,7 @@
  * changes are allowed.
  */
 
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, notices, QuorateError } from "@quorate/base";
 import {
   type KnownVersions,
   type MemberRequest,
@@ -62,7 +62,10 @@ export function membershipService(
       current = new Autopilot(ports, options, scope);
       return current;
     },
-    warning: () => peersWarning(ports, options),
+    warnings: () => [
+      ...notices("PEERS_INCOMPLETE", peersWarning(ports, options)),
+      ...(current?.evictions.warnings ?? []),
+    ],
     handle: (request, versions) => handleMemberRequest(ports.node, request, versions, autopilot),
   };
 }

@@ -324,7 +324,7 @@ export class RequestHandler {
       ...notices("DISK_LOW", diskWarning(node.status())),
       ...notices("GRACE_PERIOD", graceWarning(host.store)),
       ...machineWarnings(host, node.status()),
-      ...notices("PEERS_INCOMPLETE", this.#ports.membership.warning()),
+      ...this.#ports.membership.warnings(),
       ...notices("STATE_DIVERGED", checker.warning),
       ...notices("REVISION_LOW", this.#minRevisionWarning()),
       ...(this.#options.warnings?.() ?? []),

@@ -1,4 +1,5 @@
 /** Reports the members of the cluster. The node decides about changes to them, through a `MembershipService`. */
+import type { Notice } from "@quorate/base";
 import type { MemberReport, MembershipReport, RequestBody } from "@quorate/protocol";
 import { type Configuration, type Member, membersOf, type NodeStatus, nodeIdOf } from "@quorate/raft";
 import type { TermScope } from "../tasks/termScope.ts";
@@ -22,8 +23,8 @@ export interface AutopilotTask {
 export interface MembershipService {
   /** Creates the autopilot that decides requests until the scope ends. */
   createAutopilot(scope: TermScope): AutopilotTask;
-  /** Appears in the node's status. */
-  warning(): string | undefined;
+  /** They appear in the node's status. */
+  warnings(): readonly Notice[];
   /** Rejects with a `QuorateError`. */
   handle(request: MemberRequest, versions: KnownVersions): Promise<MembershipReport>;
 }

@@ -1,0 +1,79 @@
+/** The link between the leader n1 and the voter n2 is broken, while all other links work. */
+import { expect, it, vi } from "vitest";
+import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
+import { type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
+
+interface Dials {
+  request(attempt: { host: string; address: string }, outcome: unknown): void;
+}
+
+/**
+ * Drops the dials of `diallers` to the other node, as a firewall would. A cut in one direction cannot do this, because
+ * it also stops the handshakes of the other node. Returns a function that repairs the link.
+ */
+async function breakLink(fleet: Replicas, diallers: string): Promise<() => void> {
+  await fleet.lead("n1");
+  const network = fleet.stage.world.network as unknown as Dials;
+  const request = network.request.bind(network);
+  const firewall = vi.spyOn(network, "request").mockImplementation((attempt, outcome) => {
+    if (!diallers.includes(attempt.host) || attempt.address !== fleet.host(otherOf(attempt.host)).address)
+      request(attempt, outcome);
+  });
+  fleet.unreachable.add("n2");
+  // The restart ends the open connections.
+  fleet.kill("2");
+  await fleet.deploy("2");
+  return () => firewall.mockRestore();
+}
+
+const otherOf = (name: string): string => (name === "n1" ? "n2" : "n1");
+
+async function healthOf(fleet: Replicas, name: string): Promise<string> {
+  const { problems, warnings } = await fleet.node(name).health();
+  return [...problems, ...warnings].map(({ code, message }) => `${code} ${message}`).join("\n");
+}
+
+it.for([
+  { diallers: "n2 n1", nodes: "123", members: "123" },
+  { diallers: "n1", nodes: "123", members: "123" },
+  { diallers: "n2", nodes: "123", members: "123" },
+  { diallers: "n2 n1", nodes: "1234", members: "134" },
+  { diallers: "n1", nodes: "1234", members: "134" },
+  { diallers: "n2", nodes: "1234", members: "134+2" },
+])(
+  "names the link that $diallers cannot dial, and keeps the members $members",
+  ({ diallers, nodes, members }) =>
+    withReplicas({ nodes, members: "123.*" }, async (fleet, world) => {
+      const original = fleet.members;
+      const repair = await breakLink(fleet, diallers);
+      await fleet.write("n1");
+      await fleet.until(() => fleet.members === members);
+      const { configurationIndex } = fleet.node("n1").raft.status();
+      await world.sleep(25_000);
+      expect(fleet.node("n1").raft.status().configurationIndex).toBe(configurationIndex);
+
+      const isEvicted = !members.includes("2");
+      const addresses = diallers.split(" ").map((name) => fleet.host(otherOf(name)).address);
+      const link = `cannot reach .* at (${addresses.join("|")})`;
+      const health = await healthOf(fleet, "n2");
+      expect(health).toMatch(new RegExp(`${isEvicted ? "NODE_NOT_READY" : "LINK_BROKEN"} .*${link}`));
+      if (diallers === "n2") expect(health).toMatch(/NODE_NOT_READY .*cannot reach its leader/);
+      expect(statusLines(await fleet.node("n3").status()).join("\n")).toMatch(new RegExp(link));
+      if (isEvicted)
+        expect(await healthOf(fleet, "n3")).toMatch(
+          /MEMBER_EVICTED .*removed n2, .* n1 could not reach it at ws:/,
+        );
+
+      repair();
+      await fleet.reaches(original);
+      await fleet.until(() => fleet.node("n2").raft.status().notReadyReason === undefined);
+      expect(await healthOf(fleet, "n3")).toBe("");
+    }),
+);
+
+it("reports no eviction of a member that announced its stop", () =>
+  withReplicas({ nodes: "1234", members: "123+4" }, async (fleet) => {
+    await fleet.stop("4");
+    await fleet.reaches("123");
+    expect(await healthOf(fleet, "n1")).not.toContain("MEMBER_EVICTED");
+  }));
