@@ -235,9 +235,10 @@ describe.each(["next", "previous"])("if only node a has the %s wording", { timeo
     };
     await using client = previous.connect({ endpoints: [proxy], network, failureDetector: "connection" });
     await client.lease.acquire("relayed", { ttlMs: 300_000 });
-    expect(await admin.lease.get("relayed")).toBeDefined();
+    const state = async () => (await admin.lease.get("relayed")).state;
+    expect(await state()).toBe("held");
     await closeAll();
-    await until("the lease has ended", async () => (await admin.lease.get("relayed")) === undefined);
+    await until("the lease has ended", async () => (await state()) === "free");
   });
 
   it("a and a node of another cluster both report their meeting in the metrics", async () => {
