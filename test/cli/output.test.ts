@@ -149,6 +149,7 @@ describe("status", () => {
       "release",
       "supportedVersion",
       "machines",
+      "standing",
     ];
     expect(Object.keys((statusAsJson(status) as ClusterStatus).nodes[0] ?? {})).toEqual(keys);
   });

@@ -112,7 +112,7 @@ export const autopilot: readonly Mutant[] = [
     ...common,
     id: "delay-before-reachable",
     name: "the bootstrap delay starts before the node is reachable",
-    file: "packages/raft/src/node/node.ts",
+    file: "packages/raft/src/node/peerTraffic.ts",
     find: "isBound &&",
     replace: "",
     killedBy: "test/node/autopilot/addresses.test.ts",

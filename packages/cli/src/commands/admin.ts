@@ -84,6 +84,7 @@ export function statusAsJson(status: ClusterStatus): object {
       warnings,
       ...versions,
       machines: node.machines,
+      standing: node.standing,
     };
   });
   return { clusterId, leader, term, revision, version, nodes };

@@ -1,10 +1,10 @@
 /** What a node is started with: its peers and its ports. */
 import { type Clock, invalidArgument, type Logger, type Random } from "@quorate/base";
-import { isNodeId, maxVoters, type NodeId } from "../core/index.ts";
+import { isNodeId, type MemberId, maxVoters, type NodeId } from "../core/index.ts";
 import type { LogStore, MachinePort, MemberRequests, PeerAddress, Transport } from "../ports/index.ts";
 import type { CoreObserver } from "./coreDriver.ts";
 import type { Features } from "./features.ts";
-import type { RaftOptions } from "./options.ts";
+import type { RaftOptions, ResolvedRaftOptions } from "./options.ts";
 import type { NodeStatus } from "./raftNode.ts";
 
 /** Lets a node ask the members to add or remove it, and whether it is still one of them. */
@@ -73,6 +73,16 @@ export interface StartOptions<Result> {
   readonly options?: RaftOptions;
   readonly logger?: Logger;
   readonly observer?: CoreObserver | undefined;
+}
+
+/** `StartOptions` after validation, with the defaults applied. */
+export interface RunningOptions<Result>
+  extends Omit<StartOptions<Result>, "options" | "logger" | "observer"> {
+  readonly self: MemberId;
+  readonly configuredPeers: readonly PeerAddress[];
+  readonly resolved: ResolvedRaftOptions;
+  readonly logger: Logger;
+  readonly observer: CoreObserver;
 }
 
 export function resolvePeers({

@@ -1,0 +1,300 @@
+/**
+ * The side of a node that faces its peers. It decides whom to dial and to admit, and passes each message to the core,
+ * the bootstrap protocol or the disk monitor.
+ */
+
+import { type CloseCause, callGuarded, type Refusal, randomHex } from "@quorate/base";
+import { type MemberId, type MembershipView, type NodeId, nodeIdOf } from "../core/index.ts";
+import type {
+  BootstrapRecord,
+  PeerHello,
+  PeerMessage,
+  PeerTarget,
+  TransportHandlers,
+} from "../ports/index.ts";
+import { isBootstrapMessage } from "../ports/transport.ts";
+import { Bootstrapper } from "./bootstrap.ts";
+import type { CoreDriver } from "./coreDriver.ts";
+import type { DiskMonitor } from "./diskSpace.ts";
+import { formatFeatures } from "./features.ts";
+import { Greeter } from "./greeter.ts";
+import type { LeadershipTransfer } from "./leadership.ts";
+import { PeerRegistry } from "./peerRegistry.ts";
+import type { NodeEvent } from "./raftNode.ts";
+import { RollbackGuard } from "./rollbackGuard.ts";
+import type { StandingDriver } from "./standing/driver.ts";
+import type { RunningOptions } from "./startOptions.ts";
+import { isTransient, type Warnings } from "./status.ts";
+
+/** The rest of the node. */
+interface TrafficPorts {
+  readonly standing: Pick<StandingDriver, "state" | "observe">;
+  readonly leadership: Pick<LeadershipTransfer, "peersChanged">;
+  readonly disk: Pick<DiskMonitor, "received">;
+  readonly warnings: Warnings;
+  /** Returns undefined until the core runs. */
+  driver(): Pick<CoreDriver<unknown>, "state" | "push"> | undefined;
+  /** Called once, when the bootstrap record is durable. */
+  initialized(bootstrap: BootstrapRecord): void;
+  emit(event: NodeEvent): void;
+  failed(error: unknown): void;
+}
+
+export class PeerTraffic<Result> {
+  readonly registry: PeerRegistry;
+  readonly rollback: RollbackGuard;
+  readonly bootstrapper: Bootstrapper;
+  readonly #options: RunningOptions<Result>;
+  readonly #ports: TrafficPorts;
+  readonly #greeter: Greeter;
+  #isStopped = false;
+
+  constructor(options: RunningOptions<Result>, ports: TrafficPorts) {
+    this.#options = options;
+    this.#ports = ports;
+    this.registry = new PeerRegistry(
+      options.log,
+      options.self,
+      options.configuredPeers,
+      {
+        required: () => options.machine.versions?.required ?? 1,
+        warn: (message, peer) => ports.warnings.add("PEER_OUTDATED", message, peer),
+      },
+      options.membership?.autopilot !== undefined,
+    );
+    this.rollback = new RollbackGuard({
+      log: options.log,
+      runId: randomHex(options.random, 16),
+      peers: this.registry,
+      resumed: () => this.#resumed(),
+      failed: ports.failed,
+    });
+    this.bootstrapper = new Bootstrapper({
+      log: options.log,
+      random: options.random,
+      self: options.self,
+      peers: options.configuredPeers,
+      isRuledOut: options.bootstrap === false,
+      clock: options.clock,
+      standing: () => ports.standing.state,
+      isMember: (member) => this.registry.isMember(member),
+      send: (to, message) => options.transport.send(to, [message]),
+      initialized: ports.initialized,
+      warn: (message, peer) => ports.warnings.add("BOOTSTRAP_REJECTED", message, peer),
+      failed: ports.failed,
+    });
+    const intervalMs = options.resolved.electionTimeoutMaxMs;
+    this.#greeter = new Greeter({ ...options, intervalMs, targets: () => this.#greetingTargets() });
+  }
+
+  start(): void {
+    const { log, transport } = this.#options;
+    transport.start(this.#transportHandlers());
+    this.#followFeatures();
+    this.#ports.warnings.add("ROLLED_BACK", this.rollback.warning, this.#options.self);
+    if (log.lifecycle.kind !== "initialized") transport.setPeers(this.registry.targets());
+  }
+
+  /** Call once the node has its first standing, which decides whom it greets. */
+  startGreeting(): void {
+    const { isBound, configuredPeers, membership } = this.#options;
+    if (isBound && configuredPeers.length === 1) this.#ports.standing.observe({ kind: "reached" });
+    if (membership?.autopilot !== undefined) this.#greeter.start();
+  }
+
+  stopDialling(): void {
+    this.#options.transport.setPeers([]);
+    for (const { nodeId } of this.#options.configuredPeers) this.#ports.warnings.clear(nodeId);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.bootstrapper.stop();
+    this.#greeter.stop();
+  }
+
+  membershipChanged(view: MembershipView): void {
+    this.registry.membershipChanged(view);
+    this.#options.transport.setPeers(this.registry.targets());
+  }
+
+  send(to: MemberId, messages: readonly PeerMessage[]): void {
+    if (this.rollback.suspension !== undefined) return;
+    if (!this.registry.isOutdated(to)) this.#options.transport.send(to, messages);
+  }
+
+  /** Reconnects if the offered features change, because peers learn of them only from a hello. */
+  #followFeatures(): void {
+    const { clock, features, transport } = this.#options;
+    let advertised = formatFeatures(features?.offered());
+    const changed = (): void => {
+      if (this.#isStopped) return;
+      this.#ports.leadership.peersChanged();
+      const offered = formatFeatures(features?.offered());
+      if (offered === advertised) return;
+      advertised = offered;
+      transport.setPeers([]);
+      this.#retarget();
+    };
+    features?.observe(() => clock.defer(() => this.#guard(changed)));
+  }
+
+  #transportHandlers(): TransportHandlers {
+    const { self: member, log, address, resolved, isVolatile } = this.#options;
+    const { priority } = resolved;
+    const supportedVersion = this.#options.machine.versions?.known ?? 1;
+    return {
+      hello: () => {
+        const { lifecycle } = log;
+        const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
+        const features = this.#options.features?.offered();
+        const counters = this.rollback.counters();
+        return { member, clusterId, ...counters, address, priority, supportedVersion, features, isVolatile };
+      },
+      sequence: () => this.#options.log.sequence,
+      reached: (peer) => this.#guard(() => this.#reached(peer)),
+      admit: (peer) => this.#admit(peer),
+      connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
+      received: (from, sequence, messages, hello) => this.#received(from, sequence, messages, hello),
+      receiving: (from) => this.#accepts(from) && this.#ports.driver()?.push({ kind: "receiving", from }),
+      disconnected: (peer) => this.#disconnected(peer),
+      lost: (peer, cause) => this.#lost(peer, cause),
+      refusedBy: (node, refusal) => this.#guard(() => this.#refusedBy(node, refusal)),
+    };
+  }
+
+  get greetsItself(): boolean {
+    const { state } = this.#ports.standing;
+    return (
+      state.kind === "bootstrapping" &&
+      state.step === "unreached" &&
+      this.#options.configuredPeers.length === 1
+    );
+  }
+
+  #greetingTargets(): readonly PeerTarget[] {
+    const state = this.#ports.driver()?.state;
+    if (state !== undefined)
+      return state.role === "follower" && state.leader !== undefined ? [] : this.registry.targets();
+    return this.greetsItself
+      ? [{ nodeId: nodeIdOf(this.#options.self), addresses: [this.#options.address] }]
+      : [];
+  }
+
+  #reached(peer: PeerHello): void {
+    if (peer.clusterId !== undefined) this.#contactedBy(peer);
+    else this.#ports.standing.observe({ kind: "reached" });
+  }
+
+  #admit(peer: PeerHello): Refusal | undefined {
+    this.registry.recordIncarnation(peer);
+    const refusal = this.registry.validate(peer);
+    if (refusal !== undefined && this.#precedesJoin(refusal)) return refusal;
+    if (refusal !== undefined) {
+      if (refusal.code === "OTHER_CLUSTER") this.#ports.warnings.metOtherCluster(refusal);
+      this.#options.logger.warn(
+        { peer: peer.member, code: refusal.code },
+        `Refused a peer: ${refusal.reason}`,
+      );
+      if (refusal.code === "ROLLED_BACK") this.rollback.refused(peer.member);
+      return refusal;
+    }
+    this.registry.recordHello(peer);
+    if (this.#options.features !== undefined) this.#ports.leadership.peersChanged();
+    if (peer.clusterId !== undefined) this.#contactedBy(peer);
+    if (this.registry.isUnknownPeer(peer.member)) this.#retarget();
+    return undefined;
+  }
+
+  /** Returns true for a refusal that needs no warning, because the refused node is about to join. */
+  #precedesJoin({ code }: Refusal): boolean {
+    const { membership } = this.#options;
+    const joinsByItself = membership?.autopilot !== undefined || membership?.hasSeeds === true;
+    return joinsByItself && (code === "NOT_MEMBER" || code === "OTHER_INCARNATION");
+  }
+
+  #contactedBy({ member, address }: PeerHello): void {
+    this.#ports.standing.observe({ kind: "contacted", by: { nodeId: nodeIdOf(member), address } });
+  }
+
+  #retarget(): void {
+    if (this.#ports.driver() !== undefined) this.#options.transport.setPeers(this.registry.targets());
+  }
+
+  /**
+   * Called when all peers have stopped reporting that this data directory was rolled back to an older copy. Reconnects
+   * to all peers, because the open connections still identify this node by its old boot count and write sequence.
+   */
+  #resumed(): void {
+    const { logger, transport } = this.#options;
+    logger.info(
+      { member: this.#options.self },
+      "Peers no longer report this data directory as an older copy.",
+    );
+    this.#ports.warnings.clear(this.#options.self);
+    transport.setPeers([]);
+    transport.setPeers(this.registry.targets());
+  }
+
+  #connected(peer: PeerHello, isKnownAddress: boolean): void {
+    this.rollback.connected(peer, isKnownAddress);
+    this.registry.connected(peer);
+    this.#ports.warnings.clear(nodeIdOf(peer.member));
+    this.bootstrapper.connected(peer.member, peer.clusterId);
+    this.#ports.leadership.peersChanged();
+    this.#ports.emit({ kind: "peerConnected", peer: nodeIdOf(peer.member) });
+  }
+
+  #disconnected(peer: MemberId): void {
+    this.registry.disconnected(peer);
+    this.bootstrapper.disconnected(peer);
+  }
+
+  #lost(peer: MemberId, cause: CloseCause): void {
+    if (this.registry.lost(peer)) this.#retarget();
+    if (cause === "remote") this.#ports.driver()?.push({ kind: "peerLost", peer });
+    this.#ports.emit({ kind: "peerLost", peer: nodeIdOf(peer), reason: cause });
+  }
+
+  #accepts(from: MemberId): boolean {
+    const isRefused = this.registry.isOfOtherCluster(from) || this.registry.isOutdated(from);
+    return !isRefused && !this.#isStopped && this.rollback.suspension === undefined;
+  }
+
+  #received(from: MemberId, sequence: number, messages: readonly PeerMessage[], hello: PeerHello): void {
+    this.registry.restoreHello(hello);
+    if (!this.#accepts(from)) return;
+    this.rollback.received(from, hello.runId, sequence);
+    this.#greeter.heardFrom(from);
+    const driver = this.#ports.driver();
+    for (const message of messages) {
+      if (message.kind === "timeoutNow" && this.#options.machine.stallReason?.() !== undefined) continue;
+      if (isBootstrapMessage(message)) this.bootstrapper.received(from, message);
+      else if (message.kind === "diskReport") this.#ports.disk.received(from, message);
+      else if (driver !== undefined) {
+        this.bootstrapper.markInitialized(from);
+        if (this.registry.recordMessage(from)) this.#retarget();
+        driver.push({ kind: "received", from, message });
+      }
+    }
+  }
+
+  #refusedBy(node: NodeId, refusal: Refusal): void {
+    const isNew = this.#options.log.lifecycle.kind === "uninitialized";
+    // A member's address may lead to another node for a while, for example until a cached DNS record expires.
+    if (isTransient(refusal) || (isNew ? this.#precedesJoin(refusal) : refusal.code === "WRONG_NODE")) return;
+    if (refusal.code === "OTHER_CLUSTER") {
+      this.#ports.warnings.metOtherCluster(refusal);
+      return;
+    }
+    this.#ports.warnings.add("REFUSED_BY_PEER", `${node} refused this node: ${refusal.reason}`, node);
+    if (refusal.code !== "ROLLED_BACK") return;
+    this.rollback.reportedBy(node, refusal.reason);
+    this.#ports.warnings.add("ROLLED_BACK", this.rollback.warning, this.#options.self);
+  }
+
+  /** If `fn` throws, stops the node instead of the process. */
+  #guard(fn: () => unknown): void {
+    callGuarded(fn, this.#ports.failed);
+  }
+}
