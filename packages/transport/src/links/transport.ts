@@ -201,10 +201,8 @@ class Links implements PeerTransport {
   }
 }
 
-/** A node may ask to join before its transport has started. */
 function isReceipt(error: unknown): boolean {
-  const code = error instanceof ConnectionRefusedError ? error.refusal.code : undefined;
-  return code === "GREETED" || code === "STARTING";
+  return error instanceof ConnectionRefusedError && error.refusal.code === "GREETED";
 }
 
 /**
