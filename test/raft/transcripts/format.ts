@@ -1,17 +1,37 @@
 /** Formats messages, entries, writes and states for transcripts. */
-import type {
-  Effects,
-  Entry,
-  MemberId,
-  Message,
-  Persist,
-  Progress,
-  RaftState,
-  ReadOutcome,
+import {
+  type Configuration,
+  decodeConfiguration,
+  type Effects,
+  type Entry,
+  type Learner,
+  type Member,
+  type MemberId,
+  type Message,
+  type Persist,
+  type Progress,
+  type RaftState,
+  type ReadOutcome,
 } from "@quorate/raft";
 import { type Disk, nameOf } from "../core/harness/cluster.ts";
 
+function formatLearner({ id, promotes, replaces }: Learner): string {
+  if (replaces !== undefined) return `learner ${nameOf(id)} to replace ${nameOf(replaces)}`;
+  return `learner ${nameOf(id)}${promotes ? " to promote" : ""}`;
+}
+
+export function formatConfiguration({ voters, outgoing, learners }: Configuration): string {
+  const names = (members: readonly Member[]): string =>
+    members
+      .map(({ id }) => nameOf(id))
+      .sort()
+      .join("");
+  const joint = outgoing.length === 0 ? "" : ` joint with ${names(outgoing)}`;
+  return `{${[`voters ${names(voters)}${joint}`, ...learners.map(formatLearner)].join(", ")}}`;
+}
+
 export function formatEntry({ index, term, kind, data }: Entry): string {
+  if (kind === "configuration") return `${index}/t${term} ${formatConfiguration(decodeConfiguration(data)!)}`;
   return `${index}/t${term} ${kind === "command" ? new TextDecoder().decode(data) : kind}`;
 }
 
@@ -80,6 +100,23 @@ function formatRead(read: ReadOutcome): string {
   return `read ${read.id} may be served at index ${read.index}${read.asLeader ? "" : ", confirmed by the leader"}`;
 }
 
+function formatOutcomes({ transfers, proposals, memberships }: Effects): string[] {
+  const format = (
+    what: string,
+    outcome: Effects["transfers" | "proposals" | "memberships"][number],
+  ): string => {
+    const request = `${what} ${outcome.id}`;
+    if (outcome.kind === "appended") return `appends ${request} at ${outcome.index}/t${outcome.term}`;
+    if (outcome.kind === "handedOver") return `completes ${request}`;
+    return `${outcome.kind === "refused" ? "refuses" : "aborts"} ${request}: ${outcome.reason}`;
+  };
+  return [
+    ...transfers.map((outcome) => format("transfer", outcome)),
+    ...proposals.map((outcome) => format("proposal", outcome)),
+    ...memberships.map((outcome) => format("change", outcome)),
+  ];
+}
+
 /** Formats the effects of one turn, one per line. */
 export function formatEffects(
   name: string,
@@ -88,21 +125,14 @@ export function formatEffects(
   isLost: (to: string, message: Message) => boolean,
 ): string[] {
   const lines: string[] = [];
-  const { roleChange, proposals, reads, persist, send, commitIndex } = effects;
+  const { roleChange, reads, persist, send, commitIndex } = effects;
   if (roleChange !== undefined) {
     const { role, term, leader } = roleChange;
     const of =
       role === "follower" ? (leader === undefined ? " without a leader" : ` of ${nameOf(leader)}`) : "";
     lines.push(`${name} is ${role}${of} in t${term}`);
   }
-  for (const outcome of proposals) {
-    const { kind, id } = outcome;
-    lines.push(
-      kind === "appended"
-        ? `${name} appends proposal ${id} at ${outcome.index}/t${outcome.term}`
-        : `${name} refuses proposal ${id}: ${outcome.reason}`,
-    );
-  }
+  lines.push(...formatOutcomes(effects).map((outcome) => `${name} ${outcome}`));
   if (commitIndex > commitBefore) lines.push(`${name} commits up to ${commitIndex}`);
   for (const read of reads) lines.push(`${name} ${formatRead(read)}`);
   for (const { to, message } of send) {

@@ -4,32 +4,41 @@
  *   with-log a 1 1 4             put entries with these terms on a's disk (before add-nodes)
  *   with-recovery-target c 5 2   c lost its entries up to index 5, term 2 (before add-nodes)
  *   add-nodes 3 [inflight=2]     start nodes a, b and c
+ *   start d e                    start empty nodes that are not members yet
  *   slow a b | quick a           set whether writes wait for `persist a`
  *   set-timeout a 200            make a's election timer fire in 200 ms
  *   campaign a                   fire a's election timer now
  *   elect a                      campaign, deliver only votes, and show the final state
  *   settle                       deliver all messages and show the final state
+ *   run 300                      fire timers, deliver messages and do all `work` for 300 ms, and show the final state
  *   stabilize                    deliver all messages and show every step
  *   forge c->b 9 5 8             deliver a vote request for term 9, with last index 5 and last term 8
  *   elapse 50 | tick a           fire timers without delivering messages
  *   propose a text | read a
+ *   change a add d, remove b     request one membership change. The other parts are `add-learner d`, `promote d`,
+ *                                `demote b`, `replace b d` and `swap b d`
+ *   transfer a [b]               request a leadership transfer
+ *   peer-lost a b c              tell b and c that their connections to a have closed
  *   deliver|drop|hold [first] [a->b] [kind]   act on queued messages; `release` requeues held ones
  *   repeat a->b kind             queue the last such message again
  *   snapshot a                   take a snapshot at a's applied index
  *   work                         run pending snapshot reads, writes and installations
  *   isolate a | cut ab cde | heal
  *   crash a | restart a
- *   show state|log|disk|messages | show progress a
+ *   show state|log|disk|members|messages | show progress a
  */
 import {
   asIndex,
   asTerm,
   type CoreOptions,
+  configurationOf,
+  type MemberChange,
   type MemberId,
   type Message,
   type RaftState,
 } from "@quorate/raft";
 import {
+  addNode,
   type Cluster,
   type ClusterOptions,
   crash,
@@ -38,6 +47,7 @@ import {
   entriesOf,
   finishWrite,
   heal,
+  idOf,
   type Node,
   nameOf,
   nodeOf,
@@ -45,10 +55,13 @@ import {
   propose,
   type QueuedMessage,
   restart,
+  transfer,
   turn,
 } from "../core/harness/cluster.ts";
-import { type Runtime, takeSnapshot, withRuntime } from "../core/harness/snapshots.ts";
+import { memberNamed } from "../core/harness/membership.ts";
+import { type Runtime, run, takeSnapshot, withRuntime } from "../core/harness/snapshots.ts";
 import {
+  formatConfiguration,
   formatDisk,
   formatEffects,
   formatEntries,
@@ -199,6 +212,9 @@ function show(interpreter: Interpreter, cluster: Cluster, [what, name = ""]: rea
     }
   } else if (what === "disk") {
     for (const [node, { disk }] of cluster.nodes) lines.push(formatDisk(node, disk));
+  } else if (what === "members") {
+    for (const [node, { state }] of cluster.nodes)
+      lines.push(`${node} uses ${formatConfiguration(configurationOf(state.log))}`);
   } else if (what === "applied") {
     for (const [node, { applied }] of cluster.nodes) lines.push(`${node} applied ${formatEntries(applied)}`);
   } else throw new Error(`cannot show ${what}`);
@@ -258,6 +274,16 @@ function forge(interpreter: Interpreter, cluster: Cluster, [link = "", ...number
   deliverAndShow(interpreter, cluster, { from, to, message });
 }
 
+function parseChange(text: string): MemberChange {
+  const [kind, name = "", by = ""] = text.split(" ");
+  if (kind === "add" || kind === "add-learner")
+    return { kind: "add", member: memberNamed(name), promotes: kind === "add" };
+  if (kind === "promote" || kind === "demote" || kind === "remove") return { kind, id: idOf(name) };
+  if (kind === "replace") return { kind, id: idOf(name), by: memberNamed(by) };
+  if (kind === "swap") return { kind, id: idOf(name), by: idOf(by) };
+  throw new Error(`unknown change: ${text}`);
+}
+
 const commands: Readonly<Record<string, Command>> = {
   slow: (_, cluster, names) => {
     for (const name of names) cluster.slowDisks.add(name);
@@ -281,6 +307,11 @@ const commands: Readonly<Record<string, Command>> = {
     quietly(interpreter, cluster, ({ message }) => message.kind.toLowerCase().includes("vote"));
   },
   settle: (interpreter, cluster) => quietly(interpreter, cluster, () => true),
+  run: (interpreter, cluster, [ms]) => {
+    run(cluster, interpreter.runtime!, Number(ms));
+    interpreter.lines = [];
+    showState(interpreter, cluster);
+  },
   forge,
   tick: (_, cluster, [name = ""]) => tick(cluster, name),
   elapse: (interpreter, cluster, [ms]) => elapse(interpreter, cluster, Number(ms)),
@@ -291,6 +322,21 @@ const commands: Readonly<Record<string, Command>> = {
   read: (interpreter, cluster, [name = ""]) => {
     turn(cluster, name, { kind: "readRequested", id: interpreter.nextId });
     interpreter.nextId += 1;
+  },
+  start: (_, cluster, names) => {
+    for (const name of names) addNode(cluster, name);
+  },
+  change: (interpreter, cluster, [name = "", ...words]) => {
+    const changes = words.join(" ").split(", ").map(parseChange);
+    turn(cluster, name, { kind: "membershipRequested", id: interpreter.nextId, changes, ifIndex: undefined });
+    interpreter.nextId += 1;
+  },
+  transfer: (interpreter, cluster, [name = "", target]) => {
+    transfer(cluster, name, target, interpreter.nextId);
+    interpreter.nextId += 1;
+  },
+  "peer-lost": (_, cluster, [peer = "", ...names]) => {
+    for (const name of names) turn(cluster, name, { kind: "peerLost", peer: idOf(peer) });
   },
   deliver: (interpreter, cluster, args) => {
     const envelopes = takeMessages(cluster, args);

@@ -20,7 +20,9 @@ function replay(text: string): string {
   return lines.join("\n");
 }
 
-const files = readdirSync(folder).filter((file) => file.endsWith(".txt"));
+const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) =>
+  file.endsWith(".txt"),
+);
 
 describe("transcripts", () => {
   it.each(files)("%s", async (file) => {
