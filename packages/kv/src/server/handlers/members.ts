@@ -2,6 +2,7 @@
 import type { Notice } from "@quorate/base";
 import type { MemberReport, MembershipReport, RequestBody } from "@quorate/protocol";
 import { type Configuration, type Member, membersOf, type NodeStatus, nodeIdOf } from "@quorate/raft";
+import type { AutopilotTask } from "../tasks/leaderTerm.ts";
 import type { TermScope } from "../tasks/termScope.ts";
 
 export type MemberRequest = Extract<
@@ -13,11 +14,6 @@ export type MemberRequest = Extract<
 export interface KnownVersions {
   readonly supported: number;
   readonly required: () => number;
-}
-
-export interface AutopilotTask {
-  /** Starts the periodic checks of the members. */
-  start(): void;
 }
 
 export interface MembershipService {

@@ -30,10 +30,10 @@ import { notLeader, unknownRequest } from "../errors.ts";
 import { firstRevision } from "../firstRevision.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { Leadership } from "../tasks/leadership.ts";
+import { unknownWorkers } from "../tasks/queueLines.ts";
 import type { RequestContext } from "./context.ts";
 import { diskRefusal } from "./diskSpace.ts";
 import { MachineGate } from "./machines.ts";
-import { unknownWorkers } from "./queues.ts";
 import { WriteBatcher } from "./writeBatcher.ts";
 
 interface WritePorts {

@@ -12,22 +12,26 @@ import type { Clock, Logger } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
 import type { RaftNode, ReadPoint } from "@quorate/raft";
 import type { Applied } from "../../machine/index.ts";
-import type { AutopilotTask, MembershipService } from "../handlers/members.ts";
-import { QueueLines } from "../handlers/queues.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import { FlappingDetector } from "./flappingDetector.ts";
 import { KeyExpirer } from "./keyExpirer.ts";
 import { LeaseTimers } from "./leaseTimers.ts";
 import { MachineImages } from "./machineImages.ts";
+import { QueueLines } from "./queueLines.ts";
 import { SessionExpirer, type SessionExpirerOptions } from "./sessionExpirer.ts";
 import { SessionReleaser } from "./sessionReleaser.ts";
 import { TermScope, tryReadIndex } from "./termScope.ts";
 import { ClusterUpgrade } from "./upgrade.ts";
 
+export interface AutopilotTask {
+  /** Starts the periodic checks of the members. */
+  start(): void;
+}
+
 export interface TermPorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
-  readonly membership: Pick<MembershipService, "createAutopilot">;
+  readonly membership: { createAutopilot(scope: TermScope): AutopilotTask };
   readonly waits: { leadershipLost(): void };
   readonly clock: Clock;
   readonly logger: Logger;
