@@ -3,3 +3,4 @@
 export type { CoreObserver } from "./node/coreDriver.ts";
 export { isLow } from "./node/diskSpace.ts";
 export { coreOptions, raftOptions, resolveRaftOptions } from "./node/options.ts";
+export { isStopping } from "./node/status.ts";

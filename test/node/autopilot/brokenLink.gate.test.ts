@@ -71,9 +71,25 @@ it.for([
     }),
 );
 
-it("reports no eviction of a member that announced its stop", () =>
-  withReplicas({ nodes: "1234", members: "123+4" }, async (fleet) => {
-    await fleet.stop("4");
-    await fleet.reaches("123");
-    expect(await healthOf(fleet, "n1")).not.toContain("MEMBER_EVICTED");
+it("reports no broken link to a member that announced its stop, and nothing after its removal", () =>
+  withReplicas({ nodes: "1234", members: "123+4", deadAfterMs: 10_000 }, async (fleet, world) => {
+    await fleet.stop("3");
+    await world.sleep(8_000);
+    expect(await healthOf(fleet, "n1")).not.toContain("LINK_BROKEN");
+    await fleet.reaches("124");
+    await world.sleep(1_000);
+    expect(await healthOf(fleet, "n1")).toBe("");
+  }));
+
+it("gives a new node no warning except that it is joining", () =>
+  withReplicas({ nodes: "123" }, async (fleet, world) => {
+    await fleet.deploy("4");
+    const seen = new Set<string>();
+    world.always("the warnings are recorded", () => {
+      const { standing, warnings } = fleet.node("n4").raft.status();
+      for (const { code } of warnings) seen.add(`${standing} ${code}`);
+      return true;
+    });
+    await fleet.reaches("123+4");
+    expect([...seen]).toEqual(["joining JOINING", "added JOINING", "unconfirmed JOINING"]);
   }));

@@ -26,6 +26,8 @@ export function healthOf({
   ownEndpoint,
 }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
+  // The `peers` option may go on listing a node that autopilot has replaced.
+  const nodes = status.nodes.filter(({ id }) => id !== unknownId || ownEndpoint === undefined || !hasQuorum);
   const problems = [
     ...("problem" in members ? [notice("NO_QUORUM", `Cannot reach a quorum: ${members.problem}`)] : []),
     ...status.nodes
@@ -46,7 +48,7 @@ export function healthOf({
       ),
     ),
     ...blocked(true).map((each) => notice("JOB_BLOCKED", recipeProblem(each))),
-    ...nodeWarnings(status, members),
+    ...nodeWarnings(nodes, members),
     ...metrics.leases.held
       .filter((lease) => lease.status === "jeopardy")
       .map(({ name, remainingMs }) =>
@@ -79,7 +81,7 @@ function sessionProblem({ id, ttlMs }: SessionMetrics): Notice<ProblemCode> {
   );
 }
 
-function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"]): readonly Notice[] {
+function nodeWarnings(nodes: readonly NodeReport[], members: HealthSources["members"]): readonly Notice[] {
   const voters = "problem" in members ? [] : members.members.filter(({ role }) => role === "voter");
   const unreachableCount = voters.filter(({ id }) =>
     nodes.some((node) => node.id === id && node.role === "unreachable"),

@@ -23,7 +23,7 @@ import {
   type PeerStatus,
   type RaftNode,
 } from "@quorate/raft";
-import { isLow } from "@quorate/raft/internal";
+import { isLow, isStopping } from "@quorate/raft/internal";
 import { type EvictionPorts, Evictions } from "./evictions.ts";
 import type { AutopilotSettings } from "./options.ts";
 import {
@@ -32,7 +32,6 @@ import {
   announcement,
   type ClusterView,
   handOverChanges,
-  isStopping,
   nextChanges,
   sparesOf,
 } from "./policy.ts";

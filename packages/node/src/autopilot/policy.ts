@@ -130,15 +130,6 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
     : [];
 }
 
-/** Returns true if the member has announced a stop since it last started. */
-export function isStopping(
-  { directives }: Configuration,
-  id: MemberId,
-  bootCount: number | undefined,
-): boolean {
-  return directives?.stopping.includes(`${id}/${bootCount}`) === true;
-}
-
 /**
  * Returns the change that records that a member is stopping. The configuration holds this fact, because the leader
  * changes often while several members stop.

@@ -25,6 +25,11 @@ export class LocalMembership {
     this.#removed = removed;
   }
 
+  /** False until the log has a committed configuration that includes this node. */
+  get wasMember(): boolean {
+    return this.#wasMember;
+  }
+
   /** Index of the committed configuration that no longer includes this node. */
   get removedAt(): Index | undefined {
     return this.#removedAt;

@@ -40,7 +40,7 @@ export interface StatusSources<Result> {
   readonly peers: PeerRegistry;
   readonly brokenLinks: readonly BrokenLink[];
   readonly ownAddress: string;
-  readonly own: Pick<LocalMembership, "removedAt">;
+  readonly own: Pick<LocalMembership, "removedAt" | "wasMember">;
   readonly warnings: readonly Notice[];
   readonly standing: StandingState;
   /** True while peers report the data directory as an older copy. */
@@ -166,10 +166,24 @@ function warningsOf<Result>(
 ): readonly Notice[] {
   const { member, peers, readiness } = sources;
   const diskWarning = readiness?.diskWarning;
-  const warnings = [...sources.brokenLinks.map((link) => linkWarning(member, link)), ...sources.warnings];
+  const hasStopped = ({ nodeId }: BrokenLink): boolean =>
+    membersOf(configuration).some(
+      ({ id }) => nodeIdOf(id) === nodeId && isStopping(configuration, id, peers.helloOf(id)?.bootCount),
+    );
+  const brokenLinks = sources.brokenLinks.filter((link) => !hasStopped(link));
+  const warnings = [...brokenLinks.map((link) => linkWarning(member, link)), ...sources.warnings];
   if (diskWarning !== undefined) warnings.push(notice("DISK_STALLED", diskWarning));
   if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
   return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLost] : warnings;
+}
+
+/** Returns true if the member has announced a stop since it last started. */
+export function isStopping(
+  { directives }: Configuration,
+  id: MemberId,
+  bootCount: number | undefined,
+): boolean {
+  return directives?.stopping.includes(`${id}/${bootCount}`) === true;
 }
 
 function linkWarning(self: MemberId, { nodeId, addresses, reason }: BrokenLink): Notice {
@@ -183,7 +197,7 @@ function linkWarning(self: MemberId, { nodeId, addresses, reason }: BrokenLink):
 /** The warning does not tell the operator to act, because a later log entry may add the node again. */
 function nonMemberWarning<Result>({ own }: StatusSources<Result>): Notice {
   return own.removedAt === undefined
-    ? notice("NOT_MEMBER", notInConfiguration)
+    ? notice(own.wasMember ? "NOT_MEMBER" : "JOINING", notInConfiguration)
     : notice("REMOVED", `Log entry ${own.removedAt} removed this node from the cluster.`);
 }
 

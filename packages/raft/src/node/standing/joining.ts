@@ -104,7 +104,7 @@ function surveyed(state: Searching, { nodes, silentLeader, error }: Survey, fact
   const found = candidates(nodes, search, facts);
   const [clusterId, ...otherIds] = new Set(found.map((node) => node.clusterId));
   if (clusterId === undefined) {
-    if (search.hasDeadline && error !== undefined) return failed(state, error, facts);
+    if (error !== undefined && (search.hasDeadline || !error.retryable)) return failed(state, error, facts);
     if (nodes[0] === undefined || !nodes.every(({ isUnrelated }) => isUnrelated))
       return to(state, survey(search, facts));
     const message =
