@@ -16,6 +16,7 @@ import {
   type Clock,
   type HandshakeResult,
   type Hello,
+  invalidArgument,
   invariant,
   type Listener,
   type Logger,
@@ -166,6 +167,11 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
       listener = await listenWithRetry(ports, options.listen, acceptor, options.signal);
     }
     const address = options.peers?.[options.id] ?? options.advertise ?? listener?.address ?? inProcessAddress;
+    if (
+      options.seeds?.endpoints.every((seed) => seed === address) &&
+      ports.log.lifecycle.kind === "uninitialized"
+    )
+      throw invalidArgument("seeds lists only this node, which has no data. Use peers to create a cluster");
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
     const local = await loopback.listen(address, acceptor.accept);
     assembly = assemble(ports, options, {

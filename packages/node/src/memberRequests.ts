@@ -42,6 +42,9 @@ interface SenderOptions {
   readonly followUnrelatedCluster: boolean | undefined;
 }
 
+/** A survey may span several clusters, but the other requests must reach the leader of one. */
+type Purpose = "survey" | "leader";
+
 /** An aborted call ends a moment after the call that replaces it has begun. */
 const maxCalls = 16;
 
@@ -49,8 +52,8 @@ export class MemberRequestSender implements MemberRequests {
   readonly #ports: SenderPorts;
   readonly #options: SenderOptions;
   readonly #calls: CallTracker;
-  /** The open connections, and the request that opened them. */
-  #open: { readonly router: Router; readonly first: MemberRequest } | undefined;
+  /** The connections outlast a request that fails, because a slow link may need several attempts to connect. */
+  readonly #open = new Map<Purpose, { readonly router: Router; readonly clusterId: string | undefined }>();
 
   constructor(ports: SenderPorts, options: SenderOptions) {
     this.#ports = ports;
@@ -71,7 +74,9 @@ export class MemberRequestSender implements MemberRequests {
       const ports = { calls: this.#calls, retrier: new Retrier(router), requestTimeoutMs: timeoutMs };
       const resend = kind === "list" || kind === "join" ? "always" : "ifNone";
       const policy = { target: "leader", resend, hasEffect: kind !== "list" } as const;
-      return this.#listing(await requestMembers(ports, this.#body(kind), policy, { signal }));
+      const list = await requestMembers(ports, this.#body(kind), policy, { signal });
+      this.#close("survey");
+      return this.#listing(list);
     } catch (error) {
       if (error instanceof QuorateError) return { kind: "failed", error };
       throw error;
@@ -79,27 +84,30 @@ export class MemberRequestSender implements MemberRequests {
   }
 
   disconnect(): void {
-    const router = this.#open?.router;
-    this.#open = undefined;
-    router?.close();
+    for (const purpose of this.#open.keys()) this.#close(purpose);
   }
 
-  /** A survey always starts afresh, because an address may now lead to another host. */
-  #routerFor(request: MemberRequest, lost: () => void): Router {
-    const { kind, addresses, clusterId, mayRelay } = request;
-    const open = this.#open;
-    if (kind !== "survey" && open?.first.mayRelay === mayRelay && open.first.clusterId === clusterId)
-      return open.router;
-    this.disconnect();
+  #close(purpose: Purpose): void {
+    const open = this.#open.get(purpose);
+    this.#open.delete(purpose);
+    open?.router.close();
+  }
+
+  #routerFor({ kind, addresses, clusterId }: MemberRequest, lost: () => void): Router {
+    const purpose = kind === "survey" ? "survey" : "leader";
+    const open = this.#open.get(purpose);
+    const isKnown = (address: string): boolean => open?.router.endpointSet.all.includes(address) === true;
+    if (open !== undefined && open.clusterId === clusterId && addresses.every(isKnown)) return open.router;
+    this.#close(purpose);
     const connectionClosed = (): void => {
-      if (this.#open?.router === router) lost();
+      if (this.#open.get(purpose)?.router === router) lost();
     };
     const endpoints = [...new Set([...this.#options.configured, ...addresses])];
     const router = new Router(
       { ...this.#ports, connectionClosed },
-      { endpoints, clusterId, mayRelay, preferred: undefined, limits: connectionLimits },
+      { endpoints, clusterId, preferred: undefined, limits: connectionLimits },
     );
-    this.#open = { router, first: request };
+    this.#open.set(purpose, { router, clusterId });
     return router;
   }
 
@@ -110,7 +118,7 @@ export class MemberRequestSender implements MemberRequests {
     return { kind: "changeMembers", changes: [{ kind, member }], ifIndex: -1 };
   }
 
-  #survey({ nodes: reports, leader }: ClusterStatus, request: MemberRequest, router: Router): Survey {
+  #survey({ nodes: reports }: ClusterStatus, request: MemberRequest, router: Router): Survey {
     const own = this.#options.followUnrelatedCluster ? undefined : request.clusterId;
     const nodes = reports.flatMap(({ id, endpoint, clusterId, role, commitIndex, warnings }) => {
       if (clusterId === null || commitIndex === null || !isNodeId(id)) return [];
@@ -125,10 +133,7 @@ export class MemberRequestSender implements MemberRequests {
         warnings,
       };
     });
-    const [silentLeader] = peerAddresses(
-      reports.filter(({ id, standing }) => id === leader && standing === null),
-    );
-    return { kind: "surveyed", nodes, silentLeader, error: nodes.length > 0 ? undefined : noCluster(router) };
+    return { kind: "surveyed", nodes, error: nodes.length > 0 ? undefined : noCluster(router) };
   }
 
   #listing({ clusterId, index, members, removed }: MemberList): MemberListing {
@@ -144,7 +149,7 @@ function peerAddresses(nodes: readonly { readonly id: string; readonly endpoint:
 }
 
 function noCluster({ endpointSet }: Router): QuorateError {
-  const code = endpointSet.refusalCode;
+  const code = endpointSet.all.length === 0 ? undefined : endpointSet.refusalCode;
   return code === undefined
     ? new QuorateError("UNAVAILABLE", `No member responds: ${endpointSet.report()}.`, { retryable: true })
     : new QuorateError(code, `The cluster refused this node: ${endpointSet.report()}.`);

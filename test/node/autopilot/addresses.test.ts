@@ -1,6 +1,6 @@
 /** Nodes whose advertised addresses lead nowhere, or to the wrong node. They run in virtual time. */
 
-import type { Network } from "@quorate/base";
+import { type Network, sleep } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
@@ -16,13 +16,19 @@ class Hosts {
   readonly clock = virtualClock();
   /** Maps a name to the host that it currently leads to. Any other name leads to the host with that name. */
   readonly names = new Map<string, string>();
+  /** How long a handshake takes, by the ids of the dialling node and the host. */
+  dialMs = (_from: string, _to: string): number => 0;
   readonly #network = memoryNetwork();
   #seed = 1;
 
   start(id: string, options: Partial<JoinOptions>): Promise<NodeCluster> {
     const network: Network = {
       listen: (at, accept) => this.#network.listen(at, accept),
-      dial: (to, ...more) => this.#network.dial(addressOf(this.#resolve(to)), ...more),
+      dial: async (to, ...more) => {
+        const delayMs = this.dialMs(id, this.#resolve(to));
+        if (delayMs > 0) await sleep(this.clock, delayMs);
+        return this.#network.dial(addressOf(this.#resolve(to)), ...more);
+      },
     };
     const uint32 = (): number => {
       this.#seed = (this.#seed * 48_271) % 0x7fff_ffff;
@@ -151,6 +157,17 @@ describe("a node with seeds", () => {
     await hosts.until(() => isReady(d));
   });
 
+  it("is refused if it is its only seed", async () => {
+    await expect(new Hosts().start("a", optionsOf("a"))).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+
+  it("gets an answer although each handshake takes longer than a request may", async () => {
+    const hosts = new Hosts();
+    await hosts.cluster("abc");
+    hosts.dialMs = (from) => (from === "d" ? 3_500 : 0);
+    expect((await hosts.start("d", optionsOf("d"))).node.status().standing).not.toBe("joining");
+  });
+
   it("does not bootstrap if the cluster does not need it, even without autopilot", async () => {
     const hosts = new Hosts();
     await hosts.cluster("abc");
@@ -159,6 +176,20 @@ describe("a node with seeds", () => {
     await hosts.clock.pass(35_000);
     expect(node.status()).toMatchObject({ clusterId: undefined, standing: "client" });
   });
+});
+
+it("a new plain client that cannot reach the leader is ready, and blames no other member", async () => {
+  const hosts = new Hosts();
+  const nodes = await hosts.cluster("abc");
+  const start = (id: string) => hosts.start(id, { peers: peersOf("abc"), listen: addressOf(id) });
+  for (const id of "de") nodes.push(await start(id));
+  await hosts.until(() => nodes.every(isReady));
+  const leader = nodes.find(({ node }) => node.status().role === "leader")!.node.id;
+  hosts.dialMs = (from, to) => (from === "f" && to === leader ? 1_000_000 : 0);
+  const client = await start("f");
+  const status = await hosts.result(client.status());
+  expect(status.nodes.filter(({ standing }) => standing === null)).toMatchObject([{ id: leader }]);
+  await hosts.until(() => isReady(client));
 });
 
 it("a plain client does not join an unrelated cluster at the addresses of its peers", async () => {

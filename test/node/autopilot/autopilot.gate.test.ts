@@ -167,7 +167,7 @@ describe("autopilot", () => {
         expect(world.nowMs - startMs).toBeLessThan(serial === 2 ? 4_000 : 100);
         await world.sleep(2_000);
       }
-      expect((await app.health()).problems).toEqual([noticeWith("NODE_NOT_READY", "cannot reach the leader")]);
+      expect((await app.health()).problems).toEqual([noticeWith("NODE_NOT_READY", `cannot reach ${name}`)]);
       world.heal();
       await fleet.reaches("123+4");
       expect(lease.signal.reason).toBeUndefined();

@@ -93,3 +93,15 @@ it("gives a new node no warning except that it is joining", () =>
     await fleet.reaches("123+4");
     expect([...seen]).toEqual(["joining JOINING", "added JOINING", "unconfirmed JOINING"]);
   }));
+
+it("ends the warning about an evicted node that returns as a plain client", () =>
+  withReplicas({ nodes: "12345", members: "123+45" }, async (fleet, world) => {
+    fleet.kill("5");
+    await fleet.deploy("6");
+    await fleet.reaches("123+46");
+    expect(await healthOf(fleet, "n1")).toContain("MEMBER_EVICTED");
+    await fleet.deploy("5");
+    await fleet.reaches("123+46");
+    await world.sleep(500);
+    expect(await healthOf(fleet, "n1")).toBe("");
+  }));

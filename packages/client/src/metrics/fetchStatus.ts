@@ -20,21 +20,24 @@ export async function fetchClusterStatus(
 ): Promise<ClusterStatus> {
   const contextOptions = callOptions({ timeoutMs: statusTimeoutMs, ...options }, statusTimeoutMs);
   return calls.run(contextOptions, async (context) => {
-    const replies = new Map<string, StatusReply>();
-    for (let wave = 0; wave < 2; wave += 1) {
-      const remaining = router.endpointSet.all.filter((endpoint) => !replies.has(endpoint));
-      const responses = await Promise.all(
-        remaining.map((endpoint) => fetchNodeStatus(router, endpoint, context)),
-      );
-      for (const response of responses) replies.set(response.endpoint, response);
-    }
+    const asked = new Map<string, Promise<StatusReply>>();
+    const ask = (endpoint: string): Promise<StatusReply> => {
+      const reply = asked.get(endpoint) ?? fetchNodeStatus(router, endpoint, context);
+      asked.set(endpoint, reply);
+      return reply;
+    };
+    const known = router.endpointSet.all;
+    // Ask a new member as soon as it is known, because a silent node may use up all of the time.
+    const askNewMembers = (): void => void router.endpointSet.all.map(ask);
+    await Promise.all(known.map((endpoint) => ask(endpoint).then(askNewMembers)));
+    const replies = await Promise.all([...new Set([...known, ...router.endpointSet.all])].map(ask));
     router.trim();
     if (context.ended?.kind === "aborted") {
       throw new QuorateError("ABORTED", "The request was aborted.", {
         cause: context.ended.reason,
       });
     }
-    return clusterStatus([...replies.values()], router.endpointSet.members, router.clusterId);
+    return clusterStatus(replies, router.endpointSet.members, router.clusterId);
   });
 }
 

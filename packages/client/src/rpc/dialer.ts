@@ -30,8 +30,6 @@ export interface DialerOptions {
    * that the client cannot reach.
    */
   readonly preferred: string | undefined;
-  /** Default: true. */
-  readonly mayRelay?: boolean;
 }
 
 export class Dialer {
@@ -106,7 +104,7 @@ export class Dialer {
   #relayFor(endpoint: string): string | undefined {
     const { all, configured, members } = this.#endpoints;
     const member = members.find((each) => each.endpoint === endpoint);
-    if (member === undefined || this.#options.mayRelay === false) return undefined;
+    if (member === undefined) return undefined;
     const nowMs = this.#ports.clock.nowMs();
     const { wasReached = false, failingSinceMs = nowMs } = this.#reachability.get(endpoint) ?? {};
     const mayBePrivate = !wasReached && !configured.includes(endpoint);

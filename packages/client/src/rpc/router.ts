@@ -48,8 +48,6 @@ export interface RouterOptions {
   /** The cluster to use. Default: the first cluster that responds. */
   readonly clusterId?: string | undefined;
   readonly followUnrelatedCluster?: boolean | undefined;
-  /** If false, the router uses only direct connections. Default: true. */
-  readonly mayRelay?: boolean;
 }
 
 export type Target = "leader" | "home";

@@ -109,6 +109,7 @@ export class Autopilot {
     const bootstrapsWith = mayBootstrap ? Object.keys(configuredPeers) : undefined;
     const rules = { replaceAfterMs: electionTimeoutMaxMs, ...autopilot, bootstrapsWith };
     const admission = admit(view, member, votes, rules);
+    this.evictions.greet(member);
     if (Array.isArray(admission) && admission.length > 0) {
       this.evictions.requireReached(member);
       this.#quietChecks = 0;

@@ -50,10 +50,10 @@ export class Evictions {
   }
 
   /**
-   * Throws a retryable error if the node was evicted and has not responded since. Also greets the node, so that a retry
-   * succeeds if the link works. The request does not wait for the greeting, which can outlast the request's timeout.
+   * Greets an evicted node that asks to join, and forgets the eviction if the node responds. The request does not wait
+   * for the greeting, which can outlast the request's timeout.
    */
-  requireReached({ id, address }: Member): void {
+  greet({ id, address }: Member): void {
     const { clock, transport } = this.#ports;
     const nodeId = nodeIdOf(id);
     const eviction = this.#evictions.get(nodeId);
@@ -63,6 +63,12 @@ export class Evictions {
       eviction.greeting = undefined;
       if (hasResponded) this.#evictions.delete(nodeId);
     });
+  }
+
+  /** Throws a retryable error if the node was evicted and has not responded since. */
+  requireReached({ id, address }: Member): void {
+    const nodeId = nodeIdOf(id);
+    if (!this.#evictions.has(nodeId)) return;
     const message =
       `The leader ${this.#leader} cannot reach ${nodeId} at ${address}. ` +
       "Check the address and the network between the two nodes.";

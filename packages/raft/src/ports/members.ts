@@ -10,8 +10,6 @@ export interface MemberRequest {
   readonly addresses: readonly string[];
   /** The node's cluster, if it knows one. */
   readonly clusterId: string | undefined;
-  /** If false, the request fails unless this node reaches the leader directly. */
-  readonly mayRelay: boolean;
   readonly timeoutMs: number;
 }
 
@@ -28,8 +26,6 @@ export interface SurveyedNode extends PeerAddress {
 export interface Survey {
   readonly kind: "surveyed";
   readonly nodes: readonly SurveyedNode[];
-  /** The leader that the nodes name, if it did not respond itself. */
-  readonly silentLeader: PeerAddress | undefined;
   /** Why `nodes` is empty, if it is. The error is not retryable if the nodes refuse this node's credentials. */
   readonly error: QuorateError | undefined;
 }

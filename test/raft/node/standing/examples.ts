@@ -43,7 +43,6 @@ export const follower: SurveyedNode = {
 export const survey: Survey = {
   kind: "surveyed",
   nodes: [follower],
-  silentLeader: undefined,
   error: undefined,
 };
 

@@ -39,7 +39,6 @@ const search = fc.record({
   hasDeadline: flag,
   clusterId: oneOf(undefined, "own"),
   quorumLostSinceMs: oneOf(undefined, 0),
-  silentLeader: oneOf(undefined, peer("c")),
 });
 const anyFacts: fc.Arbitrary<Facts> = fc
   .record({
@@ -81,7 +80,7 @@ const states: Fields<StandingState> = {
 };
 
 const observations: Fields<Observation> = {
-  surveyed: { nodes, silentLeader: oneOf(undefined, peer("c")), error: fc.option(error, { nil: undefined }) },
+  surveyed: { nodes, error: fc.option(error, { nil: undefined }) },
   listed: { clusterId, index: oneOf(7), members: addresses, self: oneOf("member", "absent", "removed") },
   failed: { error },
   timer: {},

@@ -17,7 +17,6 @@ export interface Search {
   /** The cluster that last responded to a join request. The application's client uses that cluster. */
   readonly clusterId?: string | undefined;
   readonly quorumLostSinceMs?: number | undefined;
-  readonly silentLeader?: PeerAddress | undefined;
   /** The leader's latest refusal. The node fails with it at the deadline. */
   readonly refusal?: QuorateError | undefined;
 }
@@ -147,7 +146,5 @@ export function addressesOf(nodes: readonly PeerAddress[]): string[] {
   return [...new Set(nodes.map(({ address }) => address))];
 }
 
-/** A survey waits this long for nodes that do not respond. Long election timeouts indicate slow links. */
-export function surveyTimeoutMs({ electionTimeoutMaxMs }: Settings): number {
-  return Math.max(1_000, 3 * electionTimeoutMaxMs);
-}
+/** A survey ends sooner if every node has responded or has failed to connect. */
+export const surveyTimeoutMs = 3_000;

@@ -82,7 +82,7 @@ export function whileSearching(state: Searching, observation: Observation, facts
     case "connectionLost":
       // Members are stopping. The cluster may need this node, and may soon have none of the members that it knows.
       if (state.kind !== "client" || state.polls < clientPollTimeouts) return to(state);
-      return to({ ...state, polls: 0 }, join(state, search, facts, 0));
+      return to({ ...state, polls: 0 }, join(search, facts, 0));
     case "timer":
       return search.hasDeadline ? to(state, { kind: "fail", error: timeoutError(state, facts) }) : to(state);
     default:
@@ -99,7 +99,7 @@ function contacted(state: Searching, by: PeerAddress): Transition {
   );
 }
 
-function surveyed(state: Searching, { nodes, silentLeader, error }: Survey, facts: Facts): Transition {
+function surveyed(state: Searching, { nodes, error }: Survey, facts: Facts): Transition {
   const { search } = state;
   const found = candidates(nodes, search, facts);
   const [clusterId, ...otherIds] = new Set(found.map((node) => node.clusterId));
@@ -128,12 +128,12 @@ function surveyed(state: Searching, { nodes, silentLeader, error }: Survey, fact
     return to(state, { kind: "fail", error: loss });
 
   const first = { reason: notice("JOINING", "This node is joining an existing cluster."), members };
-  const next = { ...search, quorumLostSinceMs, silentLeader, ...(search.members.length === 0 && first) };
+  const next = { ...search, quorumLostSinceMs, ...(search.members.length === 0 && first) };
   return to(
     { ...state, search: next },
     ...joinOnly,
     ...logChange(search, next, "info"),
-    join(state, { members, clusterId }, facts, 0),
+    join({ members, clusterId }, facts, 0),
   );
 }
 
@@ -181,7 +181,7 @@ function answered(
   const polls = state.kind === "client" && state.index === index ? state.polls + 1 : 0;
   const client: Searching = { kind: "client", search, index, polls };
   const pauseMs = (polls < clientPollTimeouts ? 1 : clientPollTimeouts) * facts.electionTimeoutMaxMs;
-  return to(client, ...logChange(state.search, search, "info"), join(client, search, facts, pauseMs));
+  return to(client, ...logChange(state.search, search, "info"), join(search, facts, pauseMs));
 }
 
 /**
@@ -197,17 +197,10 @@ export function awaitContact(before: Search, settings: Settings): Transition {
 }
 
 function failed(state: Searching, error: QuorateError, facts: Facts): Transition {
-  const { hasDeadline, silentLeader } = state.search;
+  const { hasDeadline } = state.search;
   if (error.code === "REMOVED" || error.code === "DATA_LOST" || (hasDeadline && !error.retryable))
     return to(state, { kind: "fail", error });
-  const isSilence = error.code === "TIMED_OUT";
-  if (isSilence && silentLeader !== undefined) {
-    const message =
-      `${nodeIdOf(facts.self)} cannot reach the leader ${silentLeader.nodeId} at ${silentLeader.address}, ` +
-      "so it cannot join. Check the network between these nodes.";
-    return retry(state, { reason: notice("LINK_BROKEN", message) }, facts);
-  }
-  const cause = isSilence ? "No leader responds." : error.message;
+  const cause = error.code === "TIMED_OUT" ? "No leader responds." : error.message;
   const reason = notice("JOINING", `This node cannot join its cluster yet. ${cause}`);
   const isRefusal = error.code === "MEMBERSHIP_CHANGE_REJECTED";
   return retry(state, isRefusal ? { reason, refusal: error } : { reason }, facts);
@@ -256,25 +249,16 @@ export function survey(
   settings: Settings,
   afterMs: number = settings.electionTimeoutMaxMs,
 ): Action {
-  const target = { addresses: addressesOf(members), clusterId, mayRelay: false };
-  return {
-    kind: "send",
-    request: { kind: "survey", ...target, timeoutMs: surveyTimeoutMs(settings) },
-    afterMs,
-  };
+  const target = { addresses: addressesOf(members), clusterId };
+  return { kind: "send", request: { kind: "survey", ...target, timeoutMs: surveyTimeoutMs }, afterMs };
 }
 
-/**
- * A node that reaches the leader only through a relay cannot work as a member, and would be added and evicted again
- * and again. It can remain a plain client.
- */
 function join(
-  state: Searching,
   { members, clusterId }: Pick<Search, "members" | "clusterId">,
-  { electionTimeoutMaxMs }: Settings,
+  settings: Settings,
   afterMs: number,
 ): Action {
-  const target = { addresses: addressesOf(members), clusterId, mayRelay: wasClient(state) };
-  const timeoutMs = requestTimeouts * electionTimeoutMaxMs;
+  const target = { addresses: addressesOf(members), clusterId };
+  const timeoutMs = requestTimeouts * settings.electionTimeoutMaxMs;
   return { kind: "send", request: { kind: "join", ...target, timeoutMs }, afterMs };
 }

@@ -65,11 +65,11 @@ function checkLater(state: Running, { hasAutopilot, electionTimeoutMaxMs }: Fact
 
 /** The survey comes first, so that its commit indexes are older than the list. */
 function ask(state: Running, facts: Facts): Transition {
-  return to({ ...state, asked: [] }, send("survey", surveyTimeoutMs(facts), facts));
+  return to({ ...state, asked: [] }, send("survey", surveyTimeoutMs, facts));
 }
 
 function send(kind: "survey" | "list", timeoutMs: number, { others, clusterId }: Facts): Action {
-  const request = { kind, addresses: addressesOf(others), clusterId, mayRelay: true, timeoutMs };
+  const request = { kind, addresses: addressesOf(others), clusterId, timeoutMs };
   return { kind: "send", request, afterMs: 0 };
 }
 

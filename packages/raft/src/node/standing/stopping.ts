@@ -77,7 +77,7 @@ function send(kind: "list" | "leave" | "handOver", state: Stopping, facts: Facts
     state.departure === "leave" ? departureTimeoutMs : handOverTimeouts * electionTimeoutMaxMs;
   // This node is still the leader if no other node took over.
   const addresses = [...addressesOf(others), address];
-  return { kind: "send", request: { kind, addresses, clusterId, mayRelay: true, timeoutMs }, afterMs };
+  return { kind: "send", request: { kind, addresses, clusterId, timeoutMs }, afterMs };
 }
 
 function finish(state: Stopping, ...actions: readonly Action[]): Transition {
