@@ -82,6 +82,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "protocol/src": "commands rpc",
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
+  "raft/src/node": "snapshot standing",
   "sim/src":
     "checker viewer world disk network invariants runtime sockets machine cluster workload faults " +
     "recording schedule liveness replacement minimize postgres virtual modules property",

@@ -20,6 +20,5 @@ export type {
   TransferResult,
   WaitOptions,
 } from "./node/raftNode.ts";
-export type { Departure } from "./node/standing/contract.ts";
 export type { MembershipOptions, StartOptions } from "./node/startOptions.ts";
 export * from "./ports/index.ts";

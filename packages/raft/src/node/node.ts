@@ -29,7 +29,7 @@ import {
   type RestoredState,
   type RoleChange,
 } from "../core/index.ts";
-import type { BootstrapRecord } from "../ports/index.ts";
+import type { BootstrapRecord, Departure } from "../ports/index.ts";
 import { continuesFromLog } from "../ports/stateMachine.ts";
 import { CoreDriver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
@@ -53,7 +53,6 @@ import type {
 } from "./raftNode.ts";
 import { Readiness } from "./readiness.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
-import type { Departure } from "./standing/contract.ts";
 import { StandingDriver } from "./standing/driver.ts";
 import { type RunningOptions, resolvePeers, type StartOptions } from "./startOptions.ts";
 import { dataLossWarning, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";

@@ -12,9 +12,8 @@ import type {
   RecoveryTarget,
   Term,
 } from "../core/types.ts";
-import type { DiskLevel, FeatureVersions } from "../ports/index.ts";
+import type { Departure, DiskLevel, FeatureVersions } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
-import type { Departure } from "./standing/contract.ts";
 
 export interface WaitOptions {
   /** If this signal aborts, the call rejects with `ABORTED`. The outcome of an aborted proposal is unknown. */

@@ -1,6 +1,7 @@
 /** The interfaces through which a node performs I/O. */
 
 export type {
+  Departure,
   MemberListing,
   MemberRequest,
   MemberRequests,

@@ -3,6 +3,9 @@
 import type { Notice, QuorateError } from "@quorate/base";
 import type { PeerAddress } from "./transport.ts";
 
+/** What a stopping node asks of the leader: to remove it, to move its vote to a spare, or nothing. */
+export type Departure = "leave" | "handOver" | "none";
+
 export interface MemberRequest {
   /** `survey` asks every node for its status. The other requests go to the leader, which returns the member list. */
   readonly kind: "survey" | "list" | "join" | "leave" | "handOver";

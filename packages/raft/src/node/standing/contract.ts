@@ -2,10 +2,13 @@
 
 import type { Notice, QuorateError } from "@quorate/base";
 import type { Index, MemberId } from "../../core/index.ts";
-import type { MemberRequest, MemberResponse, PeerAddress, SurveyedNode } from "../../ports/index.ts";
-
-/** What a stopping node asks of the leader: to remove it, to move its vote to a spare, or nothing. */
-export type Departure = "leave" | "handOver" | "none";
+import type {
+  Departure,
+  MemberRequest,
+  MemberResponse,
+  PeerAddress,
+  SurveyedNode,
+} from "../../ports/index.ts";
 
 /** What a node without data has found out about its cluster. */
 export interface Search {

@@ -11,18 +11,10 @@ import {
   unreachable,
 } from "@quorate/base";
 import { type MemberId, membersOf, nodeIdOf } from "../../core/index.ts";
-import type { LogStore, MemberRequest, PeerAddress } from "../../ports/index.ts";
+import type { Departure, LogStore, MemberRequest, PeerAddress } from "../../ports/index.ts";
 import type { NodeStatus } from "../raftNode.ts";
 import type { StartOptions } from "../startOptions.ts";
-import type {
-  Action,
-  Departure,
-  Facts,
-  Observation,
-  Settings,
-  StandingState,
-  Transition,
-} from "./contract.ts";
+import type { Action, Facts, Observation, Settings, StandingState, Transition } from "./contract.ts";
 import { firstStanding } from "./start.ts";
 import { transition } from "./transition.ts";
 

@@ -20,7 +20,7 @@ import {
   to,
 } from "./contract.ts";
 
-/** The interval between checks, in election timeouts. It is shorter with autopilot, because removals are then common. */
+/** The interval between checks, in election timeouts. It is shorter with autopilot, which removes nodes often. */
 const checkTimeouts = { manual: 10, autopilot: 4 };
 const listTimeoutMs = 5_000;
 

@@ -4,10 +4,10 @@
  * and does not make the node a voter. The node stops even if these steps fail.
  */
 
+import type { Departure } from "../../ports/index.ts";
 import {
   type Action,
   addressesOf,
-  type Departure,
   type Facts,
   foundMembers,
   type Observation,
