@@ -72,7 +72,7 @@ describe("a node is ready", () => {
       const closed = fleet.node(follower).close();
       await fleet.until(() => reasonOf(fleet, follower) !== undefined);
       expect(reasonOf(fleet, follower)).toBe("This node is stopping.");
-      expect(fleet.node(follower).raft.status().standing).toBe("voter");
+      expect(fleet.members).toBe("123+4");
       await closed;
     }));
 
