@@ -248,7 +248,7 @@ async function archiveDirectory(
       await log.ruleOutBootstrap().finally(() => log.close());
     });
     const archive = archivePath(dataDir, archiveId);
-    // A node that the leader cannot reach is added and removed repeatedly, and never receives anything.
+    // Each new leader that cannot reach a node may add and remove it once, and the node never receives anything.
     if (old.term === 0 && old.lastIndex === 0)
       await rm(archive, { recursive: true }).catch((err) =>
         logger.warn({ err }, `Cannot delete ${archive}.`),

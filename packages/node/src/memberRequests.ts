@@ -72,8 +72,9 @@ export class MemberRequestSender implements MemberRequests {
           router,
         );
       const ports = { calls: this.#calls, retrier: new Retrier(router), requestTimeoutMs: timeoutMs };
-      const resend = kind === "list" || kind === "join" ? "always" : "ifNone";
-      const policy = { target: "leader", resend, hasEffect: kind !== "list" } as const;
+      // A join counts as having no effect, so that a timeout reports the leader's last refusal.
+      const hasEffect = kind === "leave" || kind === "handOver";
+      const policy = { target: "leader", resend: hasEffect ? "ifNone" : "always", hasEffect } as const;
       const list = await requestMembers(ports, this.#body(kind), policy, { signal });
       this.#close("survey");
       return this.#listing(list);

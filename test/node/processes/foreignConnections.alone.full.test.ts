@@ -161,7 +161,7 @@ describe("the cluster is unaffected by", () => {
       expect(status).toBeGreaterThanOrEqual(400);
       expect(message).toMatch(/77/);
       expect(message).toMatch(/99/);
-      expect(message).toMatch(/\b3\b/);
+      expect(message).toMatch(/supports versions \d+-\d+/);
       await expectUndisturbed();
     },
   );

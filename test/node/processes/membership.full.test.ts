@@ -94,10 +94,10 @@ describe("a cluster of real nodes", () => {
     );
   });
 
-  it("keeps no empty archives of a node that is removed repeatedly because the leader cannot reach it", async () => {
+  it("evicts an unreachable node once in each term, and keeps no empty archive of it", async () => {
     await using cluster = await RealCluster.prepare({ size: 3, proxies: true });
-    for (const node of cluster.nodes)
-      node.start({ environment: { QUORATE_AUTOPILOT_DEAD_AFTER_MS: "2000" } });
+    const environment = { QUORATE_AUTOPILOT_DEAD_AFTER_MS: "2000" };
+    for (const node of cluster.nodes) node.start({ environment });
     const client = await cluster.client();
     // With a single voter, the leader cannot change.
     await client.members.setTargetVoters(1);
@@ -106,6 +106,10 @@ describe("a cluster of real nodes", () => {
     cluster.proxy("a").set("c", { mode: "reset" });
     cluster.proxy("c").set("a", { mode: "reset" });
     const c = cluster.node("c");
+    await until("a refuses c", () => c.log.includes("The leader a cannot reach c"), { withinMs: 60_000 });
+    expect(c.log.split("It is joining again")).toHaveLength(2);
+    await cluster.node("a").kill();
+    cluster.node("a").start({ environment });
     await until("c joins again twice", () => c.log.split("It is joining again").length > 2, {
       withinMs: 60_000,
     });
