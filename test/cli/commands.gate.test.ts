@@ -140,6 +140,7 @@ describe("the basic commands", () => {
         release: expect.stringMatching(/^\d+\.\d+\.\d+/),
         supportedVersion: expect.any(Number),
         machines: [],
+        standing: "voter",
       },
     ]);
   });

@@ -85,6 +85,8 @@ describe("a joining node that is removed before it learns that it was added", ()
     expect(isAdded && newcomer.isJoining).toBe(true);
     cluster.changeMembers(cluster.leader()!, [{ kind: "remove", id: named()! }]);
     expect(await runFor(simulation, 10_000, () => named() === undefined)).toBe(true);
+    // A shorter partition only delays the frames. The node would then learn of both changes, and stop as removed.
+    await runFor(simulation, 2 * simulation.world.paths.link.silenceMs);
     simulation.nemesis.heal();
     expect(await runFor(simulation, 30_000, () => named() !== undefined && !newcomer.isJoining)).toBe(true);
     expect(history.violations).toEqual([]);
