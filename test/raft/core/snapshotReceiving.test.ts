@@ -169,6 +169,17 @@ describe("while a snapshot is received", () => {
     expect(stateOf(cluster).snapshots.incoming, "the received snapshot is ignored").toBeUndefined();
   });
 
+  it("the end of a deposed leader's snapshot does not complete another one of the same entry", () => {
+    const cluster = follower([1], 1);
+    const [old, other] = [headerAt(8, 3), { ...headerAt(8, 3), checksum: 6 }];
+    receive(cluster, "a", "b", chunk(9, old));
+    receive(cluster, "a", "c", chunk(10, other));
+    turn(cluster, "a", { kind: "snapshotReceived", header: old });
+    expect(stateOf(cluster).snapshots.incoming).toMatchObject({ header: other, phase: "receiving" });
+    turn(cluster, "a", { kind: "snapshotReceived", header: other });
+    expect(isPending(stateOf(cluster).snapshots.incoming)).toBe(true);
+  });
+
   it("a candidate steps down for a chunk from the leader of its term (nebula#1769)", () => {
     const cluster = createCluster({ nodes: names });
     timeOut(cluster, "a");

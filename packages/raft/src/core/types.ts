@@ -117,6 +117,17 @@ export interface SnapshotHeader {
   readonly checksum: number;
 }
 
+/** The snapshots that two members take at the same entry can differ in their content. */
+export function sameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolean {
+  return (
+    one.lastIncluded.index === other.lastIncluded.index &&
+    one.lastIncluded.term === other.lastIncluded.term &&
+    one.chain === other.chain &&
+    one.bytes === other.bytes &&
+    one.checksum === other.checksum
+  );
+}
+
 /**
  * The position at which a member's log ended before the member lost acknowledged entries. The member is recovering
  * until its durable log reaches `lastIndex` or contains a term above `lastTerm`. A recovering member neither votes nor

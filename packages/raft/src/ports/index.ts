@@ -1,5 +1,6 @@
 /** The interfaces through which a node performs I/O. */
 
+export { sameSnapshot } from "../core/types.ts";
 export type {
   Departure,
   MemberListing,
@@ -42,7 +43,6 @@ export type {
   SnapshotWriter,
   VolumeSpace,
 } from "./storage.ts";
-export { sameSnapshot } from "./storage.ts";
 export type {
   BootstrapAck,
   BootstrapCommit,

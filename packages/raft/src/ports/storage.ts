@@ -263,13 +263,3 @@ export interface SnapshotFiles {
   space?(): Promise<VolumeSpace>;
   close(): Promise<void>;
 }
-
-export function sameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolean {
-  return (
-    one.lastIncluded.index === other.lastIncluded.index &&
-    one.lastIncluded.term === other.lastIncluded.term &&
-    one.chain === other.chain &&
-    one.bytes === other.bytes &&
-    one.checksum === other.checksum
-  );
-}

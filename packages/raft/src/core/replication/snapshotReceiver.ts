@@ -14,7 +14,7 @@ import { post } from "../persistence.ts";
 import { rejectForwardedReads } from "../reads.ts";
 import { isCoveredByLog, isPending } from "../snapshot/compaction.ts";
 import { finishRecoveryIfCaughtUp, type RaftState } from "../state.ts";
-import { asIndex, type MemberId, type SnapshotHeader } from "../types.ts";
+import { asIndex, type MemberId, type SnapshotHeader, sameSnapshot } from "../types.ts";
 import { commitUpTo } from "./commit.ts";
 import { enterEpoch, recordLeaderContact } from "./follower.ts";
 
@@ -64,15 +64,9 @@ function acknowledge(state: RaftState, { lastIncluded }: SnapshotHeader): void {
 
 function respondWhileInstalling(state: RaftState, from: MemberId, message: SnapshotChunk): void {
   const { incoming } = state.snapshots;
-  if (incoming?.header.checksum === message.header.checksum && isSame(incoming.header, message.header)) {
+  if (incoming !== undefined && sameSnapshot(incoming.header, message.header)) {
     respond(state, from, message, message.header.bytes);
   }
-}
-
-function isSame(one: SnapshotHeader, other: SnapshotHeader): boolean {
-  return (
-    one.lastIncluded.index === other.lastIncluded.index && one.lastIncluded.term === other.lastIncluded.term
-  );
 }
 
 export function onChunkStored(state: RaftState, { from, message }: ReceivedChunk, offset: number): void {
@@ -93,7 +87,7 @@ function respond(state: RaftState, to: MemberId, message: SnapshotChunk, offset:
 export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): void {
   const { snapshots } = state;
   const { incoming } = snapshots;
-  if (incoming === undefined || isPending(incoming) || !isSame(incoming.header, header)) return;
+  if (incoming === undefined || isPending(incoming) || !sameSnapshot(incoming.header, header)) return;
   checkAgainstCommitted(state, header);
   if (isCoveredByLog(state, header.lastIncluded)) {
     snapshots.incoming = undefined;
