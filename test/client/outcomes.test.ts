@@ -138,6 +138,7 @@ describe("a write that definitely had no effect", () => {
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.members.remove("a")));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
     expect(error.message).toMatch(/may still do so.*Last error: /);
+    expect(error.cause).toMatchObject({ code: "MEMBERSHIP_CHANGE_REJECTED" });
   });
 
   it("has outcome none if no node is listening", async () => {

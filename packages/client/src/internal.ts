@@ -47,7 +47,7 @@ export { listSchedules } from "./recipes/schedule/control.ts";
 export { connectionLimits } from "./rpc/connection.ts";
 export { CallTracker, holdProcess } from "./rpc/context.ts";
 export { Retrier } from "./rpc/retry.ts";
-export { Router } from "./rpc/router.ts";
+export { Router, type RouterPorts } from "./rpc/router.ts";
 export { lifelineName, lifelinePath, lifelineServer, processLifeline } from "./session/lifeline.ts";
 export { onClose, processWide } from "./shared.ts";
 export { abandonAfterMs, defaultCloseTimeoutMs } from "./supervision/supervisor.ts";

@@ -3,7 +3,7 @@
  * no sessions, leases or background work.
  */
 
-import { type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import type { ClusterStatus, MemberList } from "@quorate/client";
 import {
   CallTracker,
@@ -11,6 +11,7 @@ import {
   fetchClusterStatus,
   Retrier,
   Router,
+  type RouterPorts,
   requestMembers,
 } from "@quorate/client/internal";
 import { isSameLineage, type RequestBody } from "@quorate/protocol";
@@ -24,13 +25,6 @@ import {
   type PeerAddress,
   type Survey,
 } from "@quorate/raft";
-
-interface SenderPorts {
-  readonly network: Network;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-}
 
 interface SenderOptions {
   readonly member: MemberId;
@@ -49,13 +43,13 @@ type Purpose = "survey" | "leader";
 const maxCalls = 16;
 
 export class MemberRequestSender implements MemberRequests {
-  readonly #ports: SenderPorts;
+  readonly #ports: RouterPorts;
   readonly #options: SenderOptions;
   readonly #calls: CallTracker;
   /** The connections outlast a request that fails, because a slow link may need several attempts to connect. */
   readonly #open = new Map<Purpose, { readonly router: Router; readonly clusterId: string | undefined }>();
 
-  constructor(ports: SenderPorts, options: SenderOptions) {
+  constructor(ports: RouterPorts, options: SenderOptions) {
     this.#ports = ports;
     this.#options = options;
     this.#calls = new CallTracker(ports.clock, maxCalls, () => () => {});
@@ -72,9 +66,8 @@ export class MemberRequestSender implements MemberRequests {
           router,
         );
       const ports = { calls: this.#calls, retrier: new Retrier(router), requestTimeoutMs: timeoutMs };
-      // A join counts as having no effect, so that a timeout reports the leader's last refusal.
-      const hasEffect = kind === "leave" || kind === "handOver";
-      const policy = { target: "leader", resend: hasEffect ? "ifNone" : "always", hasEffect } as const;
+      const resend = kind === "list" || kind === "join" ? "always" : "ifNone";
+      const policy = { target: "leader", resend, hasEffect: kind !== "list" } as const;
       const list = await requestMembers(ports, this.#body(kind), policy, { signal });
       this.#close("survey");
       return this.#listing(list);
@@ -150,7 +143,7 @@ function peerAddresses(nodes: readonly { readonly id: string; readonly endpoint:
 }
 
 function noCluster({ endpointSet }: Router): QuorateError {
-  const code = endpointSet.all.length === 0 ? undefined : endpointSet.refusalCode;
+  const code = endpointSet.refusalCode;
   return code === undefined
     ? new QuorateError("UNAVAILABLE", `No member responds: ${endpointSet.report()}.`, { retryable: true })
     : new QuorateError(code, `The cluster refused this node: ${endpointSet.report()}.`);

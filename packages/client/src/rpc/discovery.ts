@@ -222,6 +222,7 @@ export class EndpointSet {
 
   /** Set if every endpoint rejected this client permanently, or if a majority rejected the client's token or user. */
   get refusalCode(): "UNAUTHENTICATED" | "PROTOCOL_MISMATCH" | undefined {
+    if (this.#all.length === 0) return undefined;
     const errors = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
     // A majority is enough. Users and tokens are replicated, so a node that is unreachable now would reject this client
     // too.

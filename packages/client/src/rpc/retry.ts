@@ -185,17 +185,17 @@ export class Retrier {
     if (ended?.kind !== "timedOut" || lastFailure === undefined) return this.ended(context, isUnknown);
     const detail = ` The request was retried for ${ended.timeoutMs} ms.`;
     if (!isUnknown) return errorOf({ ...lastFailure, message: lastFailure.message + detail }, "none");
-    return this.ended(context, true, lastFailure.message);
+    return this.ended(context, true, errorOf(lastFailure, "none"));
   }
 
   /**
    * Returns the error that matches the reason why the context was cancelled. A timeout error also quotes `lastError`,
-   * which explains why the last attempt failed.
+   * which explains why the last attempt failed, and has it as its `cause`.
    */
-  ended(context: CallContext, isUnknown: boolean, lastError?: string): QuorateError {
+  ended(context: CallContext, isUnknown: boolean, lastError?: QuorateError): QuorateError {
     const outcome: Outcome = isUnknown ? "unknown" : "none";
     const hint = isUnknown ? ` ${unknownAdvice}` : "";
-    const cause = lastError === undefined ? "" : ` Last error: ${lastError}`;
+    const quote = lastError === undefined ? "" : ` Last error: ${lastError.message}`;
     const { ended } = context;
     switch (ended?.kind) {
       case "aborted":
@@ -206,8 +206,8 @@ export class Retrier {
       case "timedOut":
         return new QuorateError(
           "TIMED_OUT",
-          `Timed out after ${ended.timeoutMs} ms.${hint} Endpoints: ${this.#router.endpointSet.report()}.${cause}`,
-          { outcome, retryable: true },
+          `Timed out after ${ended.timeoutMs} ms.${hint} Endpoints: ${this.#router.endpointSet.report()}.${quote}`,
+          { outcome, retryable: true, ...(lastError && { cause: lastError }) },
         );
       default:
         return new QuorateError("CLOSED", `${ended?.reason ?? "The request was cancelled."}${hint}`, {

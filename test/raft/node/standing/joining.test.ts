@@ -1,5 +1,6 @@
 import { QuorateError } from "@quorate/base";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
+import type { Observation, Transition } from "../../../../packages/raft/src/node/standing/contract.ts";
 import { newSearch } from "../../../../packages/raft/src/node/standing/joining.ts";
 import { transition } from "../../../../packages/raft/src/node/standing/transition.ts";
 import { facts, survey } from "./examples.ts";
@@ -16,5 +17,38 @@ it("a node whose secret is refused says so, and stops only if it has a deadline"
   expect(refused(false)).toMatchObject({
     state: { search: { reason: { message: expect.stringContaining(error.message) } } },
     actions: [{ kind: "log" }, { kind: "send" }],
+  });
+});
+
+describe("a join with a deadline", () => {
+  const code = "MEMBERSHIP_CHANGE_REJECTED";
+  const busy = new QuorateError(code, "Another change is pending.", { retryable: true });
+  const refused: Observation = { kind: "failed", error: new QuorateError(code, "The id is in use.") };
+  const deadline: Observation = { kind: "timer" };
+  const unanswered = (cause?: QuorateError): Observation => ({
+    kind: "failed",
+    error: new QuorateError("TIMED_OUT", "Timed out.", { retryable: true, outcome: "unknown", cause }),
+  });
+
+  it.each([
+    ["a final refusal", [refused], { code, outcome: "none" }],
+    ["no answer and a final refusal", [unanswered(), refused], { code, outcome: "unknown" }],
+    [
+      "refusals until the deadline",
+      [unanswered(busy), deadline],
+      { code, outcome: "unknown", message: expect.stringContaining(busy.message) },
+    ],
+    [
+      "a refusal and silence",
+      [unanswered(busy), unanswered(), deadline],
+      { code: "TIMED_OUT", outcome: "unknown" },
+    ],
+  ])("says whether the node may have been added after %s", (_name, observations, error) => {
+    let last: Transition = {
+      state: { kind: "joining", search: { ...newSearch, hasDeadline: true } },
+      actions: [],
+    };
+    for (const observation of [survey, ...observations]) last = transition(last.state, observation, facts);
+    expect(last.actions).toMatchObject([{ kind: "fail", error }]);
   });
 });

@@ -20,8 +20,10 @@ export interface Search {
   /** The cluster that last responded to a join request. The application's client uses that cluster. */
   readonly clusterId?: string | undefined;
   readonly quorumLostSinceMs?: number | undefined;
-  /** The leader's latest refusal. The node fails with it at the deadline. */
-  readonly refusal?: QuorateError | undefined;
+  /** True if the leader refused the latest request that failed. */
+  readonly wasRefused?: boolean;
+  /** True once a join request has gone unanswered. The leader may have added the node. */
+  readonly mayBeAdded?: boolean;
 }
 
 export interface Bootstrapping {

@@ -197,13 +197,22 @@ export function awaitContact(before: Search, settings: Settings): Transition {
 }
 
 function failed(state: Searching, error: QuorateError, facts: Facts): Transition {
-  const { hasDeadline } = state.search;
-  if (error.code === "REMOVED" || error.code === "DATA_LOST" || (hasDeadline && !error.retryable))
-    return to(state, { kind: "fail", error });
-  const cause = error.code === "TIMED_OUT" ? "No leader responds." : error.message;
-  const reason = notice("JOINING", `This node cannot join its cluster yet. ${cause}`);
-  const isRefusal = error.code === "MEMBERSHIP_CHANGE_REJECTED";
-  return retry(state, isRefusal ? { reason, refusal: error } : { reason }, facts);
+  const { code, message, retryable } = error;
+  if (code === "REMOVED" || code === "DATA_LOST") return to(state, { kind: "fail", error });
+  const mayBeAdded = state.search.mayBeAdded || error.outcome === "unknown";
+  if (state.search.hasDeadline && !retryable) {
+    const final = mayBeAdded ? new QuorateError(code, message, { outcome: "unknown", cause: error }) : error;
+    return to(state, { kind: "fail", error: final });
+  }
+  // The cause of a timeout is the last answer, if there was one.
+  const answer = code === "TIMED_OUT" && error.cause instanceof QuorateError ? error.cause : error;
+  const detail = answer.code === "TIMED_OUT" ? "No leader responds." : answer.message;
+  const reason = notice("JOINING", `This node cannot join its cluster yet. ${detail}`);
+  return retry(
+    state,
+    { reason, mayBeAdded, wasRefused: answer.code === "MEMBERSHIP_CHANGE_REJECTED" },
+    facts,
+  );
 }
 
 /** Reports why the node cannot join, and starts over. A plain client is no longer one, because it has no cluster. */
@@ -232,8 +241,10 @@ function timeoutError({ kind, search }: Searching, settings: Settings): QuorateE
     return new QuorateError("TIMED_OUT", message, { retryable: true });
   }
   const message = `${id} did not join within ${joinTimeoutMs} ms. ${search.reason.message}`;
+  // Once the node has found members, a join request may be under way.
   const outcome = search.members.length === 0 ? "none" : "unknown";
-  return search.refusal ?? new QuorateError("TIMED_OUT", message, { retryable: true, outcome });
+  const code = search.wasRefused ? "MEMBERSHIP_CHANGE_REJECTED" : "TIMED_OUT";
+  return new QuorateError(code, message, { retryable: true, outcome });
 }
 
 function wasClient({ kind, search }: Searching): boolean {
