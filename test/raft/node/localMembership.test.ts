@@ -1,4 +1,4 @@
-import { asIndex, type Configuration, type Index, votersOnly } from "@quorate/raft";
+import { asIndex, type Configuration, votersOnly } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { LocalMembership } from "../../../packages/raft/src/node/localMembership.ts";
 import { member } from "../../transport/harness.ts";
@@ -10,15 +10,12 @@ const jointly: Configuration = { ...withoutC, outgoing: withC.voters };
 
 function followed(bootstrap: Configuration): {
   follow(commitIndex: number, ...configurations: readonly (readonly [number, Configuration])[]): void;
-  readonly reported: readonly Index[];
   readonly own: LocalMembership;
 } {
-  const reported: Index[] = [];
   const lifecycle = { kind: "initialized", bootstrap: { clusterId: "0", configuration: bootstrap } } as never;
-  const own = new LocalMembership(c!.id, { lifecycle }, (index) => reported.push(index));
+  const own = new LocalMembership(c!.id, { lifecycle });
   return {
     own,
-    reported,
     follow: (commitIndex, ...configurations) =>
       own.follow({
         commitIndex: asIndex(commitIndex),
@@ -33,42 +30,41 @@ function followed(bootstrap: Configuration): {
 }
 
 describe("LocalMembership", () => {
-  it("reports a removal once, after it is committed", () => {
-    const { follow, own, reported } = followed(withC);
+  it("reports a removal after it is committed", () => {
+    const { follow, own } = followed(withC);
     follow(4, [0, withC]);
     follow(4, [0, withC], [5, jointly]);
     follow(5, [0, withC], [5, jointly], [6, withoutC]);
     expect(own.removedAt).toBeUndefined();
     follow(6, [5, jointly], [6, withoutC]);
     follow(9, [6, withoutC]);
-    expect(reported).toEqual([6]);
     expect(own.removedAt).toBe(6);
   });
 
   it("detects the removal of an initial member from a snapshot", () => {
-    const { follow, reported } = followed(withC);
+    const { follow, own } = followed(withC);
     follow(20, [20, withoutC]);
-    expect(reported).toEqual([20]);
+    expect(own.removedAt).toBe(20);
   });
 
   it("reports no removal before the node's addition is committed", () => {
-    const { follow, own, reported } = followed(withoutC);
+    const { follow, own } = followed(withoutC);
     follow(3, [0, withoutC]);
     // An older leader added the node, and that entry was overwritten.
     follow(3, [0, withoutC], [4, withC]);
     follow(4, [0, withoutC]);
     follow(8, [0, withoutC], [8, withC]);
-    expect([...reported, own.removedAt]).toEqual([undefined]);
+    expect(own.removedAt).toBeUndefined();
     follow(9, [8, withC], [9, withoutC]);
-    expect(reported).toEqual([9]);
+    expect(own.removedAt).toBe(9);
   });
 
   it("reports a second removal after the node was added again", () => {
-    const { follow, own, reported } = followed(withC);
+    const { follow, own } = followed(withC);
     follow(6, [6, withoutC]);
     follow(7, [6, withoutC], [7, withC]);
     expect(own.removedAt).toBeUndefined();
     follow(8, [7, withC], [8, withoutC]);
-    expect(reported).toEqual([6, 8]);
+    expect(own.removedAt).toBe(8);
   });
 });

@@ -14,15 +14,12 @@ import type { LogStore } from "../ports/index.ts";
 export class LocalMembership {
   readonly #self: MemberId;
   readonly #log: Pick<LogStore, "lifecycle">;
-  readonly #removed: (index: Index) => void;
   #wasMember = false;
   #removedAt: Index | undefined;
 
-  /** `removed` is called once for each removal. */
-  constructor(self: MemberId, log: Pick<LogStore, "lifecycle">, removed: (index: Index) => void) {
+  constructor(self: MemberId, log: Pick<LogStore, "lifecycle">) {
     this.#self = self;
     this.#log = log;
-    this.#removed = removed;
   }
 
   /** False until the log has a committed configuration that includes this node. */
@@ -44,9 +41,7 @@ export class LocalMembership {
     this.#wasMember ||= committed.some((one) => this.#isMemberOf(one));
     const newest = committed.at(-1);
     if (newest === undefined || !this.#wasMember) return;
-    const isNew = this.#removedAt === undefined;
     this.#removedAt = this.#isMemberOf(newest) ? undefined : newest.index;
-    if (isNew && this.#removedAt !== undefined) this.#removed(this.#removedAt);
   }
 
   #isMemberOf({ configuration }: ConfigurationAt): boolean {

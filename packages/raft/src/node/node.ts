@@ -17,7 +17,6 @@ import {
 } from "@quorate/base";
 import {
   type ConfigurationAt,
-  type Index,
   isMember,
   isVoter,
   type MemberChange,
@@ -119,8 +118,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#warnings = new Warnings(options.clock, (message, level) =>
       options.logger[level]({ member: this.member }, message),
     );
-    const removed = (index: Index): void => this.#emit({ kind: "removed", index });
-    this.#localMembership = new LocalMembership(options.self, options.log, removed);
+    this.#localMembership = new LocalMembership(options.self, options.log);
     this.#leadership = new LeadershipTransfer({
       driver: () => this.#readyDriver(),
       waiters: this.#waiters,

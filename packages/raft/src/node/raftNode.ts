@@ -172,8 +172,6 @@ export type NodeEvent =
       readonly index: Index;
       readonly configuration: Configuration;
     }
-  /** The committed entry at `index` removed this node. */
-  | { readonly kind: "removed"; readonly index: Index }
   | SnapshotEvent
   | { readonly kind: "peerConnected"; readonly peer: NodeId }
   | { readonly kind: "peerLost"; readonly peer: NodeId; readonly reason: string };
