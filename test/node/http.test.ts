@@ -73,6 +73,15 @@ describe("a node's HTTP server", () => {
     });
   });
 
+  it("reports a node as live while it replaces its parts to join again", async () => {
+    const cluster = await inlineNode();
+    const status = cluster.node.status();
+    using _parts = vi.spyOn(cluster.raft, "status").mockReturnValue({ ...status, standing: "closed" });
+    expect(await get(cluster, "/healthz")).toMatchObject({ status: 503 });
+    using _node = vi.spyOn(cluster.node, "status").mockReturnValue({ ...status, standing: "rejoining" });
+    expect(await get(cluster, "/healthz")).toMatchObject({ status: 200 });
+  });
+
   it("shows no keys or lease holders before the node's first catch-up", async () => {
     const node = (await join({
       id: "a",

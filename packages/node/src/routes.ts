@@ -12,6 +12,7 @@ import { metricsType } from "@quorate/client/internal";
 import type { AuditLog, Guard } from "@quorate/kv";
 import { type AccessLevel, revokedDrainMs } from "@quorate/protocol";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
+import type { NodeControl } from "./assembleNode.ts";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";
 import {
@@ -29,7 +30,8 @@ import {
 import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
 
-type RouteSources = MetricSources & DashboardSources & { readonly ui?: boolean | undefined };
+type RouteSources = MetricSources &
+  DashboardSources & { readonly node: Pick<NodeControl, "status">; readonly ui?: boolean | undefined };
 
 interface Opened {
   readonly sources: RouteSources;
@@ -84,7 +86,7 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/healthz": {
       access: "public",
       handle: ({ sources }) =>
-        probe(sources.raft.status().standing === "closed" ? "This node is closed." : undefined),
+        probe(sources.node.status().standing === "closed" ? "This node is closed." : undefined),
     },
     "/readyz": { access: "public", handle: ({ sources }) => probe(sources.raft.status().notReadyReason) },
     "/metrics": {
