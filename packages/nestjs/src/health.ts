@@ -37,9 +37,9 @@ export class QuorateHealthIndicator {
       return { [key]: { status: isUp ? "up" : "down", problems, warnings } };
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== "CLOSED") throw error;
-      return {
-        [key]: { status: "down", problems: [{ code: "CLOSED", message: error.message }], warnings: [] },
-      };
+      const problem = { code: "CLOSED", message: error.message } as const;
+      Object.defineProperty(problem, "toString", { value: () => `CLOSED: ${error.message}` });
+      return { [key]: { status: "down", problems: [problem], warnings: [] } };
     }
   }
 }

@@ -66,7 +66,7 @@ import { mayHandOver } from "./autopilot/autopilot.ts";
 import { membershipService } from "./autopilot/requests.ts";
 import { EmbeddedClient, type OwnNode } from "./embeddedClient.ts";
 import { AlarmScan } from "./jobs/jobAlarms.ts";
-import { NodeLifecycle, type NodeParts } from "./lifecycle.ts";
+import { cloneStatus, NodeLifecycle, type NodeParts } from "./lifecycle.ts";
 import { MemberRequestSender } from "./memberRequests.ts";
 import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
 import { retryAtStartup } from "./startupRetry.ts";
@@ -449,7 +449,7 @@ function nodeControl(
   return {
     ...names,
     // Return a copy, because the status contains the configuration object that Raft uses.
-    status: () => structuredClone(lifecycle.status()),
+    status: () => cloneStatus(lifecycle.status()),
     transferLeadership: async (options) =>
       lifecycle.parts.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
     closed: lifecycle.closed,

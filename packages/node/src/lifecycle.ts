@@ -3,7 +3,7 @@
  * with empty ones. The listeners and the local client, with its sessions and leases, are not affected.
  */
 
-import { cancellable, deferred, errorText, type Logger, QuorateError } from "@quorate/base";
+import { cancellable, deferred, errorText, type Logger, notice, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
 import type { NodeStatus, PeerAddress, RaftNode } from "@quorate/raft";
@@ -130,6 +130,12 @@ export class NodeLifecycle {
     // soon as it has locked the directory, so the port must be free by then.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
   }
+}
+
+/** Returns a deep copy. Unlike `structuredClone()`, it returns warnings that convert to strings. */
+export function cloneStatus(status: NodeStatus): NodeStatus {
+  const warnings = status.warnings.map(({ code, message }) => notice(code, message));
+  return { ...structuredClone(status), warnings };
 }
 
 export function stoppedMessage(reason: string): string {

@@ -106,7 +106,7 @@ export type ProblemCode = (typeof problemCodes)[number];
 export type RefusalCode = (typeof refusalCodes)[number];
 export type CloseCode = (typeof closeCodes)[number];
 
-/** A warning or a problem. */
+/** A warning or a problem. Like an error, it converts to a string: `CODE: message`. */
 export interface Notice<Code extends string = WarningCode> {
   /** Has the same meaning in every release. A newer node may report a code that this release does not list. */
   readonly code: Code;
@@ -115,7 +115,7 @@ export interface Notice<Code extends string = WarningCode> {
 }
 
 export function notice<Code extends WarningCode | ProblemCode>(code: Code, message: string): Notice<Code> {
-  return { code, message };
+  return Object.defineProperty({ code, message }, "toString", { value: () => `${code}: ${message}` });
 }
 
 /** Returns a warning for each message that is defined. */

@@ -184,7 +184,7 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     supportedVersion: status.supportedVersion,
     endpoint,
     notReadyReason: status.notReadyReason === "" ? null : status.notReadyReason,
-    warnings: status.warnings,
+    warnings: status.warnings.map(({ code, message }) => notice(code, message)),
     machines: status.machines ?? [],
   };
 }

@@ -20,7 +20,7 @@ import { type ClientCluster, type ClusterPorts, holdProcess } from "@quorate/cli
 import type { NodeStatus } from "@quorate/raft";
 import { type NodeCluster, type NodeControl, withLoopback } from "../assembleNode.ts";
 import { EmbeddedClient } from "../embeddedClient.ts";
-import { stoppedMessage } from "../lifecycle.ts";
+import { cloneStatus, stoppedMessage } from "../lifecycle.ts";
 import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
 import type { HostMethods, NodeMethods, Started } from "./methods.ts";
@@ -117,7 +117,8 @@ class IsolatedNode {
     });
     // Avoid an unhandled rejection if the application does not await `closed`.
     closed.catch(() => {});
-    const node = { id, address, etcdUrl, closed, status: () => structuredClone(this.#status) } as NodeControl;
+    const status = (): NodeStatus => cloneStatus(this.#status as NodeStatus);
+    const node = { id, address, etcdUrl, closed, status } as NodeControl;
     for (const name of methods) {
       Reflect.set(node, name, (...args: unknown[]) => holding(this.#link.call(`node.${name}`, ...args)));
     }
