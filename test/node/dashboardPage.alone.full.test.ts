@@ -136,6 +136,8 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
   void shards.run(({ signal }) => once(signal, "abort"));
   await Promise.all([1, 2, 3].map((body) => cluster.queue("mail").send(body)));
   await using _member = await cluster.group("api").join({ id: "api-1", data: { port: 8080 } });
+  await open();
+  await card("Members").waitFor();
   await page.keyboard.press("5");
   await shows(card("Schedules"), /invoices\s30 2 .*cron-1/s);
   await page.keyboard.press("6");
