@@ -4,7 +4,7 @@
  * asking, so that it joins as soon as the cluster needs another member.
  */
 
-import { type Notice, notice, QuorateError } from "@quorate/base";
+import { afterEffect, type Notice, notice, QuorateError } from "@quorate/base";
 import { maxVoters, nodeIdOf } from "../../core/index.ts";
 import type { MemberListing, PeerAddress, Survey, SurveyedNode } from "../../ports/index.ts";
 import {
@@ -197,22 +197,19 @@ export function awaitContact(before: Search, settings: Settings): Transition {
 }
 
 function failed(state: Searching, error: QuorateError, facts: Facts): Transition {
-  const { code, message, retryable } = error;
+  const { code, retryable } = error;
   if (code === "REMOVED" || code === "DATA_LOST") return to(state, { kind: "fail", error });
   const mayBeAdded = state.search.mayBeAdded || error.outcome === "unknown";
   if (state.search.hasDeadline && !retryable) {
-    const final = mayBeAdded ? new QuorateError(code, message, { outcome: "unknown", cause: error }) : error;
-    return to(state, { kind: "fail", error: final });
+    const final = mayBeAdded ? afterEffect(error, "An earlier request may have added the node.") : error;
+    return to(state, { kind: "fail", error: final as QuorateError });
   }
   // The cause of a timeout is the last answer, if there was one.
   const answer = code === "TIMED_OUT" && error.cause instanceof QuorateError ? error.cause : error;
   const detail = answer.code === "TIMED_OUT" ? "No leader responds." : answer.message;
   const reason = notice("JOINING", `This node cannot join its cluster yet. ${detail}`);
-  return retry(
-    state,
-    { reason, mayBeAdded, wasRefused: answer.code === "MEMBERSHIP_CHANGE_REJECTED" },
-    facts,
-  );
+  const wasRefused = answer.code === "MEMBERSHIP_CHANGE_REJECTED";
+  return retry(state, { reason, mayBeAdded, wasRefused }, facts);
 }
 
 /** Reports why the node cannot join, and starts over. A plain client is no longer one, because it has no cluster. */
