@@ -38,7 +38,7 @@ const patch: readonly Edit[] = [
   ["protocol/src/commands/table.ts", /(?<=latestClusterVersion: number = )\d+/, String(nextVersion)],
 
   // Every warning, problem, refusal and close reason is reworded, at the places through which all of them pass.
-  ["base/src/pure/codes.ts", "return { code, message", `$&: ${reworded("message")}`],
+  ["base/src/pure/codes.ts", "defineProperty({ code, message", `$&: ${reworded("message")}`],
   [
     "protocol/src/rpc/admin.ts",
     /truncatedText\(maxMessageChars\)/g,
