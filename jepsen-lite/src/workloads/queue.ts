@@ -161,8 +161,14 @@ async function runWorker(jobs: Queue<number>, { random, now, observe }: WorkerCo
     handled += 1;
     if (f === "nack") throw new Error("A planned failure.");
   };
-  const worker = jobs.process(handler, { concurrency: 4, onError: () => {} });
+  let isStopping = false;
+  // A worker that stops releases the message of a handler that has just thrown.
+  const onError = (_error: unknown, message: QueueMessage<number> | undefined): void => {
+    if (isStopping && message !== undefined) observe("release", { body: message.body, term: message.term });
+  };
+  const worker = jobs.process(handler, { concurrency: 4, onError });
   await sleep(200);
+  isStopping = true;
   await worker.close({ timeoutMs: 2_000 });
   await worker.closed;
   return handled;
