@@ -98,7 +98,7 @@ export class QuorateError extends Error {
 }
 
 /** Changes an error's outcome to `unknown`. Use it if an earlier step of the same call had an effect. */
-export function afterEffect(error: unknown, effect: string): unknown {
+export function afterEffect<T>(error: T, effect: string): T | QuorateError {
   if (!(error instanceof QuorateError) || error.outcome === "unknown") return error;
   const { code, message, retryable, cause } = error;
   return new QuorateError(code, `${message} ${effect}`, { outcome: "unknown", retryable, cause });

@@ -6,6 +6,7 @@
  */
 
 import {
+  afterEffect,
   type Backoff,
   backoffMs,
   type ErrorCode,
@@ -153,7 +154,9 @@ export class Retrier {
 
   #pick(target: Target, context: CallContext, isUnknown: boolean): Promise<Connection | undefined> {
     const picked = this.#router.pick(target, context);
-    return isUnknown ? picked.catch((error: unknown) => Promise.reject(withUnknownOutcome(error))) : picked;
+    return isUnknown
+      ? picked.catch((error: unknown) => Promise.reject(afterEffect(error, unknownAdvice)))
+      : picked;
   }
 
   /** Converts an unsuccessful attempt to a failure, and tells the router if the request should go to another node. */
@@ -224,11 +227,6 @@ export function isTransient({ code }: Failure): boolean {
 /** An upgrade can take a long time, so the caller decides whether to wait for it. */
 export function isFinal({ retryable, code }: Failure): boolean {
   return !retryable || code === "UPGRADE_PENDING";
-}
-
-export function withUnknownOutcome(error: unknown): unknown {
-  if (!(error instanceof QuorateError) || error.outcome === "unknown") return error;
-  return new QuorateError(error.code, error.message, { outcome: "unknown", cause: error });
 }
 
 function operationOf(body: RequestBody): string {

@@ -7,7 +7,7 @@
  * one. Each call keeps its own deadline and signal. A call that gives up is left out of all later attempts.
  */
 
-import { backoffMs, type Cancel, InFlightMap, QuorateError, sleep } from "@quorate/base";
+import { afterEffect, backoffMs, type Cancel, InFlightMap, QuorateError, sleep } from "@quorate/base";
 import {
   type Command,
   encodeBatch,
@@ -32,7 +32,7 @@ import {
   type Retrier,
   retryBackoff,
   unexpectedResponse,
-  withUnknownOutcome,
+  unknownAdvice,
 } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import { isTraced, requestChannel, traced } from "../tracing.ts";
@@ -330,7 +330,7 @@ export class CommandStream {
     const { counts } = this.#retrier;
     counts.failed(counts.writes, error instanceof QuorateError ? error.code : "INTERNAL");
     if (call.isUnanswered) this.#lastAbandoned = Math.max(this.#lastAbandoned, call.sequence);
-    call.reject(call.isUnanswered ? withUnknownOutcome(error) : error);
+    call.reject(call.isUnanswered ? afterEffect(error, unknownAdvice) : error);
   }
 
   /** Returns false if the call was finished before. */

@@ -202,7 +202,7 @@ function failed(state: Searching, error: QuorateError, facts: Facts): Transition
   const mayBeAdded = state.search.mayBeAdded || error.outcome === "unknown";
   if (state.search.hasDeadline && !retryable) {
     const final = mayBeAdded ? afterEffect(error, "An earlier request may have added the node.") : error;
-    return to(state, { kind: "fail", error: final as QuorateError });
+    return to(state, { kind: "fail", error: final });
   }
   // The cause of a timeout is the last answer, if there was one.
   const answer = code === "TIMED_OUT" && error.cause instanceof QuorateError ? error.cause : error;
