@@ -74,9 +74,9 @@ describe("the configuration", () => {
     const indicator = app.get(QuorateHealthIndicator);
     expect((await indicator.hasQuorum("q", { timeoutMs: 10 })).q.status).toBe("down");
     await app.close();
-    expect((await indicator.isHealthy("q")).q).toMatchObject({
-      problems: [{ code: "CLOSED", message: "The client was closed." }],
-    });
+    const { problems } = (await indicator.isHealthy("q")).q;
+    expect(problems).toEqual([{ code: "CLOSED", message: "The client was closed." }]);
+    expect(problems.join()).toBe("CLOSED: The client was closed.");
   });
 
   it.each<[unknown, RegExp]>([

@@ -9,6 +9,8 @@ import type { HttpResponse } from "@quorate/transport";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { NodeRoutes } from "../../packages/node/src/routes.ts";
+import { until } from "../harness/real/waiting.ts";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 const ended: NodeCluster[] = [];
 
@@ -73,13 +75,30 @@ describe("a node's HTTP server", () => {
     });
   });
 
-  it("reports a node as live while it replaces its parts to join again", async () => {
+  it("reports a closed node as not live", async () => {
     const cluster = await inlineNode();
     const status = cluster.node.status();
-    using _parts = vi.spyOn(cluster.raft, "status").mockReturnValue({ ...status, standing: "closed" });
+    using _status = vi.spyOn(cluster.raft, "status").mockReturnValue({ ...status, standing: "closed" });
     expect(await get(cluster, "/healthz")).toMatchObject({ status: 503 });
-    using _node = vi.spyOn(cluster.node, "status").mockReturnValue({ ...status, standing: "rejoining" });
-    expect(await get(cluster, "/healthz")).toMatchObject({ status: 200 });
+  });
+
+  it("reports a node as live while it replaces its parts to join again", async () => {
+    const port = await freePortBlock(3);
+    const ids = ["a", "b", "c"];
+    const peers = Object.fromEntries(ids.map((id, at) => [id, `ws://127.0.0.1:${port + at}`]));
+    for (const id of ids)
+      ended.push(await join({ id, peers, dataDir: temporaryDirectory(), isolation: "inline" }));
+    await until("all are ready", () => ended.every(({ node }) => node.status().notReadyReason === undefined));
+    const [leaver, other] = ended.filter(({ node }) => node.status().role !== "leader") as [
+      NodeCluster,
+      NodeCluster,
+    ];
+    const { member } = leaver.node.status();
+    const left = other.members.change([{ kind: "leave", member }]);
+    const answers = new Set<number>();
+    while (leaver.node.status().member === member) answers.add((await get(leaver, "/healthz")).status);
+    await left;
+    expect([...answers]).toEqual([200]);
   });
 
   it("shows no keys or lease holders before the node's first catch-up", async () => {

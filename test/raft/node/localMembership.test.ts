@@ -62,6 +62,7 @@ describe("LocalMembership", () => {
   it("reports a second removal after the node was added again", () => {
     const { follow, own } = followed(withC);
     follow(6, [6, withoutC]);
+    expect(own.removedAt).toBe(6);
     follow(7, [6, withoutC], [7, withC]);
     expect(own.removedAt).toBeUndefined();
     follow(8, [7, withC], [8, withoutC]);
