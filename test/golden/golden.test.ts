@@ -12,6 +12,7 @@ import { requestFrames, responseFrames } from "@quorate/transport/links";
 import { expect, it } from "vitest";
 import { encodeChecked } from "../../packages/storage/src/bytes.ts";
 import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
+import { encodeAppend } from "../../packages/storage/src/log/journal.ts";
 import {
   bootstrapKey,
   encodeBootstrap,
@@ -107,7 +108,12 @@ it("encodes disk records as recorded", async () => {
     recordKey,
     state,
     encodeSlot(encodeStateRecord(initialRecord(member))),
-    encodeChecked([state, encodeRecord(entries, 12).bytes]),
+    encodeAppend({
+      generation: 1,
+      sequence: 2,
+      last: { ...header.lastIncluded, chain: 3 },
+      entries: encodeRecord(entries, 12).bytes,
+    }),
     encodeChecked([]),
     bootstrapKey,
     encodeBootstrap({ clusterId, configuration }).bytes,

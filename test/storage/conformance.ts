@@ -4,7 +4,7 @@
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
 import { equalBytes } from "../../packages/storage/src/bytes.ts";
-import { slotBytes } from "../../packages/storage/src/log/superblock.ts";
+import { emptySlot, slotBytes, slotCount } from "../../packages/storage/src/log/slots.ts";
 
 export interface ConformanceCase {
   readonly name: string;
@@ -213,58 +213,46 @@ export function slotFileSuite(make: () => Promise<SlotFileUnderTest>): readonly 
       check((await file.read()) === undefined, "reading a missing file returns undefined");
       return file;
     }),
-    withFile("has zeros in the slot that was not written", async (file) => {
-      await file.write(1, bytes(1, 2, 3));
-      await expectSlots(file, [], [1, 2, 3]);
+    withFile("is created with empty slots", async (file) => {
+      await file.write(1, slotsFilledWith(7));
+      await expectSlots(file, { 1: 7 });
       return file;
     }),
-    withFile("overwrites a whole slot without changing the other", async (file) => {
-      await file.write(0, bytes(1, 1, 1, 1));
-      await file.write(1, bytes(2, 2));
-      await file.write(0, bytes(3));
-      await expectSlots(file, [3], [2, 2]);
+    withFile("overwrites slots without changing the others", async (file) => {
+      await file.write(2, slotsFilledWith(1, 2, 3, 4));
+      await file.write(3, slotsFilledWith(5, 6));
+      await expectSlots(file, { 2: 1, 3: 5, 4: 6, 5: 4 });
       return file;
     }),
-    withFile("keeps both slots across a restart", async (file, { reopen }) => {
-      await file.write(0, bytes(4));
-      await file.write(1, bytes(5));
+    withFile("keeps its slots across a restart", async (file, { reopen }) => {
+      await file.write(0, slotsFilledWith(4, 5));
       const again = await reopen();
-      await expectSlots(again, [4], [5]);
-      await again.write(1, bytes(6));
-      await expectSlots(again, [4], [6]);
+      await expectSlots(again, { 0: 4, 1: 5 });
+      await again.write(1, slotsFilledWith(6));
+      await expectSlots(again, { 0: 4, 1: 6 });
       return again;
     }),
-    withFile("keeps the journal's larger slots apart", async (file, { reopen }) => {
-      const full = (slot: number): Uint8Array => new Uint8Array(36 * 1024).fill(slot);
-      for (const slot of [3, 2] as const) await file.write(slot, full(slot));
-      await checkRejects(file.write(2, new Uint8Array(36 * 1024 + 1)), "larger content is rejected");
-      const again = await reopen();
-      await expectSlots(again, [], []);
-      const content = (await again.read())!;
-      check(equalBytes(content[2], full(2)) && equalBytes(content[3], full(3)), "both slots are whole");
-      return again;
-    }),
-    withFile("accepts content up to the slot size", async (file) => {
-      await file.write(0, new Uint8Array(slotBytes).fill(7));
-      await expectSlots(file, Array(slotBytes).fill(7), []);
-      await checkRejects(
-        file.write(1, new Uint8Array(slotBytes + 1)),
-        "content larger than a slot is rejected",
-      );
+    withFile("accepts only whole slots within the file", async (file) => {
+      await file.write(slotCount - 1, slotsFilledWith(7));
+      await checkRejects(file.write(slotCount - 1, slotsFilledWith(8, 9)), "the file does not grow");
+      await checkRejects(file.write(0, bytes(1)), "a part of a slot is rejected");
+      await expectSlots(file, { [slotCount - 1]: 7 });
       return file;
     }),
   ];
 }
 
-async function expectSlots(file: SlotFile, zero: readonly number[], one: readonly number[]): Promise<void> {
-  const content = await file.read();
-  check(content !== undefined, "the file exists");
-  const wanted = [zero, one].map((start) => bytes(...start, ...Array(slotBytes - start.length).fill(0)));
-  for (const at of [0, 1] as const) {
-    check(
-      content !== undefined && equalBytes(content[at], wanted[at]!),
-      `slot ${at} contains the written bytes`,
-    );
+function slotsFilledWith(...fillings: readonly number[]): Uint8Array {
+  return Buffer.concat(fillings.map((filling) => Buffer.alloc(slotBytes, filling)));
+}
+
+/** The slots that have no filling must be empty. */
+async function expectSlots(file: SlotFile, fillings: Readonly<Record<number, number>>): Promise<void> {
+  const contents = (await file.read()) ?? [];
+  check(contents.length === slotCount, "the file has all slots");
+  for (const [slot, content] of contents.entries()) {
+    const wanted = slot in fillings ? slotsFilledWith(fillings[slot]!) : emptySlot;
+    check(equalBytes(content, wanted), `slot ${slot} contains the written bytes`);
   }
 }
 

@@ -227,6 +227,7 @@ describe("Recovery from superblock corruption", () => {
         damageWholeSlot(superblock(directory), 0);
         damageWholeSlot(superblock(directory), 1);
       },
+      (directory) => truncateSync(superblock(directory), 257 * 4096),
       (directory) => truncateSync(superblock(directory), 4096),
       (directory) => truncateSync(superblock(directory), 0),
       (directory) => rmSync(superblock(directory)),
@@ -235,14 +236,14 @@ describe("Recovery from superblock corruption", () => {
         truncateSync(superblock(directory), 0);
       },
     ]);
-    expect(outcomes).toEqual(new Map([["refused", 5]]));
+    expect(outcomes).toEqual(new Map([["refused", 6]]));
   });
 
   it("ignores corruption in the padding of a slot", async () => {
     expect(await outcomeAfter((directory) => flipByte(join(directory, "superblock"), 4000))).toBe("voter");
   });
 
-  it("starts a voter if the superblock is stale but the database is complete", async () => {
+  it("refuses to start if the file is an older copy, because the journal may have had later entries", async () => {
     const older = copyOf(subject.directory);
     const store = await open(subject.directory);
     await writeEntries(store, lastIndex + 1, lastIndex + 1, lastTerm);
@@ -251,7 +252,7 @@ describe("Recovery from superblock corruption", () => {
     const outcome = await outcomeAfter((directory) => {
       copyFileSync(join(older, "superblock"), join(directory, "superblock"));
     });
-    expect(outcome).toBe("voter");
+    expect(outcome).toBe("refused");
   });
 });
 
@@ -301,9 +302,9 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [13, /format 13; this version reads up to format 12/],
+    [14, /format 14; this version reads up to format 13/],
     [1, /written by a pre-release build/],
-    [9, /written by a pre-release build/],
+    [12, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "superblock");
@@ -311,7 +312,7 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      const changed = json.toString("utf8").replace('"format":12', `"format":${format}`);
+      const changed = json.toString("utf8").replace('"format":13', `"format":${format}`);
       superblock.set(encodeChecked([Buffer.from(changed)]), copy);
     }
     writeFileSync(path, superblock);

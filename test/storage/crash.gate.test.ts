@@ -75,7 +75,7 @@ describe("A process killed with SIGKILL at any moment", () => {
 describe("A full disk", () => {
   it("stops the store without acknowledging the failed write, and loses no data", async () => {
     const directory = temporaryDirectory();
-    const limited = `ulimit -f 96; exec "${process.execPath}" "${writer}" "${directory}" 1 2000`;
+    const limited = `ulimit -f 1100; exec "${process.execPath}" "${writer}" "${directory}" 1 2000`;
     const child = spawn("bash", ["-c", limited], { stdio: ["ignore", "pipe", "inherit"] });
     const lines = linesOf(child);
     await once(child, "close");

@@ -172,6 +172,31 @@ describe("the next write fails", () => {
       message: expect.stringContaining("deleted, moved or replaced"),
     });
   });
+
+  it.each(["", "superblock"])("even if it is a small append, if DIRECTORY/%s is deleted", async (name) => {
+    const directory = join(temporaryDirectory(), "a");
+    const store = await create(directory);
+    rmSync(join(directory, name), { recursive: true });
+    await expect(store.write(persist({ term: 1, entries: [entry(2, 1)] }))).rejects.toThrow(/was deleted/);
+  });
+});
+
+it("inspects a running node that makes many checkpoints during each copy", async () => {
+  const directory = temporaryDirectory();
+  const store = await create(directory);
+  let index = 1;
+  let isWriting = false;
+  beforeCall.mockImplementation(async (_, path) => {
+    if (isWriting || path !== join(directory, "log")) return;
+    isWriting = true;
+    for (let count = 0; count < 4; count += 1) {
+      await store.write(persist({ term: 1, entries: [entry(++index, 1)] }));
+      await store.checkpoint();
+    }
+    isWriting = false;
+  });
+  expect(await inspectDirectory(directory)).toMatchObject({ startupOutcome: "voter" });
+  expect(index).toBeGreaterThan(4);
 });
 
 describe("file system errors", () => {

@@ -2,6 +2,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { asIndex, asTerm } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
+import { withDirectoryLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, member, nodeA, persist } from "./builders.ts";
@@ -39,6 +40,24 @@ describe("inspectDirectory", () => {
     });
     await store.close();
     expect(await inspectDirectory(directory)).toEqual({ ...open, pid: undefined });
+  });
+
+  it("includes the entries that are only in the journal, as the log for a backup or rebuild does", async () => {
+    const directory = temporaryDirectory();
+    const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
+    await store.initialize(bootstrapRecordOf(store.identity));
+    for (const index of [1, 2, 3]) await store.write(persist({ term: 1, entries: [entry(index, 1)] }));
+    expect(await inspectDirectory(directory)).toMatchObject({
+      sequence: { database: 3, journal: [4, 5] },
+      log: { lastIndex: 3, verifiedTo: 3 },
+      startupOutcome: "voter",
+    });
+    const indexes: number[] = [];
+    await withDirectoryLog(directory, async (log) => {
+      for await (const entries of log.entries()) indexes.push(...entries.map(({ index }) => index));
+    });
+    expect(indexes).toEqual([1, 2, 3]);
+    await store.close();
   });
 
   it("verifies every retained snapshot and reports a corrupt one", async () => {

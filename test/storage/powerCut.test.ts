@@ -11,7 +11,7 @@ import { copyOf, filesEnding, temporaryDirectory } from "../harness/temporaryDir
 import { bootstrapRecordOf, entry, logOf, member, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 
-interface Checkpoint {
+interface Moment {
   readonly logBytes: number;
   readonly superblock: Buffer;
   readonly entries: number;
@@ -21,7 +21,7 @@ function logFile(directory: string): string {
   return filesEnding(join(directory, "log"), ".log")[0]!;
 }
 
-function checkpointOf(directory: string, entries: number): Checkpoint {
+function momentOf(directory: string, entries: number): Moment {
   return {
     logBytes: statSync(logFile(directory)).size,
     superblock: readFileSync(join(directory, "superblock")),
@@ -48,9 +48,9 @@ describe("A power failure", () => {
     const write = (index: number): Promise<void> =>
       store.write(persist({ term: index, vote: member("b"), entries: [entry(index, index)] }));
     await write(1);
-    const before = checkpointOf(directory, 1);
+    const before = momentOf(directory, 1);
     await write(2);
-    const after = checkpointOf(directory, 2);
+    const after = momentOf(directory, 2);
     // Copy the directory while it is open, so that the copy has no trace of a clean shutdown.
     const frozen = temporaryDirectory();
     cpSync(directory, frozen, { recursive: true });
@@ -79,28 +79,32 @@ describe("A power failure", () => {
     const write = (index: number): Promise<void> =>
       store.write(persist({ term: 1, entries: [entry(index, 1, String(index).repeat(10_000))] }));
     for (const index of [1, 2, 3]) await write(index);
-    const before = checkpointOf(directory, 3);
+    const before = momentOf(directory, 3);
     await write(4);
-    const after = checkpointOf(directory, 4);
+    const after = momentOf(directory, 4);
     const frozen = copyOf(directory);
     await store.close();
-    // The first block of the slot is new, and its other blocks are old.
+    expect(after.logBytes).toBe(before.logBytes);
     const changedAt = after.superblock.findIndex((byte, at) => byte !== before.superblock[at]);
-    const torn = Buffer.from(before.superblock);
-    after.superblock.copy(torn, 0, 0, changedAt - (changedAt % 4096) + 4096);
-    for (const logBytes of [before.logBytes, before.logBytes + 5_000, after.logBytes]) {
-      for (const superblock of [before.superblock, torn, after.superblock]) {
-        const cut = copyOf(frozen);
-        truncateSync(logFile(cut), logBytes);
-        writeFileSync(join(cut, "superblock"), superblock);
-        const lastIndex = logBytes === after.logBytes || superblock === after.superblock ? 4 : 3;
-        const report = await inspectDirectory(cut);
-        expect(report).toMatchObject({ startupOutcome: "voter", log: { lastIndex, verifiedTo: lastIndex } });
-        const again = await openDirectory(cut, { nodeId: nodeA, random: countingRandom() });
-        expect(again.lifecycle).toMatchObject({ restored: { lastIndex, recoveryTarget: undefined } });
-        expect(await logOf(again, lastIndex)).toHaveLength(lastIndex);
-        await again.close();
-      }
+    // Each copy has three slots.
+    for (const [from, to, lastIndex] of [
+      [0, 0, 3],
+      [0, 2, 3],
+      [0, 3, 4],
+      [3, 6, 4],
+      [4, 6, 3],
+    ] as const) {
+      const offsetOf = (slot: number): number => changedAt - (changedAt % 4096) + slot * 4096;
+      const torn = Buffer.from(before.superblock);
+      after.superblock.copy(torn, offsetOf(from), offsetOf(from), offsetOf(to));
+      const cut = copyOf(frozen);
+      writeFileSync(join(cut, "superblock"), torn);
+      const report = await inspectDirectory(cut);
+      expect(report).toMatchObject({ startupOutcome: "voter", log: { lastIndex, verifiedTo: lastIndex } });
+      const again = await openDirectory(cut, { nodeId: nodeA, random: countingRandom() });
+      expect(again.lifecycle).toMatchObject({ restored: { lastIndex, recoveryTarget: undefined } });
+      expect(await logOf(again, lastIndex)).toHaveLength(lastIndex);
+      await again.close();
     }
   });
 

@@ -4,20 +4,16 @@
  */
 import type { Random } from "@quorate/base";
 import type { BatchOperation, BatchStore, Slot, SlotContents, SlotFile, SnapshotFiles } from "@quorate/raft";
-import { MemoryBatchStore, MemorySlotFile, withSlot } from "@quorate/storage/internal";
-import { slotBytes } from "../../packages/storage/src/log/superblock.ts";
+import { MemoryBatchStore, MemorySlotFile, slotBytes, withSlots } from "@quorate/storage/internal";
+import { decodeChecked } from "../../packages/storage/src/bytes.ts";
 import type { SnapshotContents } from "../../packages/storage/src/memory.ts";
 
 /** The contents of a slot file, or undefined if there is none. */
 export type SlotImage = SlotContents | undefined;
 
-/** `overlaps` is true if the write began before the previous write was durable. */
-export type DiskWrite = { readonly overlaps: boolean } & (
+export type DiskWrite =
   | { readonly kind: "batch"; readonly operations: readonly BatchOperation[] }
-  | { readonly kind: "slot"; readonly slot: Slot; readonly content: Uint8Array }
-);
-
-type SlotWrite = Extract<DiskWrite, { kind: "slot" }>;
+  | { readonly kind: "slot"; readonly slot: Slot; readonly content: Uint8Array };
 
 export interface Stores {
   readonly batches: BatchStore;
@@ -25,11 +21,13 @@ export interface Stores {
 }
 
 export function recordWrites({ batches, slots }: Stores, record: (write: DiskWrite) => void): Stores {
-  let inFlight = 0;
+  let isWriting = false;
   const track = async (write: Promise<void>): Promise<void> => {
-    inFlight += 1;
-    await write;
-    inFlight -= 1;
+    if (isWriting) throw new Error("Two writes overlap, so they could reach the disk in either order.");
+    isWriting = true;
+    await write.finally(() => {
+      isWriting = false;
+    });
   };
   return {
     batches: {
@@ -38,7 +36,7 @@ export function recordWrites({ batches, slots }: Stores, record: (write: DiskWri
       close: () => batches.close(),
       write: async (given) => {
         const operations = [...given];
-        record({ kind: "batch", operations, overlaps: inFlight > 0 });
+        record({ kind: "batch", operations });
         await track(batches.write(operations));
       },
     },
@@ -46,7 +44,7 @@ export function recordWrites({ batches, slots }: Stores, record: (write: DiskWri
       read: () => slots.read(),
       close: () => slots.close(),
       write: async (slot, content) => {
-        record({ kind: "slot", slot, content: Uint8Array.from(content), overlaps: inFlight > 0 });
+        record({ kind: "slot", slot, content });
         await track(slots.write(slot, content));
       },
     },
@@ -68,32 +66,38 @@ export async function replay(
   return { batches, slots: slots.contents() };
 }
 
-/** Returns a partly written slot, which fails verification. */
+/** Returns a partly written slot, which fails verification although the header of an append is intact. */
 function tear(content: Uint8Array): Uint8Array {
   const torn = new Uint8Array(slotBytes).fill(0xee);
-  torn.set(content.subarray(0, 40));
+  torn.set(content.subarray(0, decodeChecked(content)?.length === 0 ? 4 : 50));
   return torn;
 }
 
-/** A torn journal slot lacks only its last byte, so its state record is intact. */
-export function tornWrite(write: SlotWrite): SlotWrite {
-  const { slot, content } = write;
-  return { ...write, content: slot < 2 ? tear(content) : Uint8Array.of(...content.subarray(0, -1), 0xee) };
+export function slotsWrittenBy(write: DiskWrite | undefined): Slot[] {
+  if (write?.kind !== "slot") return [];
+  return Array.from({ length: write.content.length / slotBytes }, (_, at) => write.slot + at);
 }
 
 /**
- * Returns each set of writes that can reach the disk if the power fails before `next` is durable. `after` is the write
- * that follows `next`. If it overlaps, it can overtake `next`.
+ * Returns what can reach the disk if the power fails before `write` is durable. Each slot is old, torn or new. A write
+ * of more than four slots has too many combinations, so it is only torn at each slot in turn.
  */
-export function partialWrites(next?: DiskWrite, after?: DiskWrite): readonly (readonly DiskWrite[])[] {
-  const unfinished = (write?: DiskWrite): DiskWrite[][] =>
-    write?.kind === "slot" ? [[], [tornWrite(write)]] : [[]];
-  const overtaking = after?.overlaps ? [...unfinished(after), [after]] : [[]];
-  return unfinished(next).flatMap((first) => overtaking.map((second) => [...first, ...second]));
+export function partialWrites(write?: DiskWrite): readonly (readonly DiskWrite[])[] {
+  if (write?.kind !== "slot") return [[]];
+  const whole = slotsWrittenBy(write).map((slot, at) => {
+    return { ...write, slot, content: write.content.subarray(at * slotBytes, (at + 1) * slotBytes) };
+  });
+  const torn = whole.map((one) => ({ ...one, content: tear(one.content) }));
+  if (whole.length > 4) return [[], ...torn.map((last, at) => [...whole.slice(0, at), last])];
+  let partials: DiskWrite[][] = [[]];
+  for (const [at, one] of whole.entries())
+    partials = partials.flatMap((before) => [before, [...before, torn[at]!], [...before, one]]);
+  // The last combination is the complete write.
+  return partials.slice(0, -1);
 }
 
 export function damageSlot(contents: SlotImage, slot: Slot): SlotImage {
-  return contents && withSlot(contents, slot, tear(contents[slot]));
+  return contents && withSlots(contents, slot, tear(contents[slot]!));
 }
 
 /** Returns the same sequence in every run. */

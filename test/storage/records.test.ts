@@ -10,8 +10,10 @@ const texts = entries.map(textOf);
 
 async function threeRecords(): ReturnType<typeof logOf> {
   const opened = await logOf(0);
-  for (const from of [0, 3, 6])
+  for (const from of [0, 3, 6]) {
     await opened.store.write(persist({ term: 1, entries: entries.slice(from, from + 3) }));
+    await opened.store.checkpoint();
+  }
   return opened;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Tests crash recovery exhaustively. A short history is cut after every write, and combined with every set of
- * lost batches and every kind of slot corruption. Parallel writes reach the disk in either order.
+ * lost batches and every kind of slot corruption.
  *
  * A node must never vote while acknowledged data is missing. A node that only crashed must always restart as
  * a voter.
@@ -34,7 +34,7 @@ import {
   replay,
   type SlotImage,
   type Stores,
-  tornWrite,
+  slotsWrittenBy,
 } from "./recordedDisk.ts";
 
 /** The acknowledged state, which recovery must preserve. */
@@ -177,10 +177,14 @@ interface Case {
 }
 
 const superblockFaults: readonly Case["damagedSlots"][] = [[], [0], [1], [0, 1], "deleted"];
-const journalFaults: readonly Case["damagedSlots"][] = [[2], [3], [2, 3]];
+const journalFaults: readonly Case["damagedSlots"][] = [[2], [3], [4], [2, 3], [4, 5]];
 
 function survivorsOf({ history, cut, partial }: Case): readonly DiskWrite[] {
   return [...history.writes.slice(0, cut), ...partial];
+}
+
+function isAppend(write: DiskWrite | undefined): boolean {
+  return slotsWrittenBy(write).length > 1;
 }
 
 function batchesIn(writes: readonly DiskWrite[]): number {
@@ -196,7 +200,7 @@ async function diskOf(one: Case): Promise<Stores> {
 
 function* everyCrash(history: History, from = 0): Generator<Case> {
   for (let cut = from; cut <= history.writes.length; cut += 1) {
-    for (const partial of partialWrites(history.writes[cut], history.writes[cut + 1])) {
+    for (const partial of partialWrites(history.writes[cut])) {
       yield { history, cut, partial, lostBatches: 0, damagedSlots: [] };
     }
   }
@@ -224,16 +228,16 @@ function* everyCase(
 
 /**
  * Returns the state that recovery must preserve. It is the last acknowledged state, with one documented exception: the
- * loss of the last append goes unnoticed if both its batch and its journal slot are destroyed.
+ * loss of the last append goes unnoticed if both of its copies are destroyed before the database has it.
  */
 function preserved({ history, cut, lostBatches, damagedSlots }: Case): Acknowledged | undefined {
   const at = history.acknowledged.findLastIndex(({ after }) => after <= cut);
   const [before, last] = [history.acknowledged[at - 1], history.acknowledged[at]];
   const writes = history.writes.slice(0, last?.after ?? 0);
-  const copy = writes.at(-1);
-  const isJournalLost =
-    copy?.kind === "slot" && copy.slot >= 2 && damagedSlots !== "deleted" && damagedSlots.includes(copy.slot);
-  if (!isJournalLost || (lostBatches & (1 << (batchesIn(writes) - 1))) === 0) return last?.state;
+  const append = writes.at(-1);
+  const isDestroyed = isAppend(append) && String(slotsWrittenBy(append)) === String(damagedSlots);
+  const hasCheckpoint = cut > writes.length && (lostBatches & (1 << batchesIn(writes))) === 0;
+  if (!isDestroyed || hasCheckpoint) return last?.state;
   const { log, sequence } = before!.state;
   return { ...last!.state, sequence, log: last!.state.log.slice(0, log.length) };
 }
@@ -370,7 +374,7 @@ describe("Crash recovery", () => {
 describe("Crash recovery with the journal", () => {
   it("detects every loss, except that of both copies of the last append", async () => {
     const history = await recordAppends();
-    expect(history.writes.filter(({ overlaps }) => overlaps)).toHaveLength(7);
+    expect(history.writes.filter(isAppend)).toHaveLength(7);
     for (const one of everyCase(history, [...superblockFaults, ...journalFaults], 3)) {
       await checkCase(one, await diskOf(one));
     }
@@ -379,13 +383,9 @@ describe("Crash recovery with the journal", () => {
   it("starts a voter if either copy of the last append is lost", async () => {
     const history = await recordAppends();
     for (const crash of everyCrash(history)) {
-      const copy = history.writes[crash.cut - 1];
-      if (copy?.kind !== "slot" || !copy.overlaps || crash.partial.length > 0) continue;
-      const lostBatches = 1 << (batchesIn(survivorsOf(crash)) - 1);
-      for (const one of [
-        { ...crash, lostBatches },
-        { ...crash, damagedSlots: [copy.slot] },
-      ]) {
+      const append = history.writes[crash.cut - 1];
+      for (const slot of isAppend(append) ? slotsWrittenBy(append) : []) {
+        const one = { ...crash, damagedSlots: [slot] };
         expect(await checkCase(one, await diskOf(one)), describeCase(one)).toBe("voter");
       }
     }
@@ -429,10 +429,9 @@ async function interruptRecovery(
   const superblock = new MemorySlotFile(slots);
   for (const write of writes) {
     if (write.kind === "slot") {
-      const torn = new MemorySlotFile(superblock.contents());
-      await torn.write(write.slot, tornWrite(write).content);
-      await interruptRecovery(one, batches.contents(), torn.contents(), depth - 1);
       await superblock.write(write.slot, write.content);
+      const torn = damageSlot(superblock.contents(), write.slot);
+      await interruptRecovery(one, batches.contents(), torn, depth - 1);
     } else {
       await batches.write(write.operations);
     }

@@ -61,6 +61,8 @@ export async function logOf(count: number, secondTerm = count + 1, wrap = same):
   for (let index = 1; index <= count; index += 1) {
     const term = index < secondTerm ? 1 : 2;
     await opened.store.write(persist({ term, entries: [entry(index, term)] }));
+    // Give each entry its own record in the database.
+    await opened.store.checkpoint();
   }
   return opened;
 }

@@ -165,7 +165,7 @@ function fileChangesOf(changes: readonly Change[]): readonly FileChange[] {
 }
 
 function partialsAt({ changes }: History, cut: number): readonly (readonly DiskWrite[])[] {
-  return changes[cut]?.kind === "file" ? [[]] : partialWrites(...writesOf(changes.slice(cut, cut + 2)));
+  return partialWrites(writesOf(changes.slice(cut, cut + 1))[0]);
 }
 
 async function diskAfter({ history, cut, partial, lost, keeps, damage }: Case): Promise<DiskImage> {

@@ -26,7 +26,7 @@ describe.runIf(process.platform === "linux")("the superblock file on Linux", () 
     const path = join(temporaryDirectory(), "superblock");
     for (let start = 0; start < 2; start += 1) {
       const file = new DiskSlotFile(path);
-      await file.write(start === 0 ? 0 : 1, new Uint8Array(16).fill(1));
+      await file.write(start === 0 ? 0 : 1, new Uint8Array(4096).fill(1));
       const flags = openFlagsOf(path);
       expect(flags).toHaveLength(1);
       expect((flags[0] ?? 0) & constants.O_DSYNC).toBe(constants.O_DSYNC);

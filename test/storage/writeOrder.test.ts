@@ -58,7 +58,7 @@ describe("A write", () => {
     await log.close();
   });
 
-  it("syncs a small append in parallel with the journal, and resolves after both", async () => {
+  it("waits for the journal alone if it is a small append, and reuses the journal only after a checkpoint", async () => {
     const [batches, slots, snapshots] = [new HeldBatches(), new HeldSlots(), new MemorySnapshotFiles()];
     const log = await openLog({ batches, slots, snapshots, nodeId: nodeA, random: systemRandom() });
     await log.initialize(bootstrapRecordOf(log.identity));
@@ -66,22 +66,21 @@ describe("A write", () => {
     batches.isHeld = true;
     slots.isHeld = true;
     const largest = "x".repeat(32_768 - 32);
-    for (const [index, first, second] of [
-      [1, batches, slots],
-      [2, slots, batches],
+    const start = log.sequence;
+    const first = log.write(persist({ term: 1, entries: [entry(1, 1, largest)] }));
+    const rest = [log.checkpoint(), log.write(persist({ term: 1, entries: [entry(2, 1)] }))];
+    for (const [step, store, completed] of [
+      ["the first append", slots, 0],
+      ["the checkpoint's batch", batches, 1],
+      ["the checkpoint's superblock", slots, 1],
+      ["the second append", slots, 2],
     ] as const) {
-      let isDone = false;
-      const write = log.write(persist({ term: 1, entries: [entry(index, 1, largest)] })).then(() => {
-        isDone = true;
-      });
       await settle();
-      expect([batches.held.length, slots.held.length]).toEqual([1, 1]);
-      first.held.pop()?.();
-      await settle();
-      expect(isDone).toBe(false);
-      second.held.pop()?.();
-      await write;
+      expect([...batches.held, ...slots.held], step).toEqual([store.held[0]]);
+      expect(log.sequence - start, step).toBe(completed);
+      store.held.pop()?.();
     }
+    await Promise.all([first, ...rest]);
     for (const serial of [entry(3, 1, `${largest}x`), entry(4, 1, "", "configuration")]) {
       const write = log.write(persist({ term: 1, entries: [serial] }));
       await settle();

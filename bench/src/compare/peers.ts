@@ -17,6 +17,8 @@ export interface PeerSpec {
   readonly checkout: string;
   /** If set, the peer has its own servers with this many keys, in every scenario. */
   readonly keys?: number;
+  /** If true, the peer does not share the servers of an equal peer. */
+  readonly isControl?: boolean;
   /** If true, the client runs in its own network namespace, where no node can be its witness. */
   readonly isRemote?: boolean;
   /** The options of embedded replicas that differ from the defaults. */
@@ -78,9 +80,10 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     }),
     join,
   });
+  const older = baseline ? peer("quorate", "quorate", () => quorate(baseline), baseline) : undefined;
   return {
     quorate: peer("quorate", "quorate", quorate),
-    ...(baseline ? { baseline: peer("quorate", "quorate", () => quorate(baseline), baseline) } : {}),
+    ...(older && { baseline: older, control: { ...older, isControl: true } }),
     connection: remote("connection", '`failureDetector: "connection"`'),
     "no-witness": remote("quorate", "default settings"),
     embedded: embedded({}, () => `${quorate()}, \`join()\` in three network namespaces`),

@@ -38,7 +38,7 @@ export class Runner {
         await this.stop(this.#peers.get(name)?.servers);
       }
     };
-    for (const name of names) {
+    for (const name of Object.keys(this.#specs).filter((each) => names.includes(each))) {
       // New processes need a longer warm-up for JIT compilation.
       const warmUpSeconds = (scenario.warmUpSeconds ?? 0) * (this.#peers.has(name) ? 1 : 2);
       await step(name, async (peer) => {
@@ -98,6 +98,7 @@ export class Runner {
         (other) =>
           other.spec.server === spec.server &&
           other.spec.checkout === spec.checkout &&
+          other.spec.isControl === spec.isControl &&
           other.spec.join === spec.join &&
           other.spec.keys === spec.keys,
       );

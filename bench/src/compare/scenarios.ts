@@ -33,7 +33,7 @@ export interface Scenario {
 
 type Row = Omit<Scenario, "group" | "setup">;
 
-const own = ["quorate", "baseline"];
+const own = ["quorate", "baseline", "control"];
 const stores = [...own, "etcd"];
 const writers = [...stores, "bare"];
 const lockers = [...stores, "redlock"];
@@ -53,7 +53,7 @@ function load(
     return { value: measured[latency ?? "perSecond"], ...measured };
   };
   // V8 optimizes a function after thousands of calls. A single caller needs much longer to make that many commits.
-  const warmUpSeconds = id === "put-latency" ? 12 : 2;
+  const warmUpSeconds = ["put-latency", "put-1"].includes(id) ? 15 : 2;
   return { id, title, peers, unit: latency ? "ms" : "ops/s", warmUpSeconds, measure };
 }
 
@@ -258,6 +258,7 @@ function sharedScenarios(shared: Setup): Scenario[] {
     ...group(
       "workloads",
       shared,
+      load("put-1", "Puts, one caller", writers, { callers: 1 }),
       load("lock-clients", "Lock and unlock, 16 clients, one lock", lockers, {
         op: "lock",
         callers: 16,

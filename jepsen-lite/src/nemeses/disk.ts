@@ -108,7 +108,7 @@ function dataFiles({ address }: TestNode): string[] {
     .sort();
 }
 
-/** Reverts a file to its last sync, sometimes with a torn write at the end. Returns the number of bytes lost. */
+/** Reverts a file to its last sync, sometimes with a torn write. Returns the number of bytes lost. */
 function dropUnsynced({ sandbox, random }: FaultContext, path: string): number {
   const { ino, birthtimeNs } = statSync(path, { bigint: true });
   const journalPath = join(sandbox.directory, "journal", `${ino}-${birthtimeNs}`);
@@ -119,11 +119,17 @@ function dropUnsynced({ sandbox, random }: FaultContext, path: string): number {
   for (let at = 8; at + 16 <= journal.length; at += 16 + numberAt(at + 8)) {
     overwrites.push({ offset: numberAt(at), old: journal.subarray(at + 16, at + 16 + numberAt(at + 8)) });
   }
-  const reverted = overwrites.reduceRight((sum, { offset, old }) => sum + old.copy(content, offset), 0);
+  let reverted = 0;
+  for (const { offset, old } of overwrites.toReversed()) {
+    const tornAt = random.pick([0, random.below(64), random.below(old.length || 1)]);
+    reverted += old.subarray(tornAt).copy(content, offset + tornAt);
+  }
   const synced = journal.length === 0 ? 0 : numberAt(0);
   const kept = content.subarray(0, synced + random.pick([0, random.below(64)]));
   const lost = reverted + content.length - kept.length;
   if (lost > 0) writeFileSync(path, kept);
+  // What has survived this power failure is on the disk, so the next one must not revert it.
+  if (overwrites.length > 0) writeFileSync(journalPath, journal.subarray(0, 8));
   return lost;
 }
 

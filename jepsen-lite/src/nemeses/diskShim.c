@@ -73,8 +73,13 @@ static void save_undo_record(int fd, size_t length, off64_t offset) {
   close(journal);
 }
 
+static int already_synced(int fd) { return 0; }
+
+/* With O_DSYNC, a write includes a sync, which can fail, stall or be interrupted like any other. */
 ssize_t pwrite64(int fd, const void *bytes, size_t length, off64_t offset) {
   if (inject(0)) return -1;
-  if (!(fcntl(fd, F_GETFL) & O_DSYNC)) save_undo_record(fd, length, offset);
-  return REAL(pwrite64)(fd, bytes, length, offset);
+  save_undo_record(fd, length, offset);
+  ssize_t written = REAL(pwrite64)(fd, bytes, length, offset);
+  if (written < 0 || !(fcntl(fd, F_GETFL) & O_DSYNC)) return written;
+  return sync_file(fd, already_synced) == 0 ? written : -1;
 }

@@ -39,9 +39,14 @@ export function equalBytes(one: Uint8Array, other: Uint8Array): boolean {
 /** Encodes a checksum, a length and a body that consists of `parts`. The checksum covers the length and the body. */
 export function encodeChecked(parts: readonly Uint8Array[]): Uint8Array {
   const bytes = Buffer.concat([new Uint8Array(8), ...parts]);
+  putChecksum(bytes);
+  return bytes;
+}
+
+/** Like `encodeChecked`, for a body that is already in place after the first eight bytes. */
+export function putChecksum(bytes: Uint8Array): void {
   putUint32(bytes, 4, bytes.length - 8);
   putUint32(bytes, 0, crc32(bytes.subarray(4)));
-  return bytes;
 }
 
 /** Returns the body that `encodeChecked` wrote, or undefined if the bytes are corrupt. Ignores trailing bytes. */

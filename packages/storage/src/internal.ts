@@ -12,6 +12,6 @@ export {
   writeLogBackup,
 } from "./directory/logContent.ts";
 export { archivePath, isApplicationDirectory, replaceDirectory } from "./directory/openDirectory.ts";
-export { slotBlocks, withSlot } from "./log/superblock.ts";
+export { emptySlots, slotBytes, withSlots } from "./log/slots.ts";
 export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, OrderedBytes } from "./memory.ts";
 export { openLog } from "./recovery/open.ts";

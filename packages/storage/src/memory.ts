@@ -1,8 +1,8 @@
 /**
  * In-memory adapters of the storage ports, for tests, diskless nodes and the simulator.
  *
- * They behave like a disk without faults: writes are atomic and ordered, and each write stores a copy of its data. To
- * simulate a restart, pass the result of `contents()` to a new instance.
+ * They behave like a disk without faults: writes are atomic and ordered. To simulate a restart, pass the result of
+ * `contents()` to a new instance.
  */
 import { partitionPoint, QuorateError } from "@quorate/base";
 import type {
@@ -14,7 +14,7 @@ import type {
   SnapshotFile,
   SnapshotFiles,
 } from "@quorate/raft";
-import { slotBlocks, withSlot } from "./log/superblock.ts";
+import { withSlots } from "./log/slots.ts";
 
 export type MemoryContents = readonly (readonly [Uint8Array, Uint8Array])[];
 
@@ -118,9 +118,9 @@ export class MemorySlotFile implements SlotFile {
     return this.slots;
   }
 
-  async write(slot: Slot, content: Uint8Array): Promise<void> {
+  async write(first: Slot, content: Uint8Array): Promise<void> {
     this.assertOpen();
-    this.slots = withSlot(this.slots, slot, slotBlocks(slot, content));
+    this.slots = withSlots(this.slots, first, content);
   }
 
   async close(): Promise<void> {

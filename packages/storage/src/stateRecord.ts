@@ -1,5 +1,5 @@
 /**
- * The state record, which is written with every batch and copied to the superblock or the journal.
+ * The state record, which is written with every batch and copied to the superblock.
  *
  * The record contains all state that a lost batch could erase: the term, the vote, the end of the log, the cluster
  * membership, the promise made to a bootstrap coordinator, and any report by peers that this directory was rolled back.
@@ -19,7 +19,7 @@ import {
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked } from "./bytes.ts";
 
-export const recordFormat = 12;
+export const recordFormat = 13;
 
 /**
  * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 to 3, with or
@@ -65,7 +65,7 @@ export interface Ownership {
 
 export interface StateRecord extends Ownership {
   readonly member: MemberId;
-  /** Increases by one with each batch. */
+  /** Increases by one with each write to the superblock or the journal. */
   readonly sequence: number;
   /** Increases by one with each write to the superblock. A write to the journal does not change it. */
   readonly generation: number;

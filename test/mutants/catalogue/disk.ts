@@ -2,6 +2,7 @@
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const logStore = "test/storage/logStore.test.ts";
+const journal = "test/storage/journal.test.ts";
 const recovery = "test/storage/recovery.full.test.ts";
 
 const writeOrder = "test/storage/writeOrder.test.ts";
@@ -65,8 +66,8 @@ export const disk: readonly Mutant[] = [
     name: "the hard state comes from a database that lost its last batches",
     source: "etcd#13509 and related bugs",
     file: "packages/storage/src/recovery/decide.ts",
-    find: "const record = newer(copy, database ?? copy);",
-    replace: "const record = database ?? copy;",
+    find: "const checkpoint = newer(superblock, database ?? superblock);",
+    replace: "const checkpoint = database ?? superblock;",
     killedBy: recovery,
     search: unsearched("it needs a lost vote and a second candidate in that term, which is too rare"),
   },
@@ -83,7 +84,7 @@ export const disk: readonly Mutant[] = [
   {
     id: "vote-in-journal",
     name: "a write that changes the vote uses the journal",
-    source: "recovery ignores a corrupt journal slot, so it must never hold the only other copy of a vote",
+    source: "the journal stores only entries",
     file: "packages/storage/src/log/logStore.ts",
     find: "term !== record.term || vote !== record.vote ||",
     replace: "term !== record.term ||",
@@ -92,13 +93,65 @@ export const disk: readonly Mutant[] = [
   },
   {
     id: "journal-not-replayed",
-    name: "an append that reached only the journal counts as a lost batch",
-    source: "parallel writes reach the disk in either order",
-    file: "packages/storage/src/recovery/decide.ts",
-    find: "missing === 1 &&",
-    replace: "missing < 0 &&",
-    killedBy: recovery,
+    name: "recovery ignores the appends in the journal",
+    source: "a small append is only in the journal until the next checkpoint",
+    file: "packages/storage/src/log/journal.ts",
+    find: "generation === checkpoint.generation",
+    replace: "generation > checkpoint.generation",
+    killedBy: journal,
     search: { ...raft, durationMs: 20_000, profile: "disks", as: lost },
+  },
+  {
+    id: "unawaited-append",
+    name: "a small append is acknowledged before its sync",
+    source: "NATS 2.12.1 (Jepsen)",
+    file: "packages/storage/src/log/journal.ts",
+    find: "await this.#slots.write(this.#nextSlot, encodeAppend(append));",
+    replace: "this.#slots.write(this.#nextSlot, encodeAppend(append)).catch(() => {});",
+    killedBy: writeOrder,
+    search: { ...raft, durationMs: 20_000, profile: "disks", as: lost },
+  },
+  {
+    id: "journal-reused-early",
+    name: "the journal is reused before its checkpoint is durable",
+    source: "until then, the journal has the only copies of its appends",
+    file: "packages/storage/src/log/journal.ts",
+    find: "    return recordBytes <= maxRecordBytes && this.#nextSlot",
+    replace:
+      "    if (this.#nextSlot + slotsFor(recordBytes) > slotCount) this.#nextSlot = firstJournalSlot;\n" +
+      "    return recordBytes <= maxRecordBytes && this.#nextSlot",
+    killedBy: journal,
+    search: unsearched("simulated clients rarely fill the journal within a second"),
+  },
+  {
+    id: "unawaited-checkpoint",
+    name: "the next write does not wait for a checkpoint",
+    source: "an append of the old generation would be ignored once the checkpoint is durable",
+    file: "packages/storage/src/log/logStore.ts",
+    find: "await this.commit([], {});",
+    replace: "this.commit([], {}).catch(() => {});",
+    killedBy: writeOrder,
+    search: { ...raft, durationMs: 20_000, profile: "disks", as: lost },
+  },
+  {
+    id: "stale-append-replayed",
+    name: "recovery replays an append of an earlier generation",
+    source: "a reused journal still contains its old appends",
+    file: "packages/storage/src/log/journal.ts",
+    find: "generation === checkpoint.generation",
+    replace: "generation <= checkpoint.generation",
+    killedBy: journal,
+    search: unsearched("sequence numbers repeat only if the disk hides appends for one start"),
+  },
+  {
+    id: "single-journal-copy",
+    name: "an append has only one copy",
+    source: "protocol-aware recovery (FAST '18): a corrupt last entry looks like a torn write",
+    file: "packages/storage/src/log/journal.ts",
+    find: "return bytes.copyWithin(parts * slotBytes, 0);",
+    replace: "return bytes;",
+    killedBy: journal,
+    search: unsearched("the simulator's disks tear slots, but do not corrupt durable ones"),
   },
   {
     id: "no-entry-checksum",

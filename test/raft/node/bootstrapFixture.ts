@@ -64,6 +64,7 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     isRestoring: false,
     setRestoring: () => Promise.resolve(),
     setRollbackReport: () => Promise.resolve(),
+    checkpoint: () => Promise.resolve(),
     close: () => Promise.resolve(),
   };
   return log;

@@ -13,7 +13,7 @@ import {
   type NodeId,
   votersOnly,
 } from "@quorate/raft";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { CoreDriver } from "../../../packages/raft/src/node/coreDriver.ts";
 import { coreOptions, resolveRaftOptions } from "../../../packages/raft/src/node/options.ts";
 import { MembershipWaiters, Waiters } from "../../../packages/raft/src/node/waiters.ts";
@@ -29,6 +29,8 @@ class Rig {
   readonly failures: unknown[] = [];
   /** Completes the write in flight. */
   finish: () => void = () => {};
+  readonly checkpoint = vi.fn(async () => {});
+  private timers: { atMs: number; fn: () => void }[] = [];
   private nowMs = 0;
   private readonly deferred: (() => void)[] = [];
 
@@ -43,7 +45,8 @@ class Rig {
       lastIndex: asIndex(lastIndex),
       termRuns: lastIndex === 0 ? [] : [{ firstIndex: asIndex(1), term: asTerm(1) }],
     });
-    const log: Pick<LogStore, "write" | "read"> = {
+    const log: Pick<LogStore, "write" | "read" | "checkpoint"> = {
+      checkpoint: () => this.checkpoint(),
       write: () =>
         new Promise((resolve) => {
           this.finish = resolve;
@@ -57,7 +60,12 @@ class Rig {
       nowMs: () => this.nowMs,
       bootMs: () => this.nowMs,
       wallMs: () => this.nowMs,
-      after: () => () => {},
+      after: (delayMs: number, fn: () => void) => {
+        this.timers.push({ atMs: this.nowMs + delayMs, fn });
+        return () => {
+          this.timers = this.timers.filter((timer) => timer.fn !== fn);
+        };
+      },
       defer: (fn: () => void) => void this.deferred.push(fn),
     };
     this.driver = new CoreDriver(coreOptions(resolveRaftOptions({}), self, 1), restored, {
@@ -77,6 +85,14 @@ class Rig {
       membershipChanged: () => {},
       failed: (error) => this.failures.push(error),
     });
+  }
+
+  /** Advances the clock, and runs the timers that were set before and are due. */
+  wait(delayMs: number): void {
+    this.nowMs += delayMs;
+    const due = this.timers.filter(({ atMs }) => atMs <= this.nowMs);
+    this.timers = this.timers.filter((timer) => !due.includes(timer));
+    for (const { fn } of due) fn();
   }
 
   /** Runs all work that does not wait for the disk. */
@@ -108,6 +124,26 @@ function committed(index: number): Event {
 }
 
 describe("the driver", () => {
+  it("makes one checkpoint within a second of a write, and stops if a checkpoint fails", async () => {
+    const rig = new Rig([self, leader], 1);
+    const write = async (index: number): Promise<void> => {
+      await rig.settle(committed(index));
+      rig.finish();
+      await rig.settle();
+    };
+    await write(2);
+    rig.wait(450);
+    await write(3);
+    rig.wait(450);
+    expect(rig.checkpoint).toHaveBeenCalledOnce();
+    rig.wait(5_000);
+    expect(rig.checkpoint).toHaveBeenCalledOnce();
+    rig.checkpoint.mockRejectedValue("ENOSPC");
+    await write(4);
+    rig.wait(950);
+    await expect.poll(() => rig.failures).toEqual(["ENOSPC"]);
+  });
+
   it("reports a write to the core only after the log store completes it", async () => {
     const rig = new Rig([self], 0);
     await rig.settle({ kind: "tick" });

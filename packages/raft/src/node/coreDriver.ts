@@ -65,6 +65,9 @@ export interface DriverPorts<Result> {
   failed(error: unknown): void;
 }
 
+/** The time from a write until its checkpoint begins, so that the checkpoint normally ends within a second. */
+const checkpointDelayMs = 900;
+
 export class CoreDriver<Result> {
   readonly state: RaftState;
   readonly logWrites: Histogram = new Histogram();
@@ -77,6 +80,7 @@ export class CoreDriver<Result> {
   #nextRead: Promise<ReadPoint> | undefined;
   #turnDue = false;
   #stopped = false;
+  #cancelCheckpoint: Cancel | undefined;
   #cancelTimer: Cancel | undefined;
   /** When the current timer fires. Never later than the deadline. */
   #timerAtMs = Number.POSITIVE_INFINITY;
@@ -193,6 +197,7 @@ export class CoreDriver<Result> {
     this.#stopped = true;
     this.#inbox = [];
     this.#cancelTimer?.();
+    this.#cancelCheckpoint?.();
     this.#applier.stop();
     this.#snapshots?.stop();
   }
@@ -293,6 +298,7 @@ export class CoreDriver<Result> {
 
   #persist(persist: Persist): void {
     const startMs = this.#ports.clock.nowMs();
+    this.#cancelCheckpoint ??= this.#ports.clock.after(checkpointDelayMs, () => this.#checkpoint());
     this.#ports.log.write(persist).then(
       () => {
         this.logWrites.record(this.#ports.clock.nowMs() - startMs);
@@ -301,6 +307,11 @@ export class CoreDriver<Result> {
       },
       (error: unknown) => this.#fail(error),
     );
+  }
+
+  #checkpoint(): void {
+    this.#cancelCheckpoint = undefined;
+    this.#ports.log.checkpoint().catch((error: unknown) => this.#fail(error));
   }
 
   #load(load: Load): void {

@@ -1,8 +1,8 @@
 /**
  * Ports for a node's persistent state: its identity, bootstrap record, hard state, log and snapshots.
  *
- * A `LogStore` write resolves only when its batch and its slot are both durable. If a write rejects, its outcome
- * is unknown. Every later call then rejects, and the node must stop.
+ * A `LogStore` write resolves only when it is durable. If a write rejects, its outcome is unknown. Every later call
+ * then rejects, and the node must stop.
  */
 import type { RequiredVersion } from "@quorate/base";
 import type { Persist, RestoredState } from "../core/contract.ts";
@@ -84,6 +84,8 @@ export interface LogStore {
   initialize(bootstrap: BootstrapRecord): Promise<RestoredState>;
   /** Writes atomically and durably. The caller must have at most one write outstanding. */
   write(persist: Persist): Promise<void>;
+  /** Moves the entries that are only in the journal to the batch store. They are durable in either place. */
+  checkpoint(): Promise<void>;
   /**
    * Reads and verifies entries `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry.
    * Returns an empty array if `from` was compacted.
@@ -110,7 +112,7 @@ export interface LogStore {
   setRestoring(isRestoring: boolean): Promise<void>;
   /** Records that the data needs a version, so that a release without it refuses the store before changing anything. */
   requireVersion?(required: RequiredVersion): Promise<void>;
-  /** Waits for the write in flight and closes the store. Idempotent. */
+  /** Waits for the write in flight, makes a checkpoint and closes the store. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -215,16 +217,19 @@ export interface BatchStore {
   close(): Promise<void>;
 }
 
-/** Slots 0 and 1 are the superblock, with 4 KiB each. Slots 2 and 3 are the journal, with 36 KiB each. */
-export type Slot = 0 | 1 | 2 | 3;
-export type SlotContents = readonly [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
+/** The number of a block of 4 KiB. Slots 0 and 1 are the superblock, and the other 256 are the journal. */
+export type Slot = number;
+export type SlotContents = readonly Uint8Array[];
 
-/** A file of slots that are overwritten in place. A torn write damages only its own slot. */
+/**
+ * A file of slots that are overwritten in place. A torn write damages only its own slots. The caller must not modify
+ * the bytes that it has read or written.
+ */
 export interface SlotFile {
-  /** Returns at least the first block of each slot and all that was written, or undefined if there is no file. */
+  /** Returns all slots, or undefined if there is no file. */
   read(): Promise<SlotContents | undefined>;
-  /** Pads `content` with zeros to whole blocks of 4 KiB, writes it at the start of the slot, and syncs. */
-  write(slot: Slot, content: Uint8Array): Promise<void>;
+  /** Overwrites whole slots from `first` on, and syncs. If there is no file, first creates one with empty slots. */
+  write(first: Slot, content: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }
 

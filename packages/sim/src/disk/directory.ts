@@ -1,13 +1,13 @@
 /**
  * A simulated data directory, which outlives processes. It holds the log's write batches, the snapshot files and the
- * slots of the superblock and the journal. Parallel writes of a batch and a slot reach the disk independently.
+ * slots of the superblock and the journal.
  *
  * Batches become durable atomically and in order. After a crash, a batch that was being written may be present or
  * absent. A slot that was being written may be unchanged, fully written or partly written (torn). Only injected faults
  * destroy durable data. They call `rot`, `wipe` or `restore`, or corrupt a snapshot file.
  */
 import type { BatchOperation, Slot, SlotContents } from "@quorate/raft";
-import { withSlot } from "@quorate/storage/internal";
+import { emptySlots, slotBytes, withSlots } from "@quorate/storage/internal";
 import type { DeterministicRandom } from "../world/random.ts";
 import { type FolderCopy, SimulatedFolder } from "./folder.ts";
 
@@ -21,8 +21,8 @@ export interface DirectoryCopy {
 }
 
 export interface SlotWrite {
-  readonly slot: Slot;
-  /** Whole blocks. */
+  readonly first: Slot;
+  /** Whole slots. */
   readonly content: Uint8Array;
 }
 
@@ -90,13 +90,13 @@ export class SimulatedDirectory {
     const write = this.slotInFlight;
     if (write === undefined) return;
     this.slotInFlight = undefined;
-    this.placeSlot(write.slot, write.content);
+    this.placeSlots(write.first, write.content);
   }
 
   /** Loses some or all unsynced data. */
   crash(): void {
     this.settleBatches();
-    this.tearSlot();
+    this.tearSlots();
     this.snapshots.crash();
   }
 
@@ -127,24 +127,29 @@ export class SimulatedDirectory {
     this.batchesInFlight = [];
   }
 
-  private tearSlot(): void {
+  /** The slots of one write reach the disk independently. */
+  private tearSlots(): void {
     const write = this.slotInFlight;
     if (write === undefined) return;
     this.slotInFlight = undefined;
+    for (let at = 0; at < write.content.length; at += slotBytes)
+      this.tearSlot(write.first + at / slotBytes, write.content.subarray(at, at + slotBytes));
+  }
+
+  private tearSlot(slot: Slot, content: Uint8Array): void {
     const kind = this.random.below(5);
     if (kind === 0) return;
-    const { slot, content } = write;
     if (kind === 1) {
-      this.placeSlot(slot, content);
+      this.placeSlots(slot, content);
       return;
     }
     const torn = new Uint8Array(content.length);
-    if (kind !== 3) torn.set(this.slots?.[slot].subarray(0, torn.length) ?? []);
+    if (kind !== 3) torn.set((this.slots ?? emptySlots())[slot]!);
     // Tear within the data, because the padding is most of a short write.
     const length = content.findLastIndex((byte) => byte !== 0) + 1;
     if (kind === 4) this.mixPieces(torn, content);
     else torn.set(content.subarray(0, this.random.below(length + 1)));
-    this.placeSlot(slot, torn);
+    this.placeSlots(slot, torn);
   }
 
   /** Mixes old and new pieces, because the pieces of one write can reach the disk in any order. */
@@ -154,10 +159,7 @@ export class SimulatedDirectory {
     }
   }
 
-  /** Keeps the blocks after `blocks`, as an overwrite in place does. */
-  private placeSlot(slot: Slot, blocks: Uint8Array): void {
-    const rest = this.slots?.[slot].subarray(blocks.length);
-    const content = rest?.length ? new Uint8Array(Buffer.concat([blocks, rest])) : blocks;
-    this.slots = withSlot(this.slots, slot, content);
+  private placeSlots(first: Slot, content: Uint8Array): void {
+    this.slots = withSlots(this.slots, first, content);
   }
 }

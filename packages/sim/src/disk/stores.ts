@@ -5,7 +5,7 @@
  * promises of a dead process never settle.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import { OrderedBytes, slotBlocks } from "@quorate/storage/internal";
+import { OrderedBytes } from "@quorate/storage/internal";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { Scheduler } from "../world/scheduler.ts";
@@ -228,18 +228,15 @@ function simulatedSlots(
     read: () =>
       new Promise((resolve) => {
         process.countInteraction();
-        scheduler.schedule(behaviour.readMs(), process, () => {
-          const slots = directory.durableSlots();
-          resolve(slots && [slots[0].slice(), slots[1].slice(), slots[2].slice(), slots[3].slice()]);
-        });
+        scheduler.schedule(behaviour.readMs(), process, () => resolve(directory.durableSlots()));
       }),
-    write(slot, content): Promise<void> {
+    write(first, content): Promise<void> {
       process.countInteraction();
       if (!process.isAlive) return never();
       return new Promise((resolve, reject) => {
         if (isWriting) throw new Error("A slot write is already in flight");
         isWriting = true;
-        directory.beginSlot({ slot, content: slotBlocks(slot, content) });
+        directory.beginSlot({ first, content });
         behaviour.write(() => {
           if (!process.isAlive) return;
           // An existing slot is overwritten in place and needs no space.

@@ -167,6 +167,7 @@ export class Checks {
       },
       setRestoring: (isRestoring) => inner.setRestoring(isRestoring),
       setRollbackReport: (report) => inner.setRollbackReport(report),
+      checkpoint: () => inner.checkpoint(),
       close: () => inner.close(),
     };
   }

@@ -16,7 +16,7 @@ import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { errorCode, QuorateError, syncFile } from "@quorate/base";
 import type { Slot, SlotContents, SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
-import { offsetOfSlot, slotBlocks } from "../log/superblock.ts";
+import { assertFits, emptySlots, slotBytes, slotsOf } from "../log/slots.ts";
 import { isSnapshotName } from "../snapshots/format.ts";
 import { retryTransient } from "./transientErrors.ts";
 
@@ -97,8 +97,6 @@ export async function filesIn(path: string): Promise<readonly string[]> {
   return (await retryTransient(() => readdir(path)).catch(ignoreMissing)) ?? [];
 }
 
-const slotFileBytes = offsetOfSlot(4);
-
 /**
  * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On macOS, the flag
  * gives a weaker guarantee, and other systems may not have it. All systems except Linux therefore use an explicit sync.
@@ -107,8 +105,8 @@ const writesAreSynced = process.platform === "linux";
 const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constants.O_DSYNC : "r+";
 
 /**
- * The superblock file: 80 KiB with the journal, allocated once and overwritten in place. Each slot has its own disk
- * blocks, so a torn write cannot affect another slot. If a sync fails, it is never retried, and the log store stops.
+ * The superblock file: 1,032 KiB with the journal, allocated once and overwritten in place. Each slot has its own disk
+ * block, so a torn write cannot affect another slot. If a sync fails, it is never retried, and the log store stops.
  */
 export class DiskSlotFile implements SlotFile {
   private readonly path: string;
@@ -123,12 +121,12 @@ export class DiskSlotFile implements SlotFile {
     return content && slotsOf(content);
   }
 
-  async write(slot: Slot, content: Uint8Array): Promise<void> {
-    const blocks = slotBlocks(slot, content);
+  async write(first: Slot, content: Uint8Array): Promise<void> {
+    assertFits(first, content);
     this.handle ??= await openSlotFile(this.path);
-    const { bytesWritten } = await this.handle.write(blocks, 0, blocks.length, offsetOfSlot(slot));
-    if (bytesWritten !== blocks.length)
-      throw new Error(`${this.path}: ${bytesWritten} of ${blocks.length} bytes written`);
+    const { bytesWritten } = await this.handle.write(content, 0, content.length, first * slotBytes);
+    if (bytesWritten !== content.length)
+      throw new Error(`${this.path}: ${bytesWritten} of ${content.length} bytes written`);
     if (!writesAreSynced) await syncFile(this.handle, "fdatasync");
   }
 
@@ -139,19 +137,9 @@ export class DiskSlotFile implements SlotFile {
   }
 }
 
-/** Splits a file into its slots. A truncated file is padded with zeros, which do not decode as a record. */
-export function slotsOf(content: Uint8Array): SlotContents {
-  const whole = Buffer.alloc(slotFileBytes);
-  whole.set(content.subarray(0, slotFileBytes));
-  const at = (slot: Slot): Uint8Array => whole.subarray(offsetOfSlot(slot), offsetOfSlot(slot + 1));
-  return [at(0), at(1), at(2), at(3)];
-}
-
-export function slotFileContent(zero: Uint8Array, one: Uint8Array): Uint8Array {
-  const content = Buffer.alloc(slotFileBytes);
-  content.set(zero, 0);
-  content.set(one, offsetOfSlot(1));
-  return content;
+/** Returns the content of a new file that begins with `slots`. */
+export function slotFileContent(slots: SlotContents): Uint8Array {
+  return Buffer.concat([...slots, ...emptySlots().slice(slots.length)]);
 }
 
 async function openSlotFile(path: string): Promise<FileHandle> {
@@ -159,7 +147,7 @@ async function openSlotFile(path: string): Promise<FileHandle> {
     return await openFile(path, openFlags);
   } catch (error) {
     if (errorCode(error) !== "ENOENT") throw error;
-    await createDurably(path, Buffer.alloc(slotFileBytes));
+    await createDurably(path, slotFileContent([]));
     return await openFile(path, openFlags);
   }
 }

@@ -12,7 +12,7 @@ import {
   type RecoveryTarget,
   type SnapshotFiles,
 } from "@quorate/raft";
-import { withAppend } from "../log/journal.ts";
+import { withAppends } from "../log/journal.ts";
 import type { Ranges } from "../log/read.ts";
 import {
   decideRecovery,
@@ -54,7 +54,7 @@ export interface Report {
   readonly sequence: {
     readonly database: number | undefined;
     readonly slots: readonly [number | undefined, number | undefined] | undefined;
-    /** The small appends that the journal holds. They do not update the superblock. */
+    /** The small appends that the journal holds, and that the database does not have yet. */
     readonly journal: readonly number[];
   };
   readonly term: number | undefined;
@@ -120,7 +120,7 @@ function reportOf(inspection: Inspection): Report {
     sequence: {
       database: stored?.database?.sequence,
       slots: slots && [slots[0]?.sequence, slots[1]?.sequence],
-      journal: stored?.journal.appends.map(({ record }) => record.sequence) ?? [],
+      journal: decision.kind === "open" ? decision.appends.map(({ sequence }) => sequence) : [],
     },
     term: record?.term,
     vote: record?.vote,
@@ -237,17 +237,19 @@ export async function withCopy<Result>(
   for (let attempt = 1; ; attempt += 1) {
     // `pid` does not show a node in another container, so look for changes instead.
     const before = await changeMarker(layout);
-    const mayRetry = async (): Promise<boolean> =>
-      attempt < copyAttempts && (await changeMarker(layout)) !== before;
+    const hasChanged = async (): Promise<boolean> => (await changeMarker(layout)) !== before;
+    const mayRetry = async (): Promise<boolean> => attempt < copyAttempts && hasChanged();
     const cleanUps: CleanUp[] = [];
     try {
-      const copy = await openCopy(layout, pid, identity, cleanUps).catch(async (error: unknown) => {
-        if (errorCode(error) === "ENOENT" && (await mayRetry())) return undefined;
-        if (!isCorruption(error)) throw error;
-        return {
-          report: refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error)),
-        };
-      });
+      const copy = await openCopy(layout, pid, identity, hasChanged, cleanUps).catch(
+        async (error: unknown) => {
+          if (errorCode(error) === "ENOENT" && (await mayRetry())) return undefined;
+          if (!isCorruption(error)) throw error;
+          return {
+            report: refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error)),
+          };
+        },
+      );
       if (copy !== undefined && (isComplete(copy) || !(await mayRetry()))) return await use(copy);
     } finally {
       for (const cleanUp of cleanUps.reverse()) await cleanUp();
@@ -271,6 +273,7 @@ async function openCopy(
   layout: Layout,
   pid: number | undefined,
   identity: Identity | undefined,
+  hasChanged: () => Promise<boolean>,
   cleanUps: CleanUp[],
 ): Promise<DirectoryCopy> {
   const copy = layoutOf(await mkdtemp(join(tmpdir(), "quorate-doctor-")));
@@ -279,16 +282,20 @@ async function openCopy(
   cleanUps.push(() => snapshots.close());
   await snapshots.retain();
   await copyInto(layout, copy);
+  const isLiveCopy = await hasChanged();
   const batches = await openLevelBatchStore(copy.log);
   cleanUps.push(() => batches.close());
   const stored = await readStoredState(batches, new DiskSlotFile(copy.superblock));
-  const decision = decideRecovery(stored, nameOf(identity, stored), stored.slots === undefined);
+  const decision = decideRecovery(stored, nameOf(identity, stored), {
+    mayCreate: stored.slots === undefined,
+    isLiveCopy,
+  });
   const found = { directory: layout.directory, pid, identity, stored, decision };
   if (decision.kind !== "open") return { report: reportOf({ ...found, plan: undefined, snapshots: [] }) };
   const plan = await planRecovery({ batches, snapshots }, stored, decision);
   return {
     report: reportOf({ ...found, plan, snapshots: await snapshotReports(snapshots, plan) }),
-    data: { plan, snapshots, batches: decision.replay ? withAppend(batches, decision.replay) : batches },
+    data: { plan, snapshots, batches: withAppends(batches, decision.appends) },
   };
 }
 

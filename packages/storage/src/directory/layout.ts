@@ -2,7 +2,7 @@
  * The contents of a data directory:
  *
  *   identity.json   the node id and incarnation in readable form, and the cluster version if it is above 1
- *   superblock      two slots with copies of the latest state records, and two for the journal
+ *   superblock      two slots with copies of the latest state records, followed by the journal
  *   log/            LevelDB
  *   snapshots/      the last two snapshots; created with the first snapshot
  *   lock            the id of the owning process, used only in messages

@@ -26,13 +26,17 @@ export class DirectoryMonitor {
 
   constructor(layout: Layout) {
     this.#layout = layout;
-    this.#statUnchanged(layout.superblock);
+    this.checkSuperblock();
   }
 
-  /** Runs after each write. Rejects if the open files are no longer in the data directory. */
-  async check(): Promise<void> {
-    const { log } = this.#layout;
+  /** Runs after each write to the superblock or the journal. Throws if their file has left the data directory. */
+  checkSuperblock(): void {
     this.#statUnchanged(this.#layout.superblock);
+  }
+
+  /** Runs after each batch. Rejects if the database's open files are no longer in the data directory. */
+  async checkDatabase(): Promise<void> {
+    const { log } = this.#layout;
     const { mtimeMs, mtimeNs } = this.#statUnchanged(log);
     if (mtimeNs === this.#listedAtNs) return;
     const names = await filesIn(log);

@@ -18,7 +18,8 @@ import {
   type RequiredVersion,
   randomHex,
 } from "@quorate/base";
-import type { BatchStore, Identity, LogStore, NodeId } from "@quorate/raft";
+import type { BatchStore, Identity, LogStore, NodeId, SlotFile } from "@quorate/raft";
+import { slotsOf } from "../log/slots.ts";
 import { decodeSlots } from "../log/superblock.ts";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory.ts";
 import { initialSlots, type LogOptions, openLog } from "../recovery/open.ts";
@@ -31,7 +32,6 @@ import {
   filesIn,
   readIfPresent,
   slotFileContent,
-  slotsOf,
 } from "./files.ts";
 import {
   assertCurrentLayout,
@@ -192,7 +192,7 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   await closeOnError(batches, writeLockFile(layout));
   const store = await openLog({
     batches,
-    slots: new DiskSlotFile(layout.superblock),
+    slots: monitored(new DiskSlotFile(layout.superblock), monitor),
     snapshots: new DiskSnapshotFiles(layout.snapshots),
     nodeId,
     random,
@@ -295,8 +295,8 @@ async function isCreated(layout: Layout): Promise<boolean> {
  */
 async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
   await writeIdentity(layout.identity, identity);
-  const [zero, one] = initialSlots(identity.nodeId, identity.incarnation, ownership);
-  await createDurably(layout.superblock, slotFileContent(zero, one));
+  const slots = initialSlots(identity.nodeId, identity.incarnation, ownership);
+  await createDurably(layout.superblock, slotFileContent(slots));
 }
 
 async function openDatabase(layout: Layout): Promise<BatchStore> {
@@ -325,10 +325,18 @@ async function hasNoWrites(layout: Layout): Promise<boolean> {
   return slots?.every((slot) => slot?.sequence === 0) ?? false;
 }
 
-/** Wraps `batches`. The wrapper runs `monitor.check` after every write, and releases the directory lock on `close`. */
+function monitored(slots: SlotFile, monitor: DirectoryMonitor): SlotFile {
+  return {
+    read: () => slots.read(),
+    write: (first, content) => slots.write(first, content).then(() => monitor.checkSuperblock()),
+    close: () => slots.close(),
+  };
+}
+
+/** Wraps `batches`. The wrapper checks the files after every write, and releases the directory lock on `close`. */
 function locked(layout: Layout, batches: BatchStore, monitor: DirectoryMonitor, unlock: Unlock): BatchStore {
   return {
-    write: (operations) => batches.write(operations).then(() => monitor.check()),
+    write: (operations) => batches.write(operations).then(() => monitor.checkDatabase()),
     get: (key) => batches.get(key),
     range: (from, to, limit) => batches.range(from, to, limit),
     reclaim: async (from, to) => batches.reclaim?.(from, to),

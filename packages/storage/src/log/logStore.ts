@@ -1,6 +1,6 @@
 /**
- * The log store of an open data directory. Each write durably stores one batch and updates the superblock or the
- * journal. Each read verifies checksums.
+ * The log store of an open data directory. A small append is written to the journal alone. Every other write stores
+ * one batch, which includes the journal's appends, and updates the superblock. Each read verifies checksums.
  *
  * Writes run one at a time. After a write fails, the store stops permanently, because it cannot know whether that write
  * reached the disk. Every later call rejects with the same error.
@@ -36,19 +36,27 @@ import {
   type Position,
   type StateRecord,
 } from "../stateRecord.ts";
-import { writeBatchAndJournal } from "./journal.ts";
-import { endRecordAt, positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
+import { insertions, JournalWriter, withAppends } from "./journal.ts";
+import {
+  endRecordAt,
+  positionAt,
+  type Ranges,
+  type ReadResult,
+  readEntries,
+  restoredState,
+  scanLog,
+} from "./read.ts";
 import {
   bootstrapKey,
   deletions,
   encodeBootstrap,
   encodeRecord,
   encodeWatermarks,
-  entryHeaderBytes,
+  entryBytes,
   entryKey,
-  maxRecordBytes,
   maxWatermarks,
   peersKey,
+  recordBytes,
   recordGroups,
 } from "./records.ts";
 import { type Stores, writeBatchAndSuperblock } from "./superblock.ts";
@@ -86,6 +94,8 @@ export class ChainedLog implements LogStore {
    */
   private readonly recordEnds: Index[];
   private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
+  private readonly logger: Logger;
+  private journal: JournalWriter;
   private record: StateRecord;
   private currentLifecycle: Lifecycle;
   private failure: QuorateError | undefined;
@@ -101,6 +111,8 @@ export class ChainedLog implements LogStore {
     this.tail = opened.tail;
     this.recordEnds = opened.recordEnds;
     this.watermarksByPeer = opened.peerWatermarks;
+    this.logger = opened.logger;
+    this.journal = new JournalWriter(opened.stores.slots);
     this.record = opened.record;
     this.currentLifecycle = opened.lifecycle;
     const { snapshots: files, location, logger, kept } = opened;
@@ -185,20 +197,26 @@ export class ChainedLog implements LogStore {
         "the log is initialized before it is written to",
       );
       const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
+      if (isAppend(this.record, persist) && this.journal.hasRoomFor(recordBytes(entries)))
+        return this.append(entries);
       let obsolete: BatchOperation[] = [];
       let kept = this.tail.last;
       if (truncateFrom !== undefined && truncateFrom <= kept.index) {
+        await this.checkpointNow();
         kept = await this.positionOf(asIndex(truncateFrom - 1));
         obsolete = await this.truncateAfter(kept);
       }
       const encoder = new EntryEncoder(kept, entries);
       const change = (): Partial<StateRecord> => ({ term, vote, recoveryTarget, last: encoder.last });
-      if (isSmallAppend(this.record, persist)) await this.append(encoder.encode(entries), encoder.last);
-      else await this.commit(concat(obsolete, encoder.operations()), change);
+      await this.commit(concat(obsolete, encoder.operations()), change);
       if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
       for (const position of encoder.positions) this.tail.push(position);
       for (const end of encoder.recordEnds) this.recordEnds.push(end);
     });
+  }
+
+  checkpoint(): Promise<void> {
+    return this.enqueue(() => this.checkpointNow());
   }
 
   async read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]> {
@@ -238,6 +256,7 @@ export class ChainedLog implements LogStore {
       invariant(index > lastIncluded.index, "an installed snapshot is newer than the compacted entries", {
         index,
       });
+      await this.checkpointNow();
       await this.startAtSnapshot(header);
       this.snapshots.installed(snapshot);
       const state = await this.restore(lifecycle.bootstrap);
@@ -286,14 +305,21 @@ export class ChainedLog implements LogStore {
   }
 
   close(): Promise<void> {
-    this.closing ??= this.lastStep.then(async () => {
-      this.failure ??= new QuorateError("CLOSED", `The log in ${this.location} is closed.`);
-      await this.snapshots
-        .close()
-        .finally(() => this.stores.slots.close())
-        .finally(() => this.stores.batches.close());
-    });
+    if (this.closing !== undefined) return this.closing;
+    this.lastStep = this.lastStep.then(() => this.finishWriting());
+    this.closing = this.lastStep
+      .then(() => this.snapshots.close())
+      .finally(() => this.stores.slots.close())
+      .finally(() => this.stores.batches.close());
     return this.closing;
+  }
+
+  /** A failure of the last checkpoint is only logged, because the next start finds the entries in the journal. */
+  private async finishWriting(): Promise<void> {
+    const { location } = this;
+    if (this.failure !== undefined) return;
+    await this.checkpointNow().catch((error: unknown) => this.logger.warn({ location }, errorText(error)));
+    this.failure ??= new QuorateError("CLOSED", `The log in ${location} is closed.`);
   }
 
   /**
@@ -366,10 +392,15 @@ export class ChainedLog implements LogStore {
     return { ...membership, ...ownershipOf(this.record) };
   }
 
+  /** Returns the records of the database and the journal. The result stays valid during a checkpoint. */
+  private records(): Ranges {
+    return withAppends(this.stores.batches, this.journal.appends);
+  }
+
   private readNow(from: Index, to: Index, maxBytes: number): Promise<ReadResult> {
     if (from <= this.record.lastIncluded.index) return Promise.resolve({ kind: "entries", entries: [] });
     const end = asIndex(Math.min(to, this.tail.last.index));
-    return this.guardRead(readEntries(this.stores.batches, this.tail, from, end, maxBytes));
+    return this.guardRead(readEntries(this.records(), this.tail, from, end, maxBytes));
   }
 
   private async restore(bootstrap: BootstrapRecord): Promise<RestoredState> {
@@ -387,7 +418,7 @@ export class ChainedLog implements LogStore {
       lastIncluded,
     });
     if (index === lastIncluded.index) return lastIncluded;
-    const position = await this.guardRead(positionAt(this.stores.batches, this.tail, index));
+    const position = await this.guardRead(positionAt(this.records(), this.tail, index));
     if (position !== undefined) return position;
     throw this.checksumFault(`entry ${index} is missing or corrupt`);
   }
@@ -401,7 +432,14 @@ export class ChainedLog implements LogStore {
     }
   }
 
-  /** If `change` is a function, it is called after `operations` has been consumed. */
+  private async checkpointNow(): Promise<void> {
+    if (this.journal.appends.length > 0) await this.commit([], {});
+  }
+
+  /**
+   * Writes the journal's appends and `operations` to the database, and begins a new generation. If `change` is a
+   * function, it is called after `operations` has been consumed.
+   */
   private async commit(
     operations: Iterable<BatchOperation>,
     change: Partial<StateRecord> | (() => Partial<StateRecord>),
@@ -414,17 +452,23 @@ export class ChainedLog implements LogStore {
       sequence,
       generation: before.generation + 1,
     });
-    this.record = await this.guardWrite(
-      writeBatchAndSuperblock(this.stores, operations, recordOf),
-      `Write ${sequence} to`,
-    );
+    const appends = this.journal.merged();
+    const written = writeBatchAndSuperblock(this.stores, concat(insertions(appends), operations), recordOf);
+    this.record = await this.guardWrite(written, `Write ${sequence} to`);
+    for (const { last } of appends) this.recordEnds.push(last.index);
+    this.journal = new JournalWriter(this.stores.slots);
   }
 
-  private async append(entries: Uint8Array, last: Position): Promise<void> {
-    const record = { ...this.record, last, sequence: this.record.sequence + 1 };
-    const written = writeBatchAndJournal(this.stores, { record, entries });
-    await this.guardWrite(written, `Write ${record.sequence} to`);
-    this.record = record;
+  private async append(entries: readonly Entry[]): Promise<void> {
+    const { generation } = this.record;
+    const sequence = this.record.sequence + 1;
+    const encoder = new EntryEncoder(this.tail.last, entries);
+    const bytes = encoder.encode(entries);
+    const { last } = encoder;
+    const written = this.journal.write({ generation, sequence, last, entries: bytes });
+    await this.guardWrite(written, `Write ${sequence} to`);
+    this.record = { ...this.record, sequence, last };
+    for (const position of encoder.positions) this.tail.push(position);
   }
 
   private async guardWrite<T>(result: Promise<T>, action: string): Promise<T> {
@@ -477,13 +521,12 @@ export class ChainedLog implements LogStore {
   }
 }
 
-/** Returns true if the write only appends one record of entries, and leaves the membership as it is. */
-function isSmallAppend(record: StateRecord, persist: Persist): boolean {
+/** Returns true if the write only appends entries, and leaves the membership as it is. */
+function isAppend(record: StateRecord, persist: Persist): boolean {
   const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
   if (term !== record.term || vote !== record.vote || truncateFrom !== undefined) return false;
   if (recoveryTarget !== undefined || record.recoveryTarget !== undefined) return false;
-  const bytes = entries.reduce((sum, { data }) => sum + entryHeaderBytes + data.length, 0);
-  return bytes > 0 && bytes <= maxRecordBytes && entries.every(({ kind }) => kind !== "configuration");
+  return entries.length > 0 && entries.every(({ kind }) => kind !== "configuration");
 }
 
 function* concat<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> {
@@ -526,7 +569,7 @@ class EntryEncoder {
 
   /** Yields the operations that store the entries. Call this method only once. */
   *operations(): Generator<BatchOperation, void> {
-    for (const group of recordGroups(this.entries)) {
+    for (const group of recordGroups(this.entries, entryBytes)) {
       const value = this.encode(group);
       yield { kind: "put", key: entryKey(this.end.index), value };
     }

@@ -1,7 +1,7 @@
 /**
  * The keys and records in the batch store. The keys of log entries sort by index, and before all other keys.
  *
- *   e<index, 8 bytes>   consecutive log entries of one write; <index> is the last entry's index
+ *   e<index, 8 bytes>   consecutive log entries of one batch; <index> is the last entry's index
  *   m/bootstrap         the bootstrap record, once the node is a member
  *   m/peers             the peer watermarks
  *   m/record            the state record, written with every batch
@@ -77,18 +77,30 @@ export interface EncodedRecord {
  */
 export const maxRecordBytes = 32_768;
 
-/** Splits the entries of one write into groups, one for each record. */
-export function* recordGroups(entries: readonly Entry[]): Generator<readonly Entry[], void> {
+/** Returns the size of an entry in a record. */
+export function entryBytes({ data }: Entry): number {
+  return entryHeaderBytes + data.length;
+}
+
+export function recordBytes(entries: readonly Entry[]): number {
+  return entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
+}
+
+/** Splits the entries or appends of one batch into groups, one for each record. */
+export function* recordGroups<Item>(
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+): Generator<readonly Item[], void> {
   let [from, bytes] = [0, 0];
-  for (let at = 0; at < entries.length; at += 1) {
-    const more = entryHeaderBytes + entries[at]!.data.length;
+  for (let at = 0; at < items.length; at += 1) {
+    const more = bytesOf(items[at]!);
     if (at > from && bytes + more > maxRecordBytes) {
-      yield entries.slice(from, at);
+      yield items.slice(from, at);
       [from, bytes] = [at, 0];
     }
     bytes += more;
   }
-  if (from < entries.length) yield entries.slice(from);
+  if (from < items.length) yield items.slice(from);
 }
 
 /**
@@ -107,9 +119,7 @@ export function* recordGroups(entries: readonly Entry[]): Generator<readonly Ent
  * pass `decodeEntry` before they are used.
  */
 export function encodeRecord(entries: readonly Entry[], previous: number): EncodedRecord {
-  const bytes = Buffer.allocUnsafe(
-    entries.reduce((sum, { data }) => sum + entryHeaderBytes + data.length, 0),
-  );
+  const bytes = Buffer.allocUnsafe(recordBytes(entries));
   const { buffer, byteOffset } = bytes;
   const chains: number[] = [];
   let [at, chain] = [0, previous];

@@ -7,9 +7,10 @@
  * between two slots, so a torn write never destroys the latest valid record. A small append uses the journal instead.
  */
 import { invariant } from "@quorate/base";
-import type { BatchOperation, BatchStore, Slot, SlotContents, SlotFile } from "@quorate/raft";
+import type { BatchOperation, BatchStore, SlotContents, SlotFile } from "@quorate/raft";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
-import { maxRecordBytes, recordKey } from "./records.ts";
+import { recordKey } from "./records.ts";
+import { slotBytes } from "./slots.ts";
 
 export interface Stores {
   readonly batches: BatchStore;
@@ -44,31 +45,7 @@ export async function writeSuperblock({ slots }: Stores, record: StateRecord): P
   await slots.write(slotOf(record.generation), encodeSlot(encodeStateRecord(record)));
 }
 
-export const slotBytes = 4096;
 const copyBytes = slotBytes / 2;
-/** A journal slot has room for a state record and one record of entries. */
-const journalSlotBytes = slotBytes + maxRecordBytes;
-
-/** Returns the position of a slot in the file. The position of slot 4 is the end of the file. */
-export function offsetOfSlot(slot: number): number {
-  return slot < 2 ? slot * slotBytes : 2 * slotBytes + (slot - 2) * journalSlotBytes;
-}
-
-/** Returns a copy of `content` in whole blocks, which the system can write without reading them first. */
-export function slotBlocks(slot: Slot, content: Uint8Array): Uint8Array {
-  if (content.length > offsetOfSlot(slot + 1) - offsetOfSlot(slot))
-    throw new RangeError(`Slot ${slot} is too small for ${content.length} bytes.`);
-  const blocks = new Uint8Array(Math.max(1, Math.ceil(content.length / slotBytes)) * slotBytes);
-  blocks.set(content);
-  return blocks;
-}
-
-/** Returns `contents` with one slot replaced. A new file consists of zeros. */
-export function withSlot(contents: SlotContents | undefined, slot: Slot, blocks: Uint8Array): SlotContents {
-  const at = (other: Slot): Uint8Array =>
-    other === slot ? blocks : (contents?.[other] ?? new Uint8Array(slotBytes));
-  return [at(0), at(1), at(2), at(3)];
-}
 
 export type Slots = readonly [StateRecord | undefined, StateRecord | undefined];
 
@@ -93,7 +70,7 @@ export function encodeSlot(bytes: Uint8Array): Uint8Array {
 
 /** Decodes both slots. The result contains undefined in place of a corrupt slot. */
 export function decodeSlots(content: SlotContents | undefined): Slots | undefined {
-  return content && [decodeSlot(content[0], 0), decodeSlot(content[1], 1)];
+  return content && [decodeSlot(content[0]!, 0), decodeSlot(content[1]!, 1)];
 }
 
 function decodeSlot(content: Uint8Array, slot: 0 | 1): StateRecord | undefined {

@@ -9,22 +9,22 @@
  * interrupted superblock write before it begins the next. So if nothing was lost, the slots hold generations k and
  * k − 1, and the database is at generation k or k + 1. There are three cases:
  *
- * - Both slots are valid. If the database is behind the newest record in the superblock or the journal, recovery uses
- *   that record. The database has then lost batches, unless it lacks only an append that the journal holds.
+ * - Both slots are valid. If the database is behind the newest record in the superblock, recovery uses that record.
+ *   The database has then lost batches.
  * - One slot is corrupt and the other holds generation g. The corrupt slot held g − 1 or g + 1. If the database is
  *   beyond g, it is at least as new as the corrupt slot was, so it has the latest vote. If the database is at g or
  *   below, generation g + 1 may have been lost from both places, and that write may have contained a vote.
  * - Both slots are corrupt, or the superblock is missing and the database is not empty. The last vote is
  *   unknown.
  *
- * A corrupt journal slot counts as a torn append that was never acknowledged. Recovery empties such a slot before the
- * next append, so crashes alone never leave both journal slots corrupt.
+ * The journal's appends of the latest generation follow that record. Recovery empties corrupt journal slots before the
+ * next append, so crashes alone never leave more of them than one append writes.
  *
  * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for missing entries.
  */
 import { type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
 import { equalBytes } from "../bytes.ts";
-import { type Append, decodeJournal, type Journal } from "../log/journal.ts";
+import { type Append, decodeJournal, replayJournal, type StoredJournal } from "../log/journal.ts";
 import { bootstrapKey, firstKey, lastKey, peersKey, recordKey } from "../log/records.ts";
 import { decodeSlots, type Slots } from "../log/superblock.ts";
 import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../stateRecord.ts";
@@ -36,11 +36,13 @@ export type RecoveryDecision =
   | { readonly kind: "refuse"; readonly code: "DATA_LOST" | "WRONG_DIRECTORY"; readonly reason: string }
   | {
       readonly kind: "open";
-      /** The latest state record. */
+      /** The latest state record in the database or the superblock. */
+      readonly checkpoint: StateRecord;
+      /** The later writes, which only the journal has. */
+      readonly appends: readonly Append[];
+      /** The state record after the latest write. */
       readonly record: StateRecord;
-      /** The latest write, if the journal has it and the database does not. */
-      readonly replay: Append | undefined;
-      /** The number of batches by which the database is behind `record`, or 0 if `replay` completes it. */
+      /** The number of batches by which the database is behind `checkpoint`. */
       readonly lostBatches: number;
       /** True if the node crashed after writing the batch and before writing the superblock. */
       readonly isSuperblockBehind: boolean;
@@ -50,14 +52,24 @@ const cannotStartMessage =
   "The node cannot start, because it could vote twice in one term. The cluster continues without it. " +
   "Keep the directory if you want to inspect it with `quorate doctor`.";
 
-/**
- * Decides whether to create, open or refuse the stores. If `mayCreate` is false and the stores are empty, their data is
- * treated as lost.
- */
-export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: boolean): RecoveryDecision {
+/** A crash leaves the superblock one generation behind the database, and a corrupt slot can hide one more. */
+const maxSuperblockLag = 2;
+
+export interface Circumstances {
+  /** If this is false and the stores are empty, their data is treated as lost. */
+  readonly mayCreate: boolean;
+  /** True if a running node has written between the reads of the superblock file and of the database. */
+  readonly isLiveCopy?: boolean;
+}
+
+/** Decides whether to create, open or refuse the stores. */
+export function decideRecovery(
+  stored: StoredState,
+  nodeId: NodeId,
+  { mayCreate, isLiveCopy }: Circumstances,
+): RecoveryDecision {
   const { slots, journal, database, empty } = stored;
-  const appended = journal.appends.map(({ record }) => record);
-  const records = [database, ...(slots ?? []), ...appended].filter((record) => record !== undefined);
+  const records = [database, ...(slots ?? [])].filter((record) => record !== undefined);
   const foreign = records.find((record) => nodeIdOf(record.member) !== nodeId);
   if (foreign !== undefined) return wrongNode(nodeIdOf(foreign.member), nodeId);
   if (new Set(records.map((record) => record.member)).size > 1) return lost(mismatchMessage);
@@ -69,19 +81,27 @@ export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: b
   const isOneSlotCorrupt = zero === undefined || one === undefined;
   if (isOneSlotCorrupt && (database === undefined || database.generation <= superblock.generation))
     return lost(oneSlotMessage(superblock, database));
-  if (journal.corruptSlots.length === 2 && superblock.sequence > 0)
-    return lost("both journal slots are corrupt, so the end of the log is unknown.");
+  if (journal.isDestroyed)
+    return lost("the journal is corrupt or truncated, so the end of the log is unknown.");
+  if (!isLiveCopy && (database?.generation ?? 0) > superblock.generation + maxSuperblockLag)
+    return lost("the superblock file is older than the database, so the end of the log is unknown.");
   return compare(superblock, journal, database);
 }
 
-function compare(superblock: StateRecord, { appends }: Journal, database?: StateRecord): RecoveryDecision {
-  const copy = appends.map(({ record }) => record).reduce(newer, superblock);
-  if (database !== undefined && contradict(copy, database)) return lost(mismatchMessage);
-  const record = newer(copy, database ?? copy);
-  const missing = record.sequence - (database?.sequence ?? 0);
-  const replay = appends.find((append) => missing === 1 && append.record.sequence === record.sequence);
-  const isSuperblockBehind = record.generation > superblock.generation;
-  return { kind: "open", record, replay, lostBatches: replay ? 0 : missing, isSuperblockBehind };
+function compare(superblock: StateRecord, journal: StoredJournal, database?: StateRecord): RecoveryDecision {
+  if (database !== undefined && contradict(superblock, database)) return lost(mismatchMessage);
+  const checkpoint = newer(superblock, database ?? superblock);
+  if (journal.parts.some(({ generation }) => generation > checkpoint.generation))
+    return lost(
+      "the database and the superblock are older than the journal. The last vote may have been lost.",
+    );
+  return {
+    kind: "open",
+    checkpoint,
+    ...replayJournal(journal, checkpoint),
+    lostBatches: checkpoint.generation - (database?.generation ?? 0),
+    isSuperblockBehind: checkpoint.generation > superblock.generation,
+  };
 }
 
 /** Returns true if the two records cannot come from the same directory. */
@@ -139,7 +159,7 @@ function wrongNode(found: NodeId, wanted: NodeId): RecoveryDecision {
 export interface StoredState {
   /** Undefined if there is no superblock file. If the file exists, the element for a corrupt slot is undefined. */
   readonly slots: Slots | undefined;
-  readonly journal: Journal;
+  readonly journal: StoredJournal;
   /** The database's state record. Undefined if it is missing or corrupt. */
   readonly database: StateRecord | undefined;
   /** True if the database has no keys. */

@@ -32,10 +32,11 @@ import {
   type SlotFile,
   type SnapshotFiles,
 } from "@quorate/raft";
-import { encodeChecked } from "../bytes.ts";
+import { insertions } from "../log/journal.ts";
 import { ChainedLog } from "../log/logStore.ts";
 import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
+import { emptySlot } from "../log/slots.ts";
 import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
 import {
   encodeStateRecord,
@@ -87,23 +88,20 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   const logger = guardLogger(options.logger);
   const stores: Stores = { batches, slots };
   let stored = await readStoredState(batches, slots);
-  let decision = decideRecovery(stored, nodeId, mayCreate);
+  let decision = decideRecovery(stored, nodeId, { mayCreate });
   if (decision.kind === "create") {
     stored = await create(options, stores);
-    decision = decideRecovery(stored, nodeId, false);
+    decision = decideRecovery(stored, nodeId, { mayCreate: false });
   }
   if (decision.kind === "refuse") throw new QuorateError(decision.code, `${location}: ${decision.reason}`);
   invariant(decision.kind === "open", "a newly created log can be opened");
   const plan = await planRecovery(options, stored, decision);
   report(logger, location, plan);
-  for (const slot of stored.journal.corruptSlots) await slots.write(slot, encodeChecked([]));
-  if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);
+  for (const slot of stored.journal.corruptSlots) await slots.write(slot, emptySlot);
+  if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.checkpoint);
   // Remove the unused snapshots before the first batch, which may need their space.
   for (const name of plan.leftovers) await snapshots.remove(name);
-  if (decision.replay !== undefined) {
-    const { record, entries } = decision.replay;
-    await batches.write([{ kind: "put", key: entryKey(record.last.index), value: entries }]);
-  }
+  if (decision.appends.length > 0) await batches.write(insertions(decision.appends));
   return recover({ stores, snapshots, location, logger }, stored, plan);
 }
 

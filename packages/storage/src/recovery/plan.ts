@@ -17,7 +17,7 @@ import {
   type SnapshotFiles,
   type Term,
 } from "@quorate/raft";
-import { withAppend } from "../log/journal.ts";
+import { withAppends } from "../log/journal.ts";
 import { keptEnd, positionAt, type Scan, scanLog } from "../log/read.ts";
 import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
 import { Tail } from "../log/tail.ts";
@@ -63,8 +63,8 @@ export async function planRecovery(
   stored: StoredState,
   decision: OpenDecision,
 ): Promise<RecoveryPlan> {
-  const { record, replay } = decision;
-  const batches = replay === undefined ? database : withAppend(database, replay);
+  const { record, appends } = decision;
+  const batches = withAppends(database, appends);
   const { membership, last } = record;
   const scan = await scanLog(batches, record.lastIncluded, last);
   const initialized = membership !== undefined;
@@ -109,6 +109,7 @@ export async function planRecovery(
     peerWatermarks: watermarks ?? new Map<MemberId, PeerWatermark>(),
     findings: [
       ...batchFindings(stored, decision),
+      ...journalFindings(stored, decision),
       ...logFindings(scan, record, base),
       ...base.findings,
       ...(lost ? [loss("the bootstrap record is missing or corrupt")] : []),
@@ -136,7 +137,7 @@ function termAt(scan: Scan, index: Index, lastIncludedTerm: Term): Term {
 
 function batchFindings(
   stored: StoredState,
-  { record, replay, lostBatches, isSuperblockBehind }: OpenDecision,
+  { checkpoint: record, lostBatches, isSuperblockBehind }: OpenDecision,
 ): Finding[] {
   const findings: Finding[] = [];
   const torn = stored.slots?.indexOf(undefined) ?? -1;
@@ -149,8 +150,6 @@ function batchFindings(
       note(`the node stopped before write ${record.sequence} reached the superblock; the write is kept`),
     );
   }
-  if (stored.journal.corruptSlots.length === 1) findings.push(note("a slot of the journal was torn"));
-  if (replay !== undefined) findings.push(note(`write ${record.sequence} is completed from the journal`));
   if (lostBatches > 0 && stored.database === undefined) {
     findings.push(
       loss(`the database has no state record, but the superblock file is at write ${record.sequence}`),
@@ -162,6 +161,18 @@ function batchFindings(
       ),
     );
   }
+  return findings;
+}
+
+function journalFindings({ journal }: StoredState, { checkpoint, appends, record }: OpenDecision): Finding[] {
+  const findings: Finding[] = [];
+  const replayedTo = appends.at(-1) ?? checkpoint;
+  if (journal.corruptSlots.length > 0)
+    findings.push(note(`the journal has torn or corrupt slots (${journal.corruptSlots.join(", ")})`));
+  if (appends.length > 0)
+    findings.push(note(`the entries after ${checkpoint.last.index} are read from the journal`));
+  if (replayedTo.sequence < record.sequence)
+    findings.push(loss(`the journal lost both copies of write ${replayedTo.sequence + 1}`));
   return findings;
 }
 
