@@ -94,10 +94,11 @@ describe("a node's HTTP server", () => {
       NodeCluster,
     ];
     const { member } = leaver.node.status();
-    const left = other.members.change([{ kind: "leave", member }]);
     const answers = new Set<number>();
-    while (leaver.node.status().member === member) answers.add((await get(leaver, "/healthz")).status);
-    await left;
+    const probe = async (): Promise<void> => {
+      while (leaver.node.status().member === member) answers.add((await get(leaver, "/healthz")).status);
+    };
+    await Promise.all([other.members.change([{ kind: "leave", member }]), probe()]);
     expect([...answers]).toEqual([200]);
   });
 
