@@ -10,6 +10,7 @@ import nodeFs, {
   rmSync,
   statSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -151,9 +152,13 @@ describe("the directory lock", () => {
   });
 });
 
-describe("the next write fails", () => {
+describe.each([
+  ["write", { term: 2 }],
+  ["small append", { term: 1, entries: [entry(2, 1)] }],
+])("the next %s fails", (_kind, fields) => {
   it.each<[string, (directory: string) => void]>([
     ["the directory is deleted", (directory) => rmSync(directory, { recursive: true })],
+    ["the journal is truncated", (directory) => truncateSync(join(directory, "superblock"), 8_192)],
     ["the database is deleted", (directory) => rmSync(join(directory, "log"), { recursive: true })],
     ["the *.log file is deleted", (directory) => rmSync(filesEnding(join(directory, "log"), ".log")[0]!)],
     [
@@ -167,17 +172,10 @@ describe("the next write fails", () => {
     const directory = join(temporaryDirectory(), "a");
     const store = await create(directory);
     damage(directory);
-    await expect(store.write(persist({ term: 2 }))).rejects.toMatchObject({
+    await expect(store.write(persist(fields))).rejects.toMatchObject({
       code: "STORAGE_FAILED",
-      message: expect.stringContaining("deleted, moved or replaced"),
+      message: expect.stringMatching(/was (deleted, moved or replaced|truncated) while/),
     });
-  });
-
-  it.each(["", "superblock"])("even if it is a small append, if DIRECTORY/%s is deleted", async (name) => {
-    const directory = join(temporaryDirectory(), "a");
-    const store = await create(directory);
-    rmSync(join(directory, name), { recursive: true });
-    await expect(store.write(persist({ term: 1, entries: [entry(2, 1)] }))).rejects.toThrow(/was deleted/);
   });
 });
 

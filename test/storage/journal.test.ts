@@ -200,6 +200,18 @@ describe("The journal", () => {
     expect(await recover(writes)).toEqual({ log });
   });
 
+  it("repairs a database that has lost the last checkpoint, unless the slots were reused", async () => {
+    const { store, writes, log, append } = await recordedLog();
+    await append(10, 10);
+    await store.checkpoint();
+    expect(await recover(writes.toSpliced(-2, 1))).toEqual({ log });
+    await append(10);
+    expect(await recover(writes.toSpliced(-3, 1))).toEqual({
+      log: [],
+      recoveryTarget: { lastIndex: 3, lastTerm: 1 },
+    });
+  });
+
   it("is not needed after a clean stop", async () => {
     const { store, writes, log, append } = await recordedLog();
     await append(10, 10);

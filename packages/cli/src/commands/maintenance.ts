@@ -205,7 +205,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
     `Node ${nodeId} is the only member of a new cluster, ${record.to.clusterId}, with entries up to ${record.from.index}.`,
     ...(cluster === undefined ? [machineAdvice(record.from)] : formatNewCluster(cluster)),
     `The old directory is kept as ${record.from.directory}. See rebuilt.json for details.`,
-    `Start the node as before. ${isApplication ? addNodesAdvice : "Add the other nodes again with empty directories: quorate node --seeds …"}`,
+    `Start the node as before. ${isApplication ? addNodesAdvice : "Then start the other nodes with empty directories and the same peers. Without autopilot, use --seeds."}`,
   ]);
 }
 

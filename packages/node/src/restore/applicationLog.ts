@@ -3,7 +3,7 @@
  * cluster gets the old snapshot and entries. They keep their indexes and terms, so the position that a machine has
  * stored stays valid.
  */
-import { QuorateError, randomHex, systemRandom } from "@quorate/base";
+import { randomHex, systemRandom } from "@quorate/base";
 import { successorId } from "@quorate/protocol";
 import {
   asIndex,
@@ -24,7 +24,7 @@ import {
   writeLogBackup,
 } from "@quorate/storage/internal";
 import type { SnapshotSummary } from "./backup.ts";
-import type { FirstMember } from "./directoryStore.ts";
+import { assertWholeLog, type FirstMember } from "./directoryStore.ts";
 import type { NewCluster, OnProgress } from "./newCluster.ts";
 
 export interface LogSummary
@@ -41,12 +41,7 @@ type LogMember = Omit<FirstMember, "skipGracePeriod" | "minRevision">;
 /** Saves the log of a running or stopped node. Rejects with `DATA_LOST` if the node has lost entries. */
 export async function saveLog(directory: string, path: string, onProgress?: OnProgress): Promise<LogSummary> {
   await withDirectoryLog(directory, async (log) => {
-    if (log.report.startupOutcome === "recovering") {
-      throw new QuorateError(
-        "DATA_LOST",
-        `${directory} has lost the entries after ${log.lastIncluded.index}. Back up another node.`,
-      );
-    }
+    assertWholeLog(log);
     await writeLogBackup(path, log, (bytes) => onProgress?.("Saving", bytes));
   });
   return inspectLog(path, await inspectSnapshotFile(path));

@@ -24,7 +24,7 @@ import {
 } from "@quorate/raft";
 import { inspectSnapshotFile, readSnapshotFile, writeSnapshotFile } from "@quorate/storage";
 import { replaceDirectory } from "@quorate/storage/internal";
-import { makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
+import { assertWholeLog, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions, OnProgress } from "./newCluster.ts";
 
 /** A summary of a snapshot file that was fully read and verified. */
@@ -52,13 +52,15 @@ export interface SnapshotSummary {
   readonly members: readonly string[];
 }
 
-/** Saves the store of a stopped node to a file, including entries that may not have been committed. */
+/** Saves the store in a directory to a file, including entries that may not have been committed. */
 export async function saveDirectory(
   directory: string,
   path: string,
   onProgress?: OnProgress,
 ): Promise<SnapshotSummary> {
-  const { store, lastIncluded, clusterId, configuration } = await readDirectoryStore(directory);
+  const found = await readDirectoryStore(directory);
+  assertWholeLog(found);
+  const { store, lastIncluded, clusterId, configuration } = found;
   const at: ConfigurationAt = { index: asIndex(0), configuration };
   const metadata = { lastIncluded, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
   await writeSnapshotFile(path, metadata, writeBackup(viewOf(store)), (bytes) =>

@@ -1,5 +1,5 @@
 /**
- * Rebuilds the store of a stopped node from its newest snapshot and all later entries. One directory alone
+ * Rebuilds the store of a node from its newest snapshot and all later entries. One directory alone
  * does not show which entries were committed, so all entries are applied.
  */
 
@@ -7,13 +7,14 @@ import { QuorateError, systemRandom } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
 import { latestClusterVersion } from "@quorate/protocol";
 import type { Configuration, Identity, LastIncluded, NodeId } from "@quorate/raft";
-import { inspectDirectory, openDirectory, type Report } from "@quorate/storage";
+import { openDirectory, type Report } from "@quorate/storage";
+import { type DirectoryLog, withDirectoryLog } from "@quorate/storage/internal";
 import {
   bootstrapFromStore,
   type NewCluster,
   type NewClusterOptions,
   type Predecessor,
-  replayLog,
+  replayStore,
   startRevision,
 } from "./newCluster.ts";
 
@@ -24,40 +25,29 @@ export interface DirectoryStore {
   readonly configuration: Configuration;
   readonly clusterId: string;
   readonly identity: Identity;
-  /** The result of inspecting the directory before it was opened. */
+  /** The result of inspecting the directory. */
   readonly report: Report;
 }
 
-/**
- * Opens the directory as a starting node would, reads the store, and closes the directory. Rejects with
- * `IN_USE` if the node is running, and with `DATA_LOST` or `WRONG_DIRECTORY` if the node would be
- * unable to start as a cluster member.
- */
-export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {
-  const report = await inspectDirectory(directory, latestClusterVersion);
-  const { identity, startupOutcome, verdict } = report;
-  if (identity === undefined || !["voter", "recovering"].includes(startupOutcome)) {
-    throw new QuorateError("DATA_LOST", `Cannot read the data in ${directory}. ${verdict}`);
-  }
-  const log = await openDirectory(directory, { nodeId: identity.nodeId, random: systemRandom() });
-  try {
-    const { lifecycle } = log;
-    if (lifecycle.kind !== "initialized")
-      throw new QuorateError("DATA_LOST", `${directory} does not belong to a cluster.`);
-    const { restored, bootstrap } = lifecycle;
-    const { store, lastIncluded } = await replayLog(log, restored);
-    const configuration = restored.configurations.at(-1)?.configuration ?? bootstrap.configuration;
-    return {
-      store,
-      lastIncluded,
-      configuration,
-      clusterId: bootstrap.clusterId,
-      identity: log.identity,
-      report,
-    };
-  } finally {
-    await log.close();
-  }
+/** Reads the store from a copy of the directory, and changes nothing. Rejects as `withDirectoryLog` does. */
+export function readDirectoryStore(directory: string): Promise<DirectoryStore> {
+  const read = async (log: DirectoryLog): Promise<DirectoryStore> => {
+    const snapshot = log.base.lastIncluded.index > 0 ? log.snapshot() : undefined;
+    return { ...log, store: await replayStore(snapshot, log.entries()) };
+  };
+  return withDirectoryLog(directory, read, latestClusterVersion);
+}
+
+/** Throws `DATA_LOST` if a backup of the directory could lack acknowledged writes. */
+export function assertWholeLog({
+  report,
+  lastIncluded,
+}: Pick<DirectoryLog, "report" | "lastIncluded">): void {
+  if (report.startupOutcome === "voter") return;
+  throw new QuorateError(
+    "DATA_LOST",
+    `${report.directory} has lost the entries after ${lastIncluded.index}. Back up another node.`,
+  );
 }
 
 export interface FirstMember extends NewClusterOptions {

@@ -9,7 +9,7 @@
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
 
-import { extendChecksum, invalidArgument, QuorateError, type Random, randomHex } from "@quorate/base";
+import { extendChecksum, invalidArgument, type Random, randomHex } from "@quorate/base";
 import { firstRevision, withVersionCheck } from "@quorate/kv";
 import {
   applyEntry,
@@ -25,10 +25,10 @@ import {
 import { encodeProposal, successorId } from "@quorate/protocol";
 import {
   asIndex,
+  type Entry,
   type LastIncluded,
   type LogStore,
   memberId,
-  type RestoredState,
   type SnapshotHeader,
   votersOnly,
 } from "@quorate/raft";
@@ -97,7 +97,7 @@ export async function bootstrapFromStore(
   const configuration = votersOnly([{ id: member, address }]);
   const clusterId = successorId(randomHex(random, 32), from.clusterId);
   await log.initialize({ clusterId, configuration });
-  const { bytes, value: checksum } = checksumOf(writeContent(viewOf(store)));
+  const { bytes, checksum } = measure(writeContent(viewOf(store)));
   const header: SnapshotHeader = {
     lastIncluded,
     chain: 0,
@@ -197,67 +197,28 @@ export function formatNewCluster({
   ];
 }
 
-const readBytes = 1_048_576;
-
-/** Rebuilds the store from the newest snapshot in `log` and all later entries, committed or not. */
-export async function replayLog(log: LogStore, restored: RestoredState): Promise<StoreAt> {
-  const store = await restoredStore(log, restored);
-  return { store, lastIncluded: await applyRest(log, restored, store) };
+/** Rebuilds the store from the content of a snapshot, if there is one, and all later entries, committed or not. */
+export async function replayStore(
+  snapshot: AsyncIterable<Uint8Array> | undefined,
+  entries: AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>,
+): Promise<StoreState> {
+  const store = snapshot === undefined ? createStore() : await restoredStore(snapshot);
+  for await (const some of entries)
+    for (const entry of some) withVersionCheck(() => applyEntry(store, entry));
+  return store;
 }
 
-async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredState): Promise<StoreState> {
-  if (snapshot === undefined) return createStore();
+async function restoredStore(snapshot: AsyncIterable<Uint8Array>): Promise<StoreState> {
   const restoration = restoreContent();
-  const sum = checksumOf();
-  for (let offset = 0; offset < snapshot.bytes; ) {
-    const piece = await snapshots.read(snapshot, offset, readBytes);
-    sum.add(piece);
-    withVersionCheck(() => restoration.add(piece));
-    offset += piece.length;
-  }
-  if (sum.value !== snapshot.checksum) {
-    throw new QuorateError(
-      "SNAPSHOT_CORRUPT",
-      `The snapshot at entry ${snapshot.lastIncluded.index} is corrupt.`,
-    );
-  }
+  for await (const piece of snapshot) withVersionCheck(() => restoration.add(piece));
   return restoration.finish();
 }
 
-async function applyRest(log: LogStore, restored: RestoredState, store: StoreState): Promise<LastIncluded> {
-  let last: LastIncluded = restored.snapshot?.lastIncluded ?? restored.lastIncluded;
-  while (last.index < restored.lastIndex) {
-    const entries = await log.read(asIndex(last.index + 1), restored.lastIndex, readBytes);
-    for (const entry of entries) {
-      withVersionCheck(() => applyEntry(store, entry));
-      last = { index: entry.index, term: entry.term };
-    }
+function measure(content: Iterable<Uint8Array>): Pick<SnapshotHeader, "bytes" | "checksum"> {
+  let [bytes, checksum] = [0, 0];
+  for (const piece of content) {
+    bytes += piece.length;
+    checksum = extendChecksum(checksum, piece);
   }
-  return last;
-}
-
-/** The running length and CRC-32 of a snapshot's content. */
-export interface Checksum {
-  readonly bytes: number;
-  readonly value: number;
-  add(piece: Uint8Array): void;
-}
-
-export function checksumOf(pieces: Iterable<Uint8Array> = []): Checksum {
-  let bytes = 0;
-  let value = 0;
-  const sum: Checksum = {
-    get bytes() {
-      return bytes;
-    },
-    get value() {
-      return value;
-    },
-    add(piece) {
-      bytes += piece.length;
-      value = extendChecksum(value, piece);
-    },
-  };
-  for (const piece of pieces) sum.add(piece);
-  return sum;
+  return { bytes, checksum };
 }

@@ -7,6 +7,7 @@
 import { join, resolve } from "node:path";
 import { invalidArgument } from "@quorate/base";
 import { requiredGraceMs } from "@quorate/kv/machine";
+import { latestClusterVersion } from "@quorate/protocol";
 import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import { archivePath, replaceDirectory, withDirectoryLog, writeDurably } from "@quorate/storage/internal";
 import { makeLogCluster } from "./applicationLog.ts";
@@ -67,11 +68,16 @@ export async function rebuildDirectory(
   { now, address, minRevision, skipGracePeriod = false }: RebuildOptions,
 ): Promise<Rebuilt> {
   const path = resolve(directory);
-  const old = await readDirectoryStore(path);
-  const { nodeId, incarnation } = old.identity;
+  const { nodeId, incarnation } = await withDirectoryLog(
+    path,
+    async (log) => log.identity,
+    latestClusterVersion,
+  );
   const archiveId = `rebuild-${incarnation}`;
   const archive = archivePath(path, archiveId);
   return replaceDirectory(path, { archiveId }, async (made) => {
+    // Read the store while the directory is locked, so that the node cannot write in between.
+    const old = await readDirectoryStore(path);
     const first = {
       directory: made,
       nodeId,
@@ -155,6 +161,9 @@ export function formatRebuildRisks({
       : [
           `Its log once reached entry ${recoveryTarget.lastIndex}, but the entries after ${lastIncluded.index} were lost.`,
         ]),
+    ...(report.startupOutcome === "refused"
+      ? ["Its journal is damaged or outdated, so it may have lost later entries."]
+      : []),
     "Its last entries are kept, even if they were never committed.",
     ...(store === undefined
       ? []

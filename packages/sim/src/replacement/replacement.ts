@@ -13,10 +13,10 @@ import {
   assembleNode,
   bootstrapFromStore,
   type Predecessor,
-  replayLog,
+  replayStore,
 } from "@quorate/node/internal";
 import { decodeBatch, peekCommandKind } from "@quorate/protocol";
-import type { LogStore, NodeId } from "@quorate/raft";
+import { asIndex, type LogStore, type NodeId, type SnapshotHeader } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import { SimulatedDirectory } from "../disk/directory.ts";
@@ -192,7 +192,12 @@ class ReplacementPhase {
     const log = await this.#open({ ...host, process: this.#world.process("recover") });
     const { lifecycle } = log;
     if (lifecycle.kind !== "initialized") return undefined;
-    return { ...(await replayLog(log, lifecycle.restored)), clusterId: lifecycle.bootstrap.clusterId };
+    const { snapshot, lastIncluded, lastIndex } = lifecycle.restored;
+    const base = snapshot?.lastIncluded ?? lastIncluded;
+    const entries = await log.read(asIndex(base.index + 1), lastIndex, Infinity);
+    const store = await replayStore(snapshot && contentOf(log, snapshot), [entries]);
+    const { index, term } = entries.at(-1) ?? base;
+    return { store, lastIncluded: { index, term }, clusterId: lifecycle.bootstrap.clusterId };
   }
 
   #open({ name, directory, process }: Host): Promise<LogStore> {
@@ -253,4 +258,10 @@ class ReplacementPhase {
       error,
     );
   }
+}
+
+async function* contentOf({ snapshots }: LogStore, snapshot: SnapshotHeader): AsyncIterable<Uint8Array> {
+  const pieceBytes = 1_048_576;
+  for (let offset = 0; offset < snapshot.bytes; offset += pieceBytes)
+    yield snapshots.read(snapshot, offset, pieceBytes);
 }

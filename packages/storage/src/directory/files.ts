@@ -47,14 +47,14 @@ export async function syncDirectory(path: string): Promise<void> {
 
 /** Atomically replaces `path`. After a power failure, the file has either the old or the new content. */
 export async function writeDurably(path: string, content: Uint8Array): Promise<void> {
-  const temporary = await writeTemporary(path, content);
+  const temporary = await writeTemporary(path, [content]);
   await retryTransient(() => rename(temporary, path));
   await syncDirectory(dirname(path));
 }
 
 /** Atomically creates `path`. Does nothing if another process created it first. */
-export async function createDurably(path: string, content: Uint8Array): Promise<void> {
-  const temporary = await writeTemporary(path, content);
+async function createDurably(path: string, chunks: readonly Uint8Array[]): Promise<void> {
+  const temporary = await writeTemporary(path, chunks);
   try {
     await retryTransient(() => link(temporary, path));
   } catch (error) {
@@ -80,16 +80,23 @@ export function ignoreMissing(error: unknown): undefined {
   throw error;
 }
 
-async function writeTemporary(path: string, content: Uint8Array): Promise<string> {
+async function writeTemporary(path: string, chunks: readonly Uint8Array[]): Promise<string> {
   const temporary = `${path}.${process.pid}.tmp`;
   const handle = await openFile(temporary, "w");
   try {
-    await handle.writeFile(content);
+    for (const chunk of chunks) await writeAll(handle, chunk);
     await syncFile(handle);
   } finally {
     await handle.close();
   }
   return temporary;
+}
+
+async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
+  for (let from = 0; from < bytes.length; ) {
+    const { bytesWritten } = await handle.write(bytes, from);
+    from += bytesWritten;
+  }
 }
 
 /** Lists a directory. Returns an empty array if it does not exist. */
@@ -137,9 +144,12 @@ export class DiskSlotFile implements SlotFile {
   }
 }
 
-/** Returns the content of a new file that begins with `slots`. */
-export function slotFileContent(slots: SlotContents): Uint8Array {
-  return Buffer.concat([...slots, ...emptySlots().slice(slots.length)]);
+/**
+ * Creates a file that begins with `slots`, with one write for each slot. Linux would cache a large write as one large
+ * folio, which makes each later sync of a single slot more expensive.
+ */
+export function createSlotFile(path: string, slots: SlotContents): Promise<void> {
+  return createDurably(path, [...slots, ...emptySlots().slice(slots.length)]);
 }
 
 async function openSlotFile(path: string): Promise<FileHandle> {
@@ -147,7 +157,7 @@ async function openSlotFile(path: string): Promise<FileHandle> {
     return await openFile(path, openFlags);
   } catch (error) {
     if (errorCode(error) !== "ENOENT") throw error;
-    await createDurably(path, slotFileContent([]));
+    await createSlotFile(path, []);
     return await openFile(path, openFlags);
   }
 }
@@ -184,11 +194,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 
   async append(name: string, bytes: Uint8Array): Promise<void> {
-    const handle = this.handleOf(name);
-    for (let from = 0; from < bytes.length; ) {
-      const { bytesWritten } = await handle.write(bytes, from);
-      from += bytesWritten;
-    }
+    await writeAll(this.handleOf(name), bytes);
   }
 
   async sync(name: string): Promise<void> {

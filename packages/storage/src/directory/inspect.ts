@@ -207,7 +207,7 @@ export async function inspectDirectory(directory: string, supportedVersion?: num
 /** A directory as it was at one moment. */
 export interface DirectoryCopy {
   readonly report: Report;
-  /** Undefined if the directory has no data, or if a node would refuse it. */
+  /** Undefined if the directory has no data that a rebuild could use. */
   readonly data?: {
     readonly plan: RecoveryPlan;
     readonly batches: Ranges;
@@ -291,11 +291,12 @@ async function openCopy(
     isLiveCopy,
   });
   const found = { directory: layout.directory, pid, identity, stored, decision };
-  if (decision.kind !== "open") return { report: reportOf({ ...found, plan: undefined, snapshots: [] }) };
-  const plan = await planRecovery({ batches, snapshots }, stored, decision);
+  const usable = decision.kind === "refuse" ? decision.remains : decision;
+  if (usable?.kind !== "open") return { report: reportOf({ ...found, plan: undefined, snapshots: [] }) };
+  const plan = await planRecovery({ batches, snapshots }, stored, usable);
   return {
     report: reportOf({ ...found, plan, snapshots: await snapshotReports(snapshots, plan) }),
-    data: { plan, snapshots, batches: withAppends(batches, decision.appends) },
+    data: { plan, snapshots, batches: withAppends(batches, usable.appends) },
   };
 }
 

@@ -46,19 +46,21 @@ export interface DirectoryLog extends LogContent {
 
 /**
  * Calls `use` with the log of a directory, whose node may be running. Changes nothing. Rejects with `SNAPSHOT_CORRUPT`
- * if no intact snapshot covers the compacted entries, and with `DATA_LOST` if the node could not start as a member.
+ * if no intact snapshot covers the compacted entries, and with `DATA_LOST` if the directory has no usable log.
+ * The log may have lost its last entries, as its report shows. For `supportedVersion`, see `openDirectory`.
  */
 export function withDirectoryLog<Result>(
   directory: string,
   use: (log: DirectoryLog) => Promise<Result>,
+  supportedVersion?: number,
 ): Promise<Result> {
-  return withCopy(directory, undefined, async (copy) => use(await logOfCopy(copy)));
+  return withCopy(directory, supportedVersion, async (copy) => use(await logOfCopy(copy)));
 }
 
 async function logOfCopy({ report, data }: DirectoryCopy): Promise<DirectoryLog> {
   const unreadable = (reason: string): QuorateError =>
     new QuorateError("DATA_LOST", `Cannot read the data in ${report.directory}. ${reason}`);
-  if (data?.plan.bootstrap === undefined || report.startupOutcome === "suspended")
+  if (data?.plan.bootstrap === undefined || data.plan.record.rollbackReport !== undefined)
     throw unreadable(report.verdict);
   const { bootstrap, record, scan, keepTo, lastIncluded: start } = data.plan;
   const [newest] = data.plan.snapshots;

@@ -26,17 +26,13 @@ export class DirectoryMonitor {
 
   constructor(layout: Layout) {
     this.#layout = layout;
-    this.checkSuperblock();
+    this.#statUnchanged(layout.superblock);
   }
 
-  /** Runs after each write to the superblock or the journal. Throws if their file has left the data directory. */
-  checkSuperblock(): void {
-    this.#statUnchanged(this.#layout.superblock);
-  }
-
-  /** Runs after each batch. Rejects if the database's open files are no longer in the data directory. */
-  async checkDatabase(): Promise<void> {
+  /** Runs after each write. Rejects if the open files are no longer in the data directory. */
+  async check(): Promise<void> {
     const { log } = this.#layout;
+    this.#statUnchanged(this.#layout.superblock);
     const { mtimeMs, mtimeNs } = this.#statUnchanged(log);
     if (mtimeNs === this.#listedAtNs) return;
     const names = await filesIn(log);
@@ -49,8 +45,8 @@ export class DirectoryMonitor {
   }
 
   /**
-   * Returns the stats of `path`, and throws if it is missing or was replaced. The kernel caches the paths of open
-   * files, so `statSync` is cheaper here than an asynchronous call through the thread pool.
+   * Returns the stats of `path`, and throws if it is missing, replaced or truncated. The kernel caches the paths of
+   * open files, so `statSync` is cheaper here than an asynchronous call through the thread pool.
    */
   #statUnchanged(path: string): BigIntStats {
     const found = statSync(path, { bigint: true, throwIfNoEntry: false });
@@ -58,6 +54,8 @@ export class DirectoryMonitor {
     const known = this.#known.get(path);
     if (known === undefined) this.#known.set(path, found);
     else if (found.ino !== known.ino || found.dev !== known.dev) throw missing(path);
+    else if (found.size < known.size && found.isFile())
+      throw new Error(`${path} was truncated while the node was running`);
     return found;
   }
 }

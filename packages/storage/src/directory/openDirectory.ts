@@ -26,12 +26,11 @@ import { initialSlots, type LogOptions, openLog } from "../recovery/open.ts";
 import { type Ownership, ownershipOf } from "../stateRecord.ts";
 import {
   createDirectory,
-  createDurably,
+  createSlotFile,
   DiskSlotFile,
   DiskSnapshotFiles,
   filesIn,
   readIfPresent,
-  slotFileContent,
 } from "./files.ts";
 import {
   assertCurrentLayout,
@@ -296,7 +295,7 @@ async function isCreated(layout: Layout): Promise<boolean> {
 async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
   await writeIdentity(layout.identity, identity);
   const slots = initialSlots(identity.nodeId, identity.incarnation, ownership);
-  await createDurably(layout.superblock, slotFileContent(slots));
+  await createSlotFile(layout.superblock, slots);
 }
 
 async function openDatabase(layout: Layout): Promise<BatchStore> {
@@ -328,15 +327,15 @@ async function hasNoWrites(layout: Layout): Promise<boolean> {
 function monitored(slots: SlotFile, monitor: DirectoryMonitor): SlotFile {
   return {
     read: () => slots.read(),
-    write: (first, content) => slots.write(first, content).then(() => monitor.checkSuperblock()),
+    write: (first, content) => slots.write(first, content).then(() => monitor.check()),
     close: () => slots.close(),
   };
 }
 
-/** Wraps `batches`. The wrapper checks the files after every write, and releases the directory lock on `close`. */
+/** Wraps `batches`. The wrapper runs `monitor.check` after every write, and releases the directory lock on `close`. */
 function locked(layout: Layout, batches: BatchStore, monitor: DirectoryMonitor, unlock: Unlock): BatchStore {
   return {
-    write: (operations) => batches.write(operations).then(() => monitor.checkDatabase()),
+    write: (operations) => batches.write(operations).then(() => monitor.check()),
     get: (key) => batches.get(key),
     range: (from, to, limit) => batches.range(from, to, limit),
     reclaim: async (from, to) => batches.reclaim?.(from, to),

@@ -33,26 +33,37 @@ export type RecoveryDecision =
   /** The stores are empty, or their creation was interrupted. */
   | { readonly kind: "create" }
   /** The node must not start. `reason` is the error message. */
-  | { readonly kind: "refuse"; readonly code: "DATA_LOST" | "WRONG_DIRECTORY"; readonly reason: string }
   | {
-      readonly kind: "open";
-      /** The latest state record in the database or the superblock. */
-      readonly checkpoint: StateRecord;
-      /** The later writes, which only the journal has. */
-      readonly appends: readonly Append[];
-      /** The state record after the latest write. */
-      readonly record: StateRecord;
-      /** The number of batches by which the database is behind `checkpoint`. */
-      readonly lostBatches: number;
-      /** True if the node crashed after writing the batch and before writing the superblock. */
-      readonly isSuperblockBehind: boolean;
-    };
+      readonly kind: "refuse";
+      readonly code: "DATA_LOST" | "WRONG_DIRECTORY";
+      readonly reason: string;
+      /** Set if only the end of the log is in doubt. A rebuild, which accepts a loss, can use this data. */
+      readonly remains?: OpenDecision;
+    }
+  | OpenDecision;
+
+export interface OpenDecision {
+  readonly kind: "open";
+  /** The latest state record in the database or the superblock. */
+  readonly checkpoint: StateRecord;
+  /** The appends that the journal has, and the database does not. */
+  readonly appends: readonly Append[];
+  /** The state record after the latest write. */
+  readonly record: StateRecord;
+  /** The number of batches by which the database is behind `checkpoint`. */
+  readonly lostBatches: number;
+  /** True if the node crashed after writing the batch and before writing the superblock. */
+  readonly isSuperblockBehind: boolean;
+}
 
 const cannotStartMessage =
   "The node cannot start, because it could vote twice in one term. The cluster continues without it. " +
   "Keep the directory if you want to inspect it with `quorate doctor`.";
 
-/** A crash leaves the superblock one generation behind the database, and a corrupt slot can hide one more. */
+/**
+ * A crash leaves the superblock one generation behind the database. A corrupt slot can add one more, and so can a slot
+ * whose sync failed, if the next start found it in the kernel's cache.
+ */
 const maxSuperblockLag = 2;
 
 export interface Circumstances {
@@ -81,11 +92,12 @@ export function decideRecovery(
   const isOneSlotCorrupt = zero === undefined || one === undefined;
   if (isOneSlotCorrupt && (database === undefined || database.generation <= superblock.generation))
     return lost(oneSlotMessage(superblock, database));
-  if (journal.isDestroyed)
-    return lost("the journal is corrupt or truncated, so the end of the log is unknown.");
-  if (!isLiveCopy && (database?.generation ?? 0) > superblock.generation + maxSuperblockLag)
-    return lost("the superblock file is older than the database, so the end of the log is unknown.");
-  return compare(superblock, journal, database);
+  const decision = compare(superblock, journal, database);
+  if (decision.kind !== "open") return decision;
+  if (journal.isDestroyed) return unknownEnd("the journal is corrupt or truncated.", decision);
+  if (!isLiveCopy && decision.checkpoint.generation > superblock.generation + maxSuperblockLag)
+    return unknownEnd("the superblock file is older than the database.", decision);
+  return decision;
 }
 
 function compare(superblock: StateRecord, journal: StoredJournal, database?: StateRecord): RecoveryDecision {
@@ -95,11 +107,17 @@ function compare(superblock: StateRecord, journal: StoredJournal, database?: Sta
     return lost(
       "the database and the superblock are older than the journal. The last vote may have been lost.",
     );
+  const lostBatches = checkpoint.generation - (database?.generation ?? 0);
+  const { appends, record } = replayJournal(journal, checkpoint);
+  // If the database has lost the last checkpoint, its appends are still in the journal until that is reused.
+  const earlier = lostBatches === 1 && database !== undefined ? replayJournal(journal, database).appends : [];
+  const isRepairable = earlier.at(-1)?.last.chain === checkpoint.last.chain;
   return {
     kind: "open",
     checkpoint,
-    ...replayJournal(journal, checkpoint),
-    lostBatches: checkpoint.generation - (database?.generation ?? 0),
+    appends: isRepairable ? [...earlier, ...appends] : appends,
+    record,
+    lostBatches,
     isSuperblockBehind: checkpoint.generation > superblock.generation,
   };
 }
@@ -146,6 +164,13 @@ function lost(detail: string): RecoveryDecision {
     code: "DATA_LOST",
     reason: `This node's data cannot be trusted: ${detail} ${cannotStartMessage}`,
   };
+}
+
+function unknownEnd(detail: string, remains: OpenDecision): RecoveryDecision {
+  const reason =
+    `This node's data cannot be trusted: ${detail} The node cannot start, because it may have lost its last entries. ` +
+    "Start it with an empty directory. If the cluster has no majority without it, use `quorate rebuild` instead.";
+  return { kind: "refuse", code: "DATA_LOST", reason, remains };
 }
 
 function wrongNode(found: NodeId, wanted: NodeId): RecoveryDecision {

@@ -23,9 +23,7 @@ import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
 import { Tail } from "../log/tail.ts";
 import { type FoundSnapshots, findSnapshots, isIntact, type StoredSnapshot } from "../snapshots/format.ts";
 import { origin, type Position, type StateRecord } from "../stateRecord.ts";
-import type { RecoveryDecision, StoredState } from "./decide.ts";
-
-export type OpenDecision = Extract<RecoveryDecision, { kind: "open" }>;
+import type { OpenDecision, StoredState } from "./decide.ts";
 
 export interface RecoveryPlan {
   /** `recovering` means that the node is initialized, but its log ends before the recovery target. */
@@ -166,13 +164,15 @@ function batchFindings(
 
 function journalFindings({ journal }: StoredState, { checkpoint, appends, record }: OpenDecision): Finding[] {
   const findings: Finding[] = [];
-  const replayedTo = appends.at(-1) ?? checkpoint;
+  const replayedTo = Math.max(appends.at(-1)?.sequence ?? 0, checkpoint.sequence);
   if (journal.corruptSlots.length > 0)
     findings.push(note(`the journal has torn or corrupt slots (${journal.corruptSlots.join(", ")})`));
   if (appends.length > 0)
-    findings.push(note(`the entries after ${checkpoint.last.index} are read from the journal`));
-  if (replayedTo.sequence < record.sequence)
-    findings.push(loss(`the journal lost both copies of write ${replayedTo.sequence + 1}`));
+    findings.push(
+      note("the last entries are in the journal, as is normal while a node runs or after a crash"),
+    );
+  if (replayedTo < record.sequence)
+    findings.push(loss(`the journal lost both copies of write ${replayedTo + 1}`));
   return findings;
 }
 
@@ -195,6 +195,9 @@ function logFindings(
   return [];
 }
 
+const recoveryAdvice =
+  "No action is needed if the other members form a majority. Otherwise, rebuild the cluster or restore a backup.";
+
 /** Describes how the node starts. */
 export function outcomeMessage(plan: RecoveryPlan): string {
   const { outcome, recoveryTarget, record } = plan;
@@ -206,12 +209,12 @@ export function outcomeMessage(plan: RecoveryPlan): string {
     case "metadataLost":
       return (
         `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` +
-        "recovered its bootstrap record and log from its peers. No action is needed."
+        `recovered its bootstrap record and log from its peers. ${recoveryAdvice}`
       );
     case "recovering":
       return (
         `The node cannot vote until it has recovered its log up to entry ` +
-        `${recoveryTarget?.lastIndex} from the leader. No action is needed.`
+        `${recoveryTarget?.lastIndex} from the leader. ${recoveryAdvice}`
       );
   }
 }
