@@ -40,6 +40,7 @@ async function writeEntries(store: LogStore, from: number, to: number, term: num
     await store.write(
       persist({ term, vote: lastVote, entries: [entry(index, term, `value ${index} `.repeat(20))] }),
     );
+    await store.checkpoint();
   }
 }
 
