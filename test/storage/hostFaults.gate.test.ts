@@ -37,8 +37,7 @@ vi.mock("node:fs/promises", async (original) => {
         const real = Reflect.get(target, call).bind(target);
         const intercepted = async (...args: unknown[]): Promise<unknown> => {
           await beforeCall(call, args[0]);
-          const result = await real(...args);
-          return call === "open" ? Object.assign(result, intercept(result, ["write"])) : result;
+          return real(...args);
         };
         return [call, intercepted];
       }),
@@ -140,7 +139,10 @@ describe("the directory lock", () => {
     const store = await create(directory);
     const disk = new EventTarget();
     const responds = once(disk, "responds");
-    beforeCall.mockImplementation((call) => call === "write" && responds);
+    const { write } = nodeFs;
+    using _ = vi
+      .spyOn(nodeFs, "write")
+      .mockImplementation((...args) => void responds.then(() => write(...args)));
     const writing = store.write(persist({ term: 2 }));
     vi.useFakeTimers({ toFake: ["setTimeout"] });
     const closing = store.close();
@@ -200,7 +202,7 @@ it("inspects a running node that makes many checkpoints during each copy", async
 describe("file system errors", () => {
   it("are retried if they are transient", async () => {
     let calls = 0;
-    failIf("EMFILE", (call) => call !== "sync" && call !== "write" && calls++ % 2 === 0);
+    failIf("EMFILE", (call) => call !== "sync" && calls++ % 2 === 0);
     await create(temporaryDirectory());
     expect(calls).toBeGreaterThan(10);
   });

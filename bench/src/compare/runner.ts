@@ -8,6 +8,8 @@ import { Servers, type Setup } from "./servers.ts";
 
 const messageOf = (error: unknown): string => (error as Error).message.replace(/\s+/g, " ").slice(0, 500);
 
+const warmUpSliceSeconds = 2;
+
 export class Runner {
   readonly #specs: Record<string, PeerSpec>;
   readonly #runs: number;
@@ -38,15 +40,18 @@ export class Runner {
         await this.stop(this.#peers.get(name)?.servers);
       }
     };
-    for (const name of Object.keys(this.#specs).filter((each) => names.includes(each))) {
-      // New processes need a longer warm-up for JIT compilation.
-      const warmUpSeconds = (scenario.warmUpSeconds ?? 0) * (this.#peers.has(name) ? 1 : 2);
-      await step(name, async (peer) => {
-        await peer.servers.findLeader();
-        if (warmUpSeconds > 0) await scenario.measure(peer, warmUpSeconds, earlier);
-        await settle(peer);
-      });
+    // New processes need a longer warm-up for JIT compilation.
+    const slices = names.map(
+      (name) => ((scenario.warmUpSeconds ?? 0) * (this.#peers.has(name) ? 1 : 2)) / warmUpSliceSeconds,
+    );
+    for (const name of Object.keys(this.#specs).filter((each) => names.includes(each)))
+      await step(name, async ({ servers }) => void (await servers.findLeader()));
+    // The peers take turns, because a peer that idles through the warm-ups of the others becomes slow again.
+    for (let left = Math.max(...slices); left > 0; left -= 1) {
+      for (const name of names.filter((_, at) => slices[at]! >= left))
+        await step(name, async (peer) => void (await scenario.measure(peer, warmUpSliceSeconds, earlier)));
     }
+    for (const name of names) await step(name, settle);
     const runs = scenario.series ? 1 : Math.min(this.#runs, scenario.maxRuns ?? Infinity);
     for (let run = 0; run < runs; run += 1) {
       for (const name of run % 2 === 0 ? names : names.toReversed()) {

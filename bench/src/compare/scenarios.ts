@@ -24,7 +24,7 @@ export interface Scenario {
   readonly series?: number;
   /** Limits `--runs` for a slow scenario. */
   readonly maxRuns?: number;
-  /** If set, an unrecorded run of this duration comes first. */
+  /** If set, unrecorded runs of this total duration come first. */
   readonly warmUpSeconds?: number;
   /** Returns a reason if the scenario cannot run. */
   skip?(results: Results): string | undefined;
@@ -53,7 +53,7 @@ function load(
     return { value: measured[latency ?? "perSecond"], ...measured };
   };
   // V8 optimizes a function after thousands of calls. A single caller needs much longer to make that many commits.
-  const warmUpSeconds = ["put-latency", "put-1"].includes(id) ? 15 : 2;
+  const warmUpSeconds = ["put-latency", "put-1"].includes(id) ? 16 : 2;
   return { id, title, peers, unit: latency ? "ms" : "ops/s", warmUpSeconds, measure };
 }
 
@@ -190,7 +190,7 @@ function embeddedScenarios(): Scenario[] {
     ...group(
       "embedded",
       { name: "embedded calls", keys: 1_000 },
-      { ...latency("put", "Put"), warmUpSeconds: 6 },
+      { ...latency("put", "Put"), warmUpSeconds: 16 },
       latency("get", "Linearizable get"),
       latency("lock", "Lock and unlock"),
     ),

@@ -131,7 +131,7 @@ export class DiskSlotFile implements SlotFile {
   async write(first: Slot, content: Uint8Array): Promise<void> {
     assertFits(first, content);
     this.handle ??= await openSlotFile(this.path);
-    const { bytesWritten } = await this.handle.write(content, 0, content.length, first * slotBytes);
+    const bytesWritten = await writeAt(this.handle, content, first * slotBytes);
     if (bytesWritten !== content.length)
       throw new Error(`${this.path}: ${bytesWritten} of ${content.length} bytes written`);
     if (!writesAreSynced) await syncFile(this.handle, "fdatasync");
@@ -142,6 +142,15 @@ export class DiskSlotFile implements SlotFile {
     this.handle = undefined;
     await handle?.close();
   }
+}
+
+/** Runs for each commit, so it uses the callback API, which costs less CPU time than `handle.write()`. */
+function writeAt({ fd }: FileHandle, bytes: Uint8Array, offset: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    fs.write(fd, bytes, 0, bytes.length, offset, (error, written) =>
+      error ? reject(error) : resolve(written),
+    );
+  });
 }
 
 /**
