@@ -334,16 +334,15 @@ async function assembled(ports: Pick<NodePorts, "log">): Promise<AssembledNode> 
 
 async function brokenDisk(): Promise<{ log: LogStore; fail(): void }> {
   let isBroken = false;
-  const batches = new MemoryBatchStore();
+  const slots = new MemorySlotFile();
   const log = await openLog({
-    batches: {
-      write: (operations) =>
-        isBroken ? Promise.reject(new Error("EIO: i/o error, fsync")) : batches.write(operations),
-      get: (key) => batches.get(key),
-      range: (from, to, limit) => batches.range(from, to, limit),
-      close: () => batches.close(),
+    batches: new MemoryBatchStore(),
+    slots: {
+      write: (first, content) =>
+        isBroken ? Promise.reject(new Error("EIO: i/o error, fsync")) : slots.write(first, content),
+      read: () => slots.read(),
+      close: () => slots.close(),
     },
-    slots: new MemorySlotFile(),
     snapshots: new MemorySnapshotFiles(),
     nodeId: "a" as never,
     random: systemRandom(),

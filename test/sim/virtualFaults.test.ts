@@ -24,6 +24,8 @@ it.each<ScriptedFault>([
   await virtualCluster({ nodes: 1 }, async (world) => {
     expect(await canWrite(world, 1_000)).toBe(true);
     const [first, second] = [world.inject(fault), world.inject(fault)];
+    // The journal needs no new space, so only its next checkpoint fails.
+    if (fault.kind === "fullDisk") await world.sleep(1_000);
     expect(await canWrite(world, 1_000)).toBe(false);
     world.heal(first);
     expect(await canWrite(world, 10_000)).toBe(false);
