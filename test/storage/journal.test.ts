@@ -24,7 +24,7 @@ import {
   slotsWrittenBy,
 } from "./recordedDisk.ts";
 
-/** The payload of the largest small append. The journal has room for 14 of them, and four more slots. */
+/** The payload of the largest small append. */
 const largest = 32_768 - 32;
 
 function open(stores: Stores, logger = silentLogger): Promise<LogStore> {
@@ -91,12 +91,22 @@ describe("The journal", () => {
     expect(writes.at(-3)).toMatchObject({ operations: { length: 3 } });
   });
 
+  it("holds 64 to 192 KiB of entries, and a different amount in each generation", async () => {
+    const { writes, append } = await recordedLog();
+    const start = writes.length;
+    await append(...Array(200).fill(8_192 - 32));
+    const checkpoints = writes.slice(start).flatMap(({ kind }, at) => (kind === "batch" ? [at] : []));
+    const heldKiB = checkpoints.slice(1).map((at, before) => 8 * (at - checkpoints[before]! - 2));
+    expect(heldKiB.filter((held) => held < 64 || held > 192)).toEqual([]);
+    expect(new Set(heldKiB).size).toBeGreaterThan(3);
+  });
+
   it("keeps every acknowledged entry at each crash point of an append, a checkpoint, a reuse and a stop", async () => {
     const { store, writes, log, acknowledgedAfter, append } = await recordedLog();
     const start = writes.length;
     await append(10, 5_000, 10);
     await store.checkpoint();
-    await append(5_000, 10, ...Array(14).fill(largest), 10, 10);
+    await append(5_000, 10, ...Array(7).fill(largest), 10, 10);
     await store.close();
     for (let cut = start; cut <= writes.length; cut += 1) {
       const acknowledged = acknowledgedAfter.filter((after) => after <= cut).length;
@@ -191,7 +201,7 @@ describe("The journal", () => {
 
   it("serves copies of its entries without a write, also during a checkpoint", async () => {
     const { store, writes, log, append } = await recordedLog();
-    await append(largest + 1, ...Array(40).fill(2_000));
+    await append(largest + 1, ...Array(40).fill(1_500));
     const count = writes.length;
     for (const { data } of await store.read(asIndex(1), asIndex(41), Infinity)) data.fill(0);
     expect(writes).toHaveLength(count);

@@ -120,9 +120,9 @@ export function writeReport(results: Results, directory: string): string {
  * scenario of the groups "takeover" and "table".
  */
 export function writeReadme(rows: Result[], root: string): void {
-  const peers = peersOf(rows).filter((peer) => peer !== "baseline");
+  const peers = peersOf(rows).filter((peer) => peer !== "baseline" && peer !== "control");
   const image = "images/benchmark.svg";
-  const conditions = conditionsOf(rows).replace(/\n- baseline:.*/g, "");
+  const conditions = conditionsOf(rows).replace(/\n- (baseline|control):.*/g, "");
   const tables = unique(rows.map(({ group }) => group)).map((name) => {
     const some = rows.filter(({ group }) => group === name);
     return table(

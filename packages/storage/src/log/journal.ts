@@ -17,6 +17,7 @@
  *  45  parts        1 byte: the number of slots in a copy
  *  46  entries      this part of the record
  */
+import { crc32 } from "node:zlib";
 import {
   asIndex,
   asTerm,
@@ -52,17 +53,29 @@ function slotsFor(recordBytes: number): number {
   return 2 * Math.ceil(recordBytes / partBytes);
 }
 
+/**
+ * Returns how many bytes of entries a generation may hold: 64 to 192 KiB. Appends wait for a checkpoint, so a larger
+ * one would raise the tail latency. The members receive the same appends, so with equal limits they would all wait at
+ * once. With different limits, the others usually form a majority.
+ */
+function capacityOf({ member, generation }: StateRecord): number {
+  return 2 * maxRecordBytes + (crc32(`${member} ${generation}`) % (4 * maxRecordBytes));
+}
+
 /** Writes the appends of one generation, and keeps them in memory for reads and for the checkpoint. */
 export class JournalWriter {
   readonly appends: Append[] = [];
   readonly #slots: SlotFile;
   #nextSlot: Slot = firstJournalSlot;
+  #freeBytes: number;
 
-  constructor(slots: SlotFile) {
+  constructor(slots: SlotFile, checkpoint: StateRecord) {
+    this.#freeBytes = capacityOf(checkpoint);
     this.#slots = slots;
   }
 
   hasRoomFor(recordBytes: number): boolean {
+    if (recordBytes > this.#freeBytes) return false;
     return recordBytes <= maxRecordBytes && this.#nextSlot + slotsFor(recordBytes) <= slotCount;
   }
 
@@ -70,6 +83,7 @@ export class JournalWriter {
   async write(append: Append): Promise<void> {
     await this.#slots.write(this.#nextSlot, encodeAppend(append));
     this.#nextSlot += slotsFor(append.entries.length);
+    this.#freeBytes -= append.entries.length;
     this.appends.push(append);
   }
 

@@ -112,7 +112,7 @@ export class ChainedLog implements LogStore {
     this.recordEnds = opened.recordEnds;
     this.watermarksByPeer = opened.peerWatermarks;
     this.logger = opened.logger;
-    this.journal = new JournalWriter(opened.stores.slots);
+    this.journal = new JournalWriter(opened.stores.slots, opened.record);
     this.record = opened.record;
     this.currentLifecycle = opened.lifecycle;
     const { snapshots: files, location, logger, kept } = opened;
@@ -456,7 +456,7 @@ export class ChainedLog implements LogStore {
     const written = writeBatchAndSuperblock(this.stores, concat(insertions(appends), operations), recordOf);
     this.record = await this.guardWrite(written, `Write ${sequence} to`);
     for (const { last } of appends) this.recordEnds.push(last.index);
-    this.journal = new JournalWriter(this.stores.slots);
+    this.journal = new JournalWriter(this.stores.slots, this.record);
   }
 
   private async append(entries: readonly Entry[]): Promise<void> {
