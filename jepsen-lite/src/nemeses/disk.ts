@@ -119,11 +119,12 @@ function dropUnsynced({ sandbox, random }: FaultContext, path: string): number {
   for (let at = 8; at + 16 <= journal.length; at += 16 + numberAt(at + 8)) {
     overwrites.push({ offset: numberAt(at), old: journal.subarray(at + 16, at + 16 + numberAt(at + 8)) });
   }
-  let reverted = 0;
-  for (const { offset, old } of overwrites.toReversed()) {
-    const tornAt = random.pick([0, random.below(64), random.below(old.length || 1)]);
-    reverted += old.subarray(tornAt).copy(content, offset + tornAt);
+  const [first] = overwrites;
+  if (first !== undefined) {
+    const tornAt = random.pick([0, random.below(64), random.below(first.old.length || 1)]);
+    overwrites[0] = { offset: first.offset + tornAt, old: first.old.subarray(tornAt) };
   }
+  const reverted = overwrites.reduceRight((sum, { offset, old }) => sum + old.copy(content, offset), 0);
   const synced = journal.length === 0 ? 0 : numberAt(0);
   const kept = content.subarray(0, synced + random.pick([0, random.below(64)]));
   const lost = reverted + content.length - kept.length;
