@@ -1,7 +1,7 @@
 /** A client that outlives its cluster: an empty cluster starts at the same address and reuses every identifier. */
 import { type Cluster, connect } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
-import { rebuildDirectory, restoreSnapshot, saveDirectory } from "@quorate/node/restore";
+import { readDirectoryStore, rebuildDirectory, restoreSnapshot, saveDirectory } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
@@ -208,7 +208,9 @@ it("follows restores and rebuilds by default, but never back to an earlier clust
   expect(await read()).toBe(0);
   // The client misses the first successor.
   await restart(1, restore);
-  await restart(1, (dataDir) => rebuildDirectory(dataDir, { now: new Date() }));
+  await restart(1, async (dataDir) =>
+    rebuildDirectory(await readDirectoryStore(dataDir), { now: new Date() }),
+  );
   expect(await read()).toBe(1);
   await restart(2, restore);
   expect(await read()).toBe(2);

@@ -107,6 +107,8 @@ describe("The journal", () => {
     await append(10, 5_000, 10);
     await store.checkpoint();
     await append(5_000, 10, ...Array(7).fill(largest), 10, 10);
+    // The previous reuse was due to the byte limit. These appends use up the slots.
+    await append(...Array(130).fill(10));
     await store.close();
     for (let cut = start; cut <= writes.length; cut += 1) {
       const acknowledged = acknowledgedAfter.filter((after) => after <= cut).length;

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
-import { rebuildDirectory, restoreSnapshot } from "@quorate/node/restore";
+import { readDirectoryStore, restoreSnapshot } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { expect, it } from "vitest";
@@ -27,7 +27,7 @@ it.each(["witness", "superblock"])(
       refusal,
     );
     await expect(inspectDirectory(directory)).rejects.toMatchObject(refusal);
-    await expect(rebuildDirectory(directory, options)).rejects.toMatchObject(refusal);
+    await expect(readDirectoryStore(directory)).rejects.toMatchObject(refusal);
     await expect(
       restoreSnapshot(backup, { ...options, dataDir: join(directory, "new") }),
     ).rejects.toMatchObject(refusal);

@@ -8,10 +8,11 @@ export {
   type DirectoryLog,
   type LogContent,
   logOfBackup,
+  verifiedChunks,
   withDirectoryLog,
   writeLogBackup,
 } from "./directory/logContent.ts";
 export { archivePath, isApplicationDirectory, replaceDirectory } from "./directory/openDirectory.ts";
-export { emptySlots, slotBytes, withSlots } from "./log/slots.ts";
+export { emptySlots, slotBytes, slotsOf, withSlots } from "./log/slots.ts";
 export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, OrderedBytes } from "./memory.ts";
 export { openLog } from "./recovery/open.ts";

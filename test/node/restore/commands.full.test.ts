@@ -60,8 +60,8 @@ describe("quorate snapshot", () => {
     expect(revision % 100).toBe(20);
     expect(revision).toBeGreaterThan(2 ** 32);
     expect(JSON.parse(live.stdout)).toMatchObject({ pairs: 20, members: ["a"] });
-    const early = await quorate("snapshot", "save", `${file}.early`, "--data-dir", join(directory, "a"));
-    expect([early.code, early.stdout]).toEqual([0, expect.stringContaining("20 keys")]);
+    const early = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
+    expect([early.code, early.stderr]).toEqual([1, expect.stringContaining("use --endpoints")]);
     await a.stop();
 
     const saved = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"), "--json");

@@ -35,7 +35,7 @@ async function crashedDirectory(): Promise<string> {
 const save = (directory: string) => saveDirectory(directory, join(temporaryDirectory(), "backup"));
 
 async function keysAfterRebuild(directory: string): Promise<string[]> {
-  await rebuildDirectory(directory, { now: new Date() });
+  await rebuildDirectory(await readDirectoryStore(directory), { now: new Date() });
   const { store } = await readDirectoryStore(directory);
   return keys.filter((key) => getPair(store, key) !== undefined);
 }

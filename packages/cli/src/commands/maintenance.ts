@@ -200,7 +200,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
   const options = { now: new Date(), skipGracePeriod, minRevision: minRevisionOption(given), address };
   const { record, cluster } = isApplication
     ? { record: await rebuildLog(found, options), cluster: undefined }
-    : await rebuildDirectory(directory, options);
+    : await rebuildDirectory(found, options);
   return printResult(given, record, [
     `Node ${nodeId} is the only member of a new cluster, ${record.to.clusterId}, with entries up to ${record.from.index}.`,
     ...(cluster === undefined ? [machineAdvice(record.from)] : formatNewCluster(cluster)),

@@ -1,4 +1,5 @@
 /** Saves, inspects and restores backup files. */
+import { QuorateError } from "@quorate/base";
 import type { MemberList, StoreSnapshot } from "@quorate/client";
 import { withVersionCheck } from "@quorate/kv";
 import {
@@ -52,13 +53,23 @@ export interface SnapshotSummary {
   readonly members: readonly string[];
 }
 
-/** Saves the store in a directory to a file, including entries that may not have been committed. */
+/**
+ * Saves the store of a stopped node to a file, including entries that may not have been committed. Rejects with
+ * `IN_USE` if the node is running, and with `DATA_LOST` if it has lost entries.
+ */
 export async function saveDirectory(
   directory: string,
   path: string,
   onProgress?: OnProgress,
 ): Promise<SnapshotSummary> {
   const found = await readDirectoryStore(directory);
+  if (found.report.pid !== undefined) {
+    throw new QuorateError(
+      "IN_USE",
+      `A running node (pid ${found.report.pid}) has ${directory} open, and may lack the latest writes. ` +
+        "To back up a running cluster, use --endpoints instead of --data-dir.",
+    );
+  }
   assertWholeLog(found);
   const { store, lastIncluded, clusterId, configuration } = found;
   const at: ConfigurationAt = { index: asIndex(0), configuration };

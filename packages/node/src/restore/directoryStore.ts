@@ -31,9 +31,9 @@ export interface DirectoryStore {
 
 /** Reads the store from a copy of the directory, and changes nothing. Rejects as `withDirectoryLog` does. */
 export function readDirectoryStore(directory: string): Promise<DirectoryStore> {
-  const read = async (log: DirectoryLog): Promise<DirectoryStore> => {
-    const snapshot = log.base.lastIncluded.index > 0 ? log.snapshot() : undefined;
-    return { ...log, store: await replayStore(snapshot, log.entries()) };
+  const read = async ({ snapshot, entries, base, ...log }: DirectoryLog): Promise<DirectoryStore> => {
+    const content = base.lastIncluded.index > 0 ? snapshot() : undefined;
+    return { ...log, store: await replayStore(content, entries()) };
   };
   return withDirectoryLog(directory, read, latestClusterVersion);
 }
@@ -44,9 +44,10 @@ export function assertWholeLog({
   lastIncluded,
 }: Pick<DirectoryLog, "report" | "lastIncluded">): void {
   if (report.startupOutcome === "voter") return;
+  const loss = report.startupOutcome === "recovering" ? "has lost the" : "may have lost";
   throw new QuorateError(
     "DATA_LOST",
-    `${report.directory} has lost the entries after ${lastIncluded.index}. Back up another node.`,
+    `${report.directory} ${loss} entries after ${lastIncluded.index}. Back up another node.`,
   );
 }
 

@@ -4,10 +4,9 @@
  * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. Because of this
  * risk, the operator must name the node explicitly, and the old data is kept in a subdirectory.
  */
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { invalidArgument } from "@quorate/base";
 import { requiredGraceMs } from "@quorate/kv/machine";
-import { latestClusterVersion } from "@quorate/protocol";
 import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import { archivePath, replaceDirectory, withDirectoryLog, writeDurably } from "@quorate/storage/internal";
 import { makeLogCluster } from "./applicationLog.ts";
@@ -60,24 +59,18 @@ export interface RebuildOptions extends Partial<Omit<NewClusterOptions, "address
 }
 
 /**
- * Replaces the directory's contents with a new single-node cluster. `address` defaults to the node's previous
- * address.
+ * Replaces the contents of an inspected directory with a new single-node cluster. `address` defaults to the node's
+ * previous address.
  */
-export async function rebuildDirectory(
-  directory: string,
+export function rebuildDirectory(
+  { identity: { nodeId, incarnation }, report: { directory } }: Survivor,
   { now, address, minRevision, skipGracePeriod = false }: RebuildOptions,
 ): Promise<Rebuilt> {
-  const path = resolve(directory);
-  const { nodeId, incarnation } = await withDirectoryLog(
-    path,
-    async (log) => log.identity,
-    latestClusterVersion,
-  );
   const archiveId = `rebuild-${incarnation}`;
-  const archive = archivePath(path, archiveId);
-  return replaceDirectory(path, { archiveId }, async (made) => {
-    // Read the store while the directory is locked, so that the node cannot write in between.
-    const old = await readDirectoryStore(path);
+  const archive = archivePath(directory, archiveId);
+  return replaceDirectory(directory, { archiveId }, async (made) => {
+    // Read the store again while the directory is locked, because the node may have run since the inspection.
+    const old = await readDirectoryStore(directory);
     const first = {
       directory: made,
       nodeId,
@@ -95,13 +88,12 @@ export async function rebuildDirectory(
   });
 }
 
-/** Does the same for a directory of `quorate/raft`, which has been inspected. Leaves the application's files alone. */
+/** Does the same for a directory of `quorate/raft`. Leaves the application's files alone. */
 export function rebuildLog(
   { identity, report: { directory } }: Survivor,
   { now, address }: Pick<RebuildOptions, "now" | "address">,
 ): Promise<LogRebuildRecord> {
   const archiveId = `rebuild-${identity.incarnation}`;
-  // Read the log again while the directory is locked, because the node may have run since the inspection.
   return replaceDirectory(directory, { archiveId }, (made) =>
     withDirectoryLog(directory, async (old) => {
       const first = { directory: made, nodeId: identity.nodeId, address: address ?? addressOf(old), now };

@@ -7,7 +7,7 @@
  * destroy durable data. They call `rot`, `wipe` or `restore`, or corrupt a snapshot file.
  */
 import type { BatchOperation, Slot, SlotContents } from "@quorate/raft";
-import { emptySlots, slotBytes, withSlots } from "@quorate/storage/internal";
+import { emptySlots, slotBytes, slotsOf, withSlots } from "@quorate/storage/internal";
 import type { DeterministicRandom } from "../world/random.ts";
 import { type FolderCopy, SimulatedFolder } from "./folder.ts";
 
@@ -132,8 +132,8 @@ export class SimulatedDirectory {
     const write = this.slotInFlight;
     if (write === undefined) return;
     this.slotInFlight = undefined;
-    for (let at = 0; at < write.content.length; at += slotBytes)
-      this.tearSlot(write.first + at / slotBytes, write.content.subarray(at, at + slotBytes));
+    const slots = slotsOf(write.content, write.content.length / slotBytes);
+    for (const [at, content] of slots.entries()) this.tearSlot(write.first + at, content);
   }
 
   private tearSlot(slot: Slot, content: Uint8Array): void {

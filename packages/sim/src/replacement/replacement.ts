@@ -16,8 +16,8 @@ import {
   replayStore,
 } from "@quorate/node/internal";
 import { decodeBatch, peekCommandKind } from "@quorate/protocol";
-import { asIndex, type LogStore, type NodeId, type SnapshotHeader } from "@quorate/raft";
-import { openLog } from "@quorate/storage/internal";
+import { asIndex, type LogStore, type NodeId } from "@quorate/raft";
+import { openLog, verifiedChunks } from "@quorate/storage/internal";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { healthyDisk, openDirectory } from "../disk/stores.ts";
@@ -195,7 +195,9 @@ class ReplacementPhase {
     const { snapshot, lastIncluded, lastIndex } = lifecycle.restored;
     const base = snapshot?.lastIncluded ?? lastIncluded;
     const entries = await log.read(asIndex(base.index + 1), lastIndex, Infinity);
-    const store = await replayStore(snapshot && contentOf(log, snapshot), [entries]);
+    const content =
+      snapshot && verifiedChunks(snapshot, (at, bytes) => log.snapshots.read(snapshot, at, bytes));
+    const store = await replayStore(content, [entries]);
     const { index, term } = entries.at(-1) ?? base;
     return { store, lastIncluded: { index, term }, clusterId: lifecycle.bootstrap.clusterId };
   }
@@ -258,10 +260,4 @@ class ReplacementPhase {
       error,
     );
   }
-}
-
-async function* contentOf({ snapshots }: LogStore, snapshot: SnapshotHeader): AsyncIterable<Uint8Array> {
-  const pieceBytes = 1_048_576;
-  for (let offset = 0; offset < snapshot.bytes; offset += pieceBytes)
-    yield snapshots.read(snapshot, offset, pieceBytes);
 }

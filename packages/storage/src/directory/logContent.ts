@@ -84,7 +84,7 @@ async function logOfCopy({ report, data }: DirectoryCopy): Promise<DirectoryLog>
     base,
     lastIncluded: { index: last.index, term: last.term },
     snapshot: () =>
-      chunksOf(base, (at, bytes) => data.snapshots.read(newest!.name, preamble.length + at, bytes)),
+      verifiedChunks(base, (at, bytes) => data.snapshots.read(newest!.name, preamble.length + at, bytes)),
     async *entries() {
       for (let done: number = base.lastIncluded.index; done < keepTo; ) {
         const to = asIndex(Math.min(keepTo, done + chunkEntries));
@@ -99,7 +99,8 @@ async function logOfCopy({ report, data }: DirectoryCopy): Promise<DirectoryLog>
 
 type ReadContent = (offset: number, bytes: number) => Promise<Uint8Array>;
 
-async function* chunksOf(
+/** Reads a snapshot. Throws `SNAPSHOT_CORRUPT` after the last chunk if the checksum differs. */
+export async function* verifiedChunks(
   { lastIncluded, bytes, checksum }: SnapshotExtent,
   read: ReadContent,
 ): AsyncIterable<Uint8Array> {
@@ -158,7 +159,7 @@ export function logOfBackup(
     configuration: header.configuration.configuration,
     base,
     lastIncluded: header.lastIncluded,
-    snapshot: () => chunksOf(base, read),
+    snapshot: () => verifiedChunks(base, read),
     async *entries() {
       let last = base.lastIncluded;
       for (let offset = base.bytes; offset < header.bytes; ) {
