@@ -140,6 +140,8 @@ describe.each([
   it.for<Mode>(["connect", "join"])("%s() works in a production build", async (mode, { skip }) => {
     const node = runtime(name, skip);
     const app = await setUp(mode);
+    // In CI, Next.js warns if this folder is missing.
+    mkdirSync(`${project}/.next/cache`, { recursive: true });
     const build = launch(node, [next, "build", bundler], app.variables);
     expect(await build.exited).toBe(0);
     expect(build.output()).not.toMatch(/warning|⚠/i);
