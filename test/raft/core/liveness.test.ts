@@ -3,6 +3,7 @@ import { asIndex, asTerm, type Role } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   advance,
+  advanceUntil,
   type Cluster,
   campaign,
   crash,
@@ -234,7 +235,7 @@ describe("check-quorum", () => {
     const cluster = led(five, "a");
     partition(cluster, ["a", "b"], ["c", "d", "e"]);
     const start = cluster.nowMs;
-    while (role(cluster, "a") === "leader") advance(cluster, 5);
+    advanceUntil(cluster, () => role(cluster, "a") !== "leader");
     expect(cluster.nowMs - start).toBeLessThanOrEqual(300 + 5);
     expect(nodeOf(cluster, "a").state).toMatchObject({ currentTerm: 1, vote: idOf("a"), leader: undefined });
     const beats: unknown[] = [];

@@ -2,6 +2,7 @@ import { type Role, tickNeedsInput } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   advance,
+  advanceUntil,
   type Cluster,
   campaign,
   crash,
@@ -39,7 +40,7 @@ describe("failover", () => {
       advance(cluster, 1500);
       const start = cluster.nowMs;
       crash(cluster, nameOf(leaderOf(cluster)!.id));
-      while (leaderOf(cluster) === undefined) advance(cluster, 5);
+      advanceUntil(cluster, () => leaderOf(cluster) !== undefined);
       gaps.push(cluster.nowMs - start);
     }
     gaps.sort((x, y) => x - y);
@@ -83,7 +84,7 @@ describe("a process pause", () => {
     turn(cluster, "a", { kind: "tick" });
     expect(role(cluster, "a")).toBe("leader");
     const start = cluster.nowMs;
-    while (role(cluster, "a") === "leader") advance(cluster, 5);
+    advanceUntil(cluster, () => role(cluster, "a") !== "leader");
     expect(cluster.nowMs - start).toBeLessThanOrEqual(305);
   });
 

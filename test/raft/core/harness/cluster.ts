@@ -349,6 +349,15 @@ export function advance(cluster: Cluster, ms: number, stepMs = 5): void {
   }
 }
 
+/** Advances time until `isDone`. Throws after a minute, because a test's timeout cannot end a synchronous loop. */
+export function advanceUntil(cluster: Cluster, isDone: () => boolean): void {
+  const end = cluster.nowMs + 60_000;
+  while (!isDone()) {
+    if (cluster.nowMs >= end) throw new Error("the condition never holds");
+    advance(cluster, 5);
+  }
+}
+
 /** Makes only this node time out, and delivers the resulting messages. */
 export function campaign(cluster: Cluster, name: string): void {
   timeOut(cluster, name);
