@@ -57,6 +57,9 @@ catalogs:
     commander:
       specifier: 14.0.3
       version: 14.0.3
+    crc-32:
+      specifier: 1.2.2
+      version: 1.2.2
     croner:
       specifier: 11.2.0
       version: 11.2.0
@@ -532,6 +535,9 @@ importers:
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
+      crc-32:
+        specifier: 'catalog:'
+        version: 1.2.2
       level:
         specifier: 'catalog:'
         version: 10.0.0
@@ -1949,6 +1955,11 @@ packages:
   cookie@1.1.1:
     resolution: {integrity: sha512-ei8Aos7ja0weRpFzJnEA9UHJ/7XQmqglbRwnf2ATjcB9Wq874VKH9kfjjirM6UhU2/E5fFYadylyhFldcqSidQ==}
     engines: {node: '>=18'}
+
+  crc-32@1.2.2:
+    resolution: {integrity: sha512-ROmzCKrTnOwybPcJApAA6WBWij23HVfGVNKqqrZpuyZOHqK2CwHSvpGuyt/UNNvaIjEd8X5IFGp4Mh+Ie1IHJQ==}
+    engines: {node: '>=0.8'}
+    hasBin: true
 
   cron-parser@5.10.7:
     resolution: {integrity: sha512-ST6Y7vq40qyah/5sGTKpj2DpABiRL9khy8xC+amICUXbwAWXzzzWs11wxyV/hG+SVQHMLyUKRxBZpqElsJo8+Q==}
@@ -4188,6 +4199,8 @@ snapshots:
   convert-source-map@2.0.0: {}
 
   cookie@1.1.1: {}
+
+  crc-32@1.2.2: {}
 
   cron-parser@5.10.7:
     dependencies:

@@ -23,6 +23,7 @@ catalog:
   "@types/ws": 8.18.2
   bullmq: 6.9.0
   commander: 14.0.3
+  crc-32: 1.2.2
   croner: 11.2.0
   etcd3: 1.1.2
   fast-check: 4.11.0

@@ -13,7 +13,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { lockDataDir, resolveNodeCount } from "../../packages/cli/src/cluster/dataDirectory.ts";
+import { lockDataDir, resolveClusterData } from "../../packages/cli/src/cluster/dataDirectory.ts";
 import { expectFreePorts } from "../../packages/cli/src/cluster/freePorts.ts";
 import { nodeDirectories, requireOneNode } from "../../packages/cli/src/commands/maintenance.ts";
 import { CommandFailure, UsageError } from "../../packages/cli/src/errors.ts";
@@ -24,10 +24,14 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
+async function countOf(...given: Parameters<typeof resolveClusterData>): Promise<number> {
+  return (await resolveClusterData(...given)).count;
+}
+
 describe("the node count of a data directory", () => {
-  it("defaults to three and is persisted", () => {
+  it("defaults to three and is persisted", async () => {
     const data = join(dir, "new", "data");
-    expect(resolveNodeCount(data, undefined)).toBe(3);
+    expect(await countOf(data, undefined)).toBe(3);
     expect(JSON.parse(readFileSync(join(data, "cluster.json"), "utf8"))).toEqual({
       formatVersion: 1,
       nodes: 3,
@@ -35,35 +39,35 @@ describe("the node count of a data directory", () => {
     expect(readdirSync(data)).toEqual(["cluster.json"]);
   });
 
-  it("defaults to the recorded count", () => {
-    resolveNodeCount(dir, 5);
-    expect(resolveNodeCount(dir, undefined)).toBe(5);
-    expect(resolveNodeCount(dir, 5)).toBe(5);
+  it("defaults to the recorded count", async () => {
+    await countOf(dir, 5);
+    expect(await countOf(dir, undefined)).toBe(5);
+    expect(await countOf(dir, 5)).toBe(5);
   });
 
-  it("must match the recorded count", () => {
-    resolveNodeCount(dir, 5);
-    expect(() => resolveNodeCount(dir, 3)).toThrow(UsageError);
-    expect(() => resolveNodeCount(dir, 3)).toThrow(/holds the data of 5 nodes, but --nodes is 3/);
+  it("must match the recorded count", async () => {
+    await countOf(dir, 5);
+    await expect(countOf(dir, 3)).rejects.toThrow(UsageError);
+    await expect(countOf(dir, 3)).rejects.toThrow(/holds the data of 5 nodes, but --nodes is 3/);
   });
 
-  it("is derived from the subdirectories if the record is lost", () => {
+  it("is derived from the subdirectories if the record is lost", async () => {
     for (const id of ["a", "b", "c"]) mkdirSync(join(dir, id));
-    expect(() => resolveNodeCount(dir, 1)).toThrow(/holds the data of 3 nodes, but --nodes is 1/);
-    expect(resolveNodeCount(dir, undefined)).toBe(3);
+    await expect(countOf(dir, 1)).rejects.toThrow(/holds the data of 3 nodes, but --nodes is 1/);
+    expect(await countOf(dir, undefined)).toBe(3);
     rmSync(join(dir, "cluster.json"));
     rmSync(join(dir, "c"), { recursive: true });
-    expect(() => resolveNodeCount(dir, undefined)).toThrow(
+    await expect(countOf(dir, undefined)).rejects.toThrow(
       "holds the data of 2 nodes; quorate cluster runs 1, 3 or 5",
     );
   });
 
   it.each(["", "null", "{}", '{"formatVersion":2,"nodes":3}', '{"formatVersion":1,"nodes":"3"}'])(
     "is not guessed from a record like %j",
-    (content) => {
+    async (content) => {
       writeFileSync(join(dir, "cluster.json"), content);
-      expect(() => resolveNodeCount(dir, undefined)).toThrow(CommandFailure);
-      expect(() => resolveNodeCount(dir, undefined)).toThrow("has an unsupported format");
+      await expect(countOf(dir, undefined)).rejects.toThrow(CommandFailure);
+      await expect(countOf(dir, undefined)).rejects.toThrow("has an unsupported format");
     },
   );
 });

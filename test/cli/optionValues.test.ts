@@ -133,7 +133,7 @@ describe("a local cluster's options", () => {
   });
 
   it("produce the command line of each node", () => {
-    const [a, b] = nodeSpecs(3, 7101, "/data", "warn");
+    const [a, b] = nodeSpecs({ count: 3, members: [] }, 7101, "/data", "warn");
     expect(a?.endpoint).toBe("ws://127.0.0.1:7101");
     expect(b?.args.join(" ")).toBe(
       "node --id b --listen ws://127.0.0.1:7102 " +

@@ -26,7 +26,7 @@ class World {
 
   constructor(count: 1 | 3 | 5 = 3) {
     this.supervisor = new Supervisor({
-      nodes: nodeSpecs(count, 7101, "/data", "warn"),
+      nodes: nodeSpecs({ count, members: [] }, 7101, "/data", "warn"),
       dataDir: "/data",
       startNode: (args, handlers) => this.#spawn(args[2] ?? "", handlers),
       clock: { nowMs: () => this.#nowMs, after: (delayMs, fn) => this.#after(delayMs, fn) },

@@ -1,4 +1,4 @@
-import { successorId } from "@quorate/protocol";
+import { successorId } from "@quorate/base";
 import { describe, expect, it } from "vitest";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 

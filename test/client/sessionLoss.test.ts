@@ -1,8 +1,7 @@
 /** The application learns about a lost session from an event, from `health()` and from the log. */
 
-import { silentLogger } from "@quorate/base";
+import { silentLogger, successorId } from "@quorate/base";
 import { type Cluster, connect, type SessionLostEvent } from "@quorate/client";
-import { successorId } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { toMessage } from "../harness/notices.ts";
 import { advance, FakeCluster } from "./fakeCluster.ts";

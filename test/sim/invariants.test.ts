@@ -21,6 +21,7 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
       {
         start: () => {},
         greet: async () => false,
+        challenge: async () => false,
         brokenLinks: () => [],
         setPeers: () => {},
         send: () => {},
@@ -76,6 +77,7 @@ describe("a rejected append", () => {
           {
             start: () => {},
             greet: async () => false,
+            challenge: async () => false,
             brokenLinks: () => [],
             setPeers: () => {},
             send: () => {},

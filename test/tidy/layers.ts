@@ -15,7 +15,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   raft: ["@quorate/base"],
   protocol: ["@quorate/base"],
   transport: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "ws", "msgpackr"],
-  storage: ["@quorate/base", "@quorate/raft", "level"],
+  storage: ["@quorate/base", "@quorate/raft", "crc-32", "level"],
   client: ["@quorate/base", "@quorate/protocol", "@quorate/transport", "croner"],
   etcd: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport", "protobufjs"],
   kv: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport"],
@@ -87,7 +87,7 @@ const folderOrder: Readonly<Record<string, string>> = {
     "checker viewer world disk network invariants runtime sockets machine cluster workload faults " +
     "recording schedule liveness replacement minimize postgres virtual modules property",
   "sim/src/workload": "raft lease features kv",
-  "storage/src": "snapshots log recovery directory",
+  "storage/src": "leveldb snapshots log recovery directory",
   "transport/src": "codec links network websocket",
 };
 

@@ -260,7 +260,7 @@ function membershipOptions(
   return {
     requests,
     departureTimeoutMs,
-    hasSeeds: seeds !== undefined,
+    seeds: seeds?.endpoints,
     formerMembers,
     autopilot: autopilot && { bootstrapDelayMs: autopilot.bootstrapDelayMs, mayHandOver, rejoin },
   };

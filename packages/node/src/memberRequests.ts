@@ -3,7 +3,7 @@
  * no sessions, leases or background work.
  */
 
-import { QuorateError } from "@quorate/base";
+import { isSameLineage, QuorateError } from "@quorate/base";
 import type { ClusterStatus, MemberList } from "@quorate/client";
 import {
   CallTracker,
@@ -14,7 +14,7 @@ import {
   type RouterPorts,
   requestMembers,
 } from "@quorate/client/internal";
-import { isSameLineage, type RequestBody } from "@quorate/protocol";
+import type { RequestBody } from "@quorate/protocol";
 import {
   isNodeId,
   type MemberId,

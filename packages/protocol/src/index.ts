@@ -12,7 +12,6 @@ export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
 export * from "./jobs.ts";
 export * from "./limits.ts";
-export * from "./lineage.ts";
 export * from "./rangeQuery.ts";
 export * from "./recipeKeys.ts";
 export * from "./requestCounts.ts";

@@ -6,13 +6,16 @@
 export { writeDurably } from "./directory/files.ts";
 export {
   type DirectoryLog,
+  isApplicationDirectory,
   type LogContent,
   logOfBackup,
   verifiedChunks,
   withDirectoryLog,
   writeLogBackup,
 } from "./directory/logContent.ts";
-export { archivePath, isApplicationDirectory, replaceDirectory } from "./directory/openDirectory.ts";
+export { replaceDirectory } from "./directory/openDirectory.ts";
+export { isUninitialized } from "./directory/owner.ts";
+export { archivePath } from "./directory/staging.ts";
 export { emptySlots, slotBytes, slotsOf, withSlots } from "./log/slots.ts";
 export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, OrderedBytes } from "./memory.ts";
 export { openLog } from "./recovery/open.ts";

@@ -19,7 +19,7 @@ import {
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked } from "./bytes.ts";
 
-export const recordFormat = 13;
+export const recordFormat = 14;
 
 /**
  * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 to 3, with or
@@ -86,6 +86,10 @@ export interface StateRecord extends Ownership {
   readonly rollbackReport: RollbackReport | undefined;
   /** See `LogStore.isRestoring`. */
   readonly isRestoring?: true | undefined;
+  /** Set if the latest configuration has no other voter. A damaged log may no longer show that. */
+  readonly isSoleVoter?: true | undefined;
+  /** See `LogStore.markDuplicate`. */
+  readonly duplicateOf?: string | undefined;
 }
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
@@ -159,6 +163,7 @@ export function isMembership(value: unknown): value is Membership {
 function validateRecord(value: Fields): StateRecord | undefined {
   const { member, sequence, generation, bootCount, term, vote, recoveryTarget, lastIncluded, last } = value;
   const { membership, promisedTo, isJoinOnly, peersChecksum, rollbackReport, isRestoring } = value;
+  const { isSoleVoter, duplicateOf } = value;
   if (!isMember(member) || !isCount(sequence) || !isCount(generation)) return undefined;
   if (!isCount(bootCount) || !isCount(term) || !isCount(peersChecksum)) return undefined;
   if (!isPosition(lastIncluded) || !isPosition(last)) return undefined;
@@ -167,7 +172,9 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (membership !== undefined && !isMembership(membership)) return undefined;
   if (promisedTo !== undefined && !isMember(promisedTo)) return undefined;
   if (rollbackReport !== undefined && !isRollbackReport(rollbackReport)) return undefined;
-  if ([isJoinOnly, isRestoring].some((flag) => flag !== undefined && flag !== true)) return undefined;
+  if ([isJoinOnly, isRestoring, isSoleVoter].some((flag) => flag !== undefined && flag !== true))
+    return undefined;
+  if (duplicateOf !== undefined && typeof duplicateOf !== "string") return undefined;
   return {
     ...ownershipOf(value),
     member,
@@ -185,6 +192,8 @@ function validateRecord(value: Fields): StateRecord | undefined {
     rollbackReport,
     ...(isJoinOnly === true && { isJoinOnly }),
     ...(isRestoring === true && { isRestoring }),
+    ...(isSoleVoter === true && { isSoleVoter }),
+    ...(duplicateOf !== undefined && { duplicateOf }),
   };
 }
 

@@ -62,6 +62,7 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     recordPeer: () => Promise.resolve(),
     rollbackReport: undefined,
     isRestoring: false,
+    markDuplicate: () => Promise.resolve(),
     setRestoring: () => Promise.resolve(),
     setRollbackReport: () => Promise.resolve(),
     checkpoint: () => Promise.resolve(),

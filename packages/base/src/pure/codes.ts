@@ -84,6 +84,7 @@ export const refusalCodes = [
   "NOT_MEMBER",
   "OTHER_INCARNATION",
   "ROLLED_BACK",
+  "DUPLICATE_CLUSTER",
 ] as const;
 
 export const closeCodes = [

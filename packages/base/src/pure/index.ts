@@ -7,6 +7,7 @@ export * from "./codec/values.ts";
 export * from "./codes.ts";
 export * from "./histogram.ts";
 export * from "./invariant.ts";
+export * from "./lineage.ts";
 export * from "./search.ts";
 export * from "./standing.ts";
 export * from "./values.ts";

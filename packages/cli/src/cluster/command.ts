@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { holdingTimers } from "@quorate/base";
 import type { ParsedOptions } from "../program.ts";
 import { serverStderr, serverStdout } from "../serverOutput.ts";
-import { lockDataDir, resolveNodeCount } from "./dataDirectory.ts";
+import { lockDataDir, resolveClusterData } from "./dataDirectory.ts";
 import type { SupervisorEvent } from "./events.ts";
 import { expectFreePorts } from "./freePorts.ts";
 import { type NodeSpec, startNodeProcess } from "./nodeProcess.ts";
@@ -26,7 +26,7 @@ export async function runCluster(given: ParsedOptions): Promise<number> {
   const options = clusterOptions(given);
   const dataDir = options.dataDir ?? mkdtempSync(join(tmpdir(), "quorate-"));
   try {
-    const count = resolveNodeCount(
+    const data = await resolveClusterData(
       dataDir,
       options.nodes ?? (options.dataDir ? undefined : defaultNodeCount),
     );
@@ -34,7 +34,7 @@ export async function runCluster(given: ParsedOptions): Promise<number> {
     try {
       const { etcdBasePort } = options;
       const specs = nodeSpecs(
-        count,
+        data,
         options.basePort,
         dataDir,
         options.logLevel,

@@ -9,6 +9,7 @@ import {
   existsSync,
   linkSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -17,18 +18,40 @@ import {
 import { join } from "node:path";
 import { errorCode, errorText } from "@quorate/base";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
+import { type ClusterData, defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
 
 const formatVersion = 1;
 
 /**
- * Returns the node count. Creates the directory and `cluster.json` if they do not exist. Throws if `requested` is given
- * and differs from the node count of the existing data.
+ * Creates the directory and `cluster.json` if they do not exist. Throws if `requested` is given and differs from the
+ * node count of the existing data, or if a new cluster would start beside other data.
  */
-export function resolveNodeCount(dataDir: string, requested: NodeCount | undefined): NodeCount {
+export async function resolveClusterData(
+  dataDir: string,
+  requested: NodeCount | undefined,
+): Promise<ClusterData> {
   mkdirSync(dataDir, { recursive: true });
   const recorded = readRecord(dataDir);
-  const existing = recorded ?? countNodeDirectories(dataDir);
+  const count = nodeCount(dataDir, recorded ?? countNodeDirectories(dataDir), requested);
+  const ids = nodeNames.slice(0, count);
+  const found = await clusterMembersIn(dataDir);
+  const members = ids.filter((id) => found.includes(id));
+  if (found.includes(".") || (found.length > 0 && members.length === 0)) {
+    throw new UsageError(
+      `${join(dataDir, found[0]!)} holds the data of a node, which this cluster would not use. Its nodes are ` +
+        `${ids.join(", ")}, and each has a subdirectory. Use a different --data-dir, or move that data away. To restore a ` +
+        `backup, use --id a and --data-dir ${join(dataDir, "a")}.`,
+    );
+  }
+  if (recorded === undefined) writeRecord(dataDir, count);
+  return { count, members };
+}
+
+function nodeCount(
+  dataDir: string,
+  existing: number | undefined,
+  requested: NodeCount | undefined,
+): NodeCount {
   if (existing !== undefined && requested !== undefined && requested !== existing) {
     throw new UsageError(
       `${dataDir} holds the data of ${existing} ${existing === 1 ? "node" : "nodes"}, but --nodes is ${requested}. ` +
@@ -36,11 +59,20 @@ export function resolveNodeCount(dataDir: string, requested: NodeCount | undefin
     );
   }
   const count = existing ?? requested ?? defaultNodeCount;
-  if (count !== 1 && count !== 3 && count !== 5) {
-    throw new UsageError(`${dataDir} holds the data of ${count} nodes; quorate cluster runs 1, 3 or 5.`);
+  if (count === 1 || count === 3 || count === 5) return count;
+  throw new UsageError(`${dataDir} holds the data of ${count} nodes; quorate cluster runs 1, 3 or 5.`);
+}
+
+/** Returns the names of the subdirectories that hold a cluster's data, and "." if `dataDir` itself does. */
+async function clusterMembersIn(dataDir: string): Promise<readonly string[]> {
+  const found: string[] = [];
+  for (const name of [".", ...readdirSync(dataDir).sort()]) {
+    if (!existsSync(join(dataDir, name, "superblock"))) continue;
+    const { isUninitialized } = await import("@quorate/storage/internal");
+    // The node itself reports a directory that cannot be read.
+    if (!(await isUninitialized(join(dataDir, name)).catch(() => false))) found.push(name);
   }
-  if (recorded === undefined) writeRecord(dataDir, count);
-  return count;
+  return found;
 }
 
 /** Returns the node count in `cluster.json`, or undefined if the file does not exist. */
@@ -72,10 +104,13 @@ function parseRecord(content: string): { formatVersion?: unknown; nodes?: unknow
   }
 }
 
-/** Counts the node directories, which gives the node count if `cluster.json` was lost. */
+/**
+ * Counts the node directories, which gives the node count if `cluster.json` was lost. One directory does not count,
+ * because a restore creates only one.
+ */
 function countNodeDirectories(dataDir: string): number | undefined {
   const count = nodeNames.filter((name) => existsSync(join(dataDir, name))).length;
-  return count === 0 ? undefined : count;
+  return count <= 1 ? undefined : count;
 }
 
 function writeRecord(dataDir: string, nodes: NodeCount): void {

@@ -7,6 +7,12 @@ import type { NodeSpec } from "./nodeProcess.ts";
 
 export type NodeCount = 1 | 3 | 5;
 
+export interface ClusterData {
+  readonly count: NodeCount;
+  /** The ids of the nodes that already belong to a cluster. */
+  readonly members: readonly string[];
+}
+
 export interface ClusterOptions {
   /** The number of nodes. Defaults to the size of the existing cluster, or to 3 for a new cluster. */
   readonly nodes: NodeCount | undefined;
@@ -53,7 +59,7 @@ function nodeCount(given: ParsedOptions): NodeCount | undefined {
 
 /** Builds the command line of each node. */
 export function nodeSpecs(
-  count: NodeCount,
+  { count, members }: ClusterData,
   basePort: number,
   dataDir: string,
   logLevel: string,
@@ -65,9 +71,13 @@ export function nodeSpecs(
   const ids = nodeNames.slice(0, count);
   const endpointOf = (index: number): string => `ws://127.0.0.1:${basePort + index}`;
   const peers = ids.map((id, index) => `${id}=${endpointOf(index)}`).join(",");
+  const seeds = members.map((id) => endpointOf(ids.indexOf(id))).join(",");
   return ids.map((id, index) => {
     const endpoint = endpointOf(index);
-    const flags = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
+    // After a restore, a rebuild or the loss of a directory, a node without data joins the others.
+    const joins = members.length > 0 && !members.includes(id);
+    const others = joins ? ["--seeds", seeds] : ["--peers", peers];
+    const flags = ["--id", id, "--listen", endpoint, ...others, "--data-dir", resolve(dataDir, id)];
     // The supervisor expects a fixed set of voters.
     flags.push("--no-autopilot");
     if (minRevision !== undefined) flags.push("--min-revision", String(minRevision));

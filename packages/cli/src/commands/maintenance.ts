@@ -22,6 +22,7 @@ const connectionOptionNames: readonly OptionName[] = [
   "tls-key",
 ];
 
+const oneNodeAdvice = "Restore the backup on this node only. The other nodes copy the data from it.";
 const addNodesAdvice =
   "Start each other node with an empty directory, an empty state machine and the new cluster's id as joins. " +
   "Then add it with changeMembers().";
@@ -77,6 +78,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
     const cluster = await restoreLog(file, found, { directory: dataDir, nodeId, address, onProgress });
     return printResult(given, cluster, [
       `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}, with entries up to ${cluster.lastIncluded.index}.`,
+      oneNodeAdvice,
       "If the state machine has files from the old cluster, move them away, because they may be newer than the backup.",
       `Call startNode() with this dataDir, the id ${nodeId}, and ${address} as its address in peers.`,
       addNodesAdvice,
@@ -93,6 +95,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   return printResult(given, cluster, [
     `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
     ...formatNewCluster(cluster),
+    oneNodeAdvice,
     `Start the node:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
     "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
     `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --seeds ${address}.`,
@@ -106,7 +109,7 @@ function printResult(given: ParsedOptions, json: object, lines: readonly string[
 
 async function isOfApplication(directory: string): Promise<boolean> {
   const { isApplicationDirectory } = await import("@quorate/storage/internal");
-  return (await isApplicationDirectory(directory)) ?? false;
+  return isApplicationDirectory(directory);
 }
 
 function refuseStoreOptions(given: ParsedOptions, path: string): void {
@@ -177,8 +180,14 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
   if (given["dismiss-rollback"]) return dismissRollback(directory, isApplication, given);
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
-  const { formatRebuildRisks, formatNewCluster, readDirectoryStore, rebuildDirectory, rebuildLog } =
-    await import("@quorate/node/restore");
+  const {
+    formatRebuildRisks,
+    formatNewCluster,
+    readDirectoryStore,
+    rebuildDirectory,
+    rebuildLog,
+    storedAddress,
+  } = await import("@quorate/node/restore");
   const { withDirectoryLog } = await import("@quorate/storage/internal");
   const found = await (isApplication
     ? withDirectoryLog(directory, async (log) => log)
@@ -187,12 +196,13 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
   const confirmed = textOption(given, "confirm");
   if (confirmed !== nodeId) {
     const given = confirmed === undefined ? "" : `, not "${confirmed}"`;
+    const listening = address ?? (storedAddress(found) === undefined ? "ADDRESS" : undefined);
     throw new UsageError(
       [
         `${directory} holds the data of node ${nodeId}${given}. Nothing was changed.`,
         ...formatRebuildRisks(found),
-        "Continue only if a majority of the members is permanently lost. To make this node the only member of a new " +
-          `cluster, run: quorate rebuild ${directory} --confirm ${nodeId}`,
+        "Continue only if the cluster has permanently lost its majority. To make this node the only member of a new " +
+          `cluster, run: quorate rebuild ${directory} --confirm ${nodeId}${listening ? ` --listen ${listening}` : ""}`,
       ].join("\n"),
     );
   }
@@ -203,6 +213,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
     : await rebuildDirectory(found, options);
   return printResult(given, record, [
     `Node ${nodeId} is the only member of a new cluster, ${record.to.clusterId}, with entries up to ${record.from.index}.`,
+    ...record.from.damage,
     ...(cluster === undefined ? [machineAdvice(record.from)] : formatNewCluster(cluster)),
     `The old directory is kept as ${record.from.directory}. See rebuilt.json for details.`,
     `Start the node as before. ${isApplication ? addNodesAdvice : "Then start the other nodes with empty directories and the same peers. Without autopilot, use --seeds."}`,
@@ -222,6 +233,7 @@ async function dismissRollback(
 ): Promise<number> {
   const { inspectDirectory, openDirectory } = await import("@quorate/storage");
   const { identity, startupOutcome, verdict } = await inspectDirectory(directory, latestClusterVersion);
+  if (startupOutcome === "refused") throw new UsageError(verdict);
   if (identity === undefined || startupOutcome !== "suspended") {
     throw new UsageError(`${directory} has no report of a rollback. Nothing was changed.`);
   }
@@ -297,11 +309,13 @@ export function reportLines(report: Report): readonly string[] {
   const { directory, pid, identity, clusterId, bootCount, sequence, term, vote, recoveryTarget, log } =
     report;
   const who = identity ? `node ${identity.nodeId}, incarnation ${identity.incarnation}` : "unknown node";
-  const slots = (sequence.slots ?? [undefined, undefined]).map((slot) => slot ?? "damaged");
+  const slots = sequence.slots?.map((slot) => slot ?? "damaged") ?? ["none"];
+  const noCluster =
+    bootCount === undefined && report.startupOutcome !== "new" ? "unknown cluster" : "no cluster yet";
   const lines = [
-    `${who}, ${clusterId === undefined ? "no cluster yet" : `cluster ${clusterId}`}`,
+    `${who}, ${clusterId === undefined ? noCluster : `cluster ${clusterId}`}`,
     `boot count ${bootCount ?? "unknown"}, term ${term ?? "unknown"}, vote ${vote ?? "none"}`,
-    `last write: ${sequence.database ?? "damaged"} in the database, ${slots.join(" and ")} in the superblock`,
+    `last write: ${sequence.database ?? "none"} in the database, ${slots.join(" and ")} in the superblock`,
   ];
   if (sequence.journal.length > 0) lines.push(`last write in the journal: ${Math.max(...sequence.journal)}`);
   if (pid !== undefined) lines.push(`open in process ${pid}`);
@@ -316,6 +330,7 @@ export function reportLines(report: Report): readonly string[] {
   }
   if (recoveryTarget)
     lines.push(`recovery target: entry ${recoveryTarget.lastIndex} (term ${recoveryTarget.lastTerm})`);
+  lines.push(`free space: ${(report.freeBytes / 2 ** 20).toFixed(1)} MiB`);
   lines.push(...report.findings.map((finding) => `- ${finding}`), report.verdict);
   return [directory, ...lines.map((line) => `  ${line}`)];
 }

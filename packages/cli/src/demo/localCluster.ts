@@ -30,7 +30,7 @@ export async function startLocalCluster(): Promise<LocalCluster> {
     };
   });
   const supervisor = new Supervisor({
-    nodes: nodeSpecs(nodeCount, basePort, dataDir, "error").map((node) => ({
+    nodes: nodeSpecs({ count: nodeCount, members: [] }, basePort, dataDir, "error").map((node) => ({
       ...node,
       args: [...node.args, "--small-revisions"],
     })),

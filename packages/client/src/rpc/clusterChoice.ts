@@ -1,7 +1,6 @@
 /** Tracks which cluster a client uses, and decides which clusters may replace that cluster. */
 
-import { QuorateError } from "@quorate/base";
-import { isSameLineage } from "@quorate/protocol";
+import { isSameLineage, QuorateError } from "@quorate/base";
 
 /**
  * Whether the client may switch to another cluster. An `outdated` cluster lacks writes that the client has seen, and

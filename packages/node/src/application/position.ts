@@ -2,8 +2,7 @@
  * A position names a log entry for a state machine that keeps its state on disk. It has the lineage instead of the
  * cluster's id, so that the machine's files stay valid when the cluster is rebuilt.
  */
-import { invalidArgument, QuorateError, showValue } from "@quorate/base";
-import { lineageOf } from "@quorate/protocol";
+import { invalidArgument, lineageOf, QuorateError, showValue } from "@quorate/base";
 import { asIndex, asTerm, type LastIncluded, type Lifecycle, type RestoredState } from "@quorate/raft";
 
 export interface Position extends LastIncluded {

@@ -3,8 +3,7 @@
  * cluster gets the old snapshot and entries. They keep their indexes and terms, so the position that a machine has
  * stored stays valid.
  */
-import { randomHex, systemRandom } from "@quorate/base";
-import { successorId } from "@quorate/protocol";
+import { randomHex, successorId, systemRandom } from "@quorate/base";
 import {
   asIndex,
   asTerm,

@@ -6,8 +6,8 @@
 import { QuorateError, systemRandom } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
 import { latestClusterVersion } from "@quorate/protocol";
-import type { Configuration, Identity, LastIncluded, NodeId } from "@quorate/raft";
-import { openDirectory, type Report } from "@quorate/storage";
+import type { NodeId } from "@quorate/raft";
+import { openDirectory } from "@quorate/storage";
 import { type DirectoryLog, withDirectoryLog } from "@quorate/storage/internal";
 import {
   bootstrapFromStore,
@@ -18,18 +18,15 @@ import {
   startRevision,
 } from "./newCluster.ts";
 
-export interface DirectoryStore {
+/** What the offline tools know about either kind of directory. */
+export type DirectoryFacts = Omit<DirectoryLog, "snapshot" | "entries" | "base">;
+
+export interface DirectoryStore extends DirectoryFacts {
+  /** The store after the entry `lastIncluded`. */
   readonly store: StoreState;
-  /** The last entry applied to the store. */
-  readonly lastIncluded: LastIncluded;
-  readonly configuration: Configuration;
-  readonly clusterId: string;
-  readonly identity: Identity;
-  /** The result of inspecting the directory. */
-  readonly report: Report;
 }
 
-/** Reads the store from a copy of the directory, and changes nothing. Rejects as `withDirectoryLog` does. */
+/** Reads the store, and changes nothing. Rejects as `withDirectoryLog` does. */
 export function readDirectoryStore(directory: string): Promise<DirectoryStore> {
   const read = async ({ snapshot, entries, base, ...log }: DirectoryLog): Promise<DirectoryStore> => {
     const content = base.lastIncluded.index > 0 ? snapshot() : undefined;
@@ -39,15 +36,12 @@ export function readDirectoryStore(directory: string): Promise<DirectoryStore> {
 }
 
 /** Throws `DATA_LOST` if a backup of the directory could lack acknowledged writes. */
-export function assertWholeLog({
-  report,
-  lastIncluded,
-}: Pick<DirectoryLog, "report" | "lastIncluded">): void {
-  if (report.startupOutcome === "voter") return;
-  const loss = report.startupOutcome === "recovering" ? "has lost the" : "may have lost";
+export function assertWholeLog({ report, doubts }: DirectoryFacts): void {
+  if (doubts.length === 0) return;
   throw new QuorateError(
     "DATA_LOST",
-    `${report.directory} ${loss} entries after ${lastIncluded.index}. Back up another node.`,
+    `A backup of ${report.directory} could be incomplete. ${doubts.join(" ")} Back up another node. ` +
+      `If there is none, run \`quorate rebuild ${report.directory}\` first.`,
   );
 }
 

@@ -23,4 +23,5 @@ export {
   rebuildDirectory,
   rebuildLog,
   rebuildRecordName,
+  storedAddress,
 } from "./rebuildDirectory.ts";

@@ -9,7 +9,7 @@
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
  */
 
-import { extendChecksum, invalidArgument, type Random, randomHex } from "@quorate/base";
+import { extendChecksum, invalidArgument, type Random, randomHex, successorId } from "@quorate/base";
 import { firstRevision, withVersionCheck } from "@quorate/kv";
 import {
   applyEntry,
@@ -22,7 +22,7 @@ import {
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
-import { encodeProposal, successorId } from "@quorate/protocol";
+import { encodeProposal } from "@quorate/protocol";
 import {
   asIndex,
   type Entry,

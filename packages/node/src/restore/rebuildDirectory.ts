@@ -10,14 +10,16 @@ import { requiredGraceMs } from "@quorate/kv/machine";
 import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import { archivePath, replaceDirectory, withDirectoryLog, writeDurably } from "@quorate/storage/internal";
 import { makeLogCluster } from "./applicationLog.ts";
-import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
+import {
+  type DirectoryFacts,
+  type DirectoryStore,
+  makeNewCluster,
+  readDirectoryStore,
+} from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
 /** The file in the data directory that records the rebuild. */
 export const rebuildRecordName = "rebuilt.json";
-
-/** What a rebuild reads from either kind of directory. */
-type Survivor = Omit<DirectoryStore, "store">;
 
 interface LogRebuildRecord {
   /** The time of the rebuild, in ISO 8601 format. */
@@ -35,6 +37,8 @@ interface LogRebuildRecord {
      * log had before it lost those entries.
      */
     readonly recoveryTargetIndex: number | null;
+    /** What was missing or corrupt, and why acknowledged entries may be lost. */
+    readonly damage: readonly string[];
     /** The path of the archived data. */
     readonly directory: string;
   };
@@ -63,7 +67,7 @@ export interface RebuildOptions extends Partial<Omit<NewClusterOptions, "address
  * previous address.
  */
 export function rebuildDirectory(
-  { identity: { nodeId, incarnation }, report: { directory } }: Survivor,
+  { identity: { nodeId, incarnation }, report: { directory } }: DirectoryFacts,
   { now, address, minRevision, skipGracePeriod = false }: RebuildOptions,
 ): Promise<Rebuilt> {
   const archiveId = `rebuild-${incarnation}`;
@@ -90,7 +94,7 @@ export function rebuildDirectory(
 
 /** Does the same for a directory of `quorate/raft`. Leaves the application's files alone. */
 export function rebuildLog(
-  { identity, report: { directory } }: Survivor,
+  { identity, report: { directory } }: DirectoryFacts,
   { now, address }: Pick<RebuildOptions, "now" | "address">,
 ): Promise<LogRebuildRecord> {
   const archiveId = `rebuild-${identity.incarnation}`;
@@ -110,8 +114,8 @@ function writeRecord(directory: string, record: LogRebuildRecord): Promise<void>
   return writeDurably(join(directory, rebuildRecordName), Buffer.from(text));
 }
 
-function recordOf(old: Survivor, archive: string, now: Date): Omit<LogRebuildRecord, "to"> {
-  const { clusterId, identity, configuration, lastIncluded, report } = old;
+function recordOf(old: DirectoryFacts, archive: string, now: Date): Omit<LogRebuildRecord, "to"> {
+  const { clusterId, identity, configuration, lastIncluded, knownIndex, damage, doubts } = old;
   return {
     at: now.toISOString(),
     nodeId: identity.nodeId,
@@ -121,41 +125,43 @@ function recordOf(old: Survivor, archive: string, now: Date): Omit<LogRebuildRec
       members: membersOf(configuration).map(({ id }) => id),
       index: lastIncluded.index,
       term: lastIncluded.term,
-      recoveryTargetIndex: report.recoveryTarget?.lastIndex ?? null,
+      recoveryTargetIndex: knownIndex > lastIncluded.index ? knownIndex : null,
+      damage: [...damage, ...doubts],
       directory: archive,
     },
   };
 }
 
-function addressOf({ configuration, identity }: Survivor): string {
-  const own = membersOf(configuration).find(({ id }: Member) => nodeIdOf(id) === identity.nodeId);
-  if (own !== undefined) return own.address;
+/** Returns undefined if the node's member list is lost, or does not include the node. */
+export function storedAddress({ configuration, identity }: DirectoryFacts): string | undefined {
+  return membersOf(configuration).find(({ id }: Member) => nodeIdOf(id) === identity.nodeId)?.address;
+}
+
+function addressOf(old: DirectoryFacts): string {
+  const address = storedAddress(old);
+  if (address !== undefined) return address;
   throw invalidArgument(
-    `Node ${identity.nodeId} is not in its own stored member list, so its address is unknown. Specify the address.`,
+    `No stored member list includes node ${old.identity.nodeId}, so its address is unknown. Specify the address.`,
   );
 }
 
 /** Describes the possible data loss, for the operator to read before confirming. */
 export function formatRebuildRisks({
-  report,
+  damage,
+  doubts,
   configuration,
   lastIncluded,
   clusterId,
   store,
-}: Survivor & Partial<DirectoryStore>): readonly string[] {
+}: DirectoryFacts & Partial<DirectoryStore>): readonly string[] {
   const members = membersOf(configuration).map(({ id }) => nodeIdOf(id));
-  const { recoveryTarget } = report;
   return [
-    `The node was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
+    members.length === 0
+      ? `The node was a member of cluster ${clusterId}.`
+      : `The node was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
+    ...damage,
     `Its log ends at entry ${lastIncluded.index} (term ${lastIncluded.term}). Any later writes are permanently lost.`,
-    ...(recoveryTarget === undefined || recoveryTarget.lastIndex <= lastIncluded.index
-      ? []
-      : [
-          `Its log once reached entry ${recoveryTarget.lastIndex}, but the entries after ${lastIncluded.index} were lost.`,
-        ]),
-    ...(report.startupOutcome === "refused"
-      ? ["Its journal is damaged or outdated, so it may have lost later entries."]
-      : []),
+    ...doubts,
     "Its last entries are kept, even if they were never committed.",
     ...(store === undefined
       ? []

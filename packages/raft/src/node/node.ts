@@ -265,8 +265,12 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#emit({ kind: "initialized", clusterId: bootstrap.clusterId });
   }
 
-  /** Restores the snapshot, if the state machine needs it, and then starts the core. */
   #run(): void {
+    this.#peers.duplicates.beforeServing(() => this.#restore());
+  }
+
+  /** Restores the snapshot, if the state machine needs it, and then starts the core. */
+  #restore(): void {
     const { clock, log, machine } = this.#options;
     const { lifecycle } = log;
     invariant(lifecycle.kind === "initialized", "a running node is initialized", { member: this.member });

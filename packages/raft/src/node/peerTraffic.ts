@@ -16,6 +16,7 @@ import { isBootstrapMessage } from "../ports/transport.ts";
 import { Bootstrapper } from "./bootstrap.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
+import { DuplicateGuard } from "./duplicateGuard.ts";
 import { formatFeatures } from "./features.ts";
 import { Greeter } from "./greeter.ts";
 import type { LeadershipTransfer } from "./leadership.ts";
@@ -43,6 +44,7 @@ interface TrafficPorts {
 export class PeerTraffic<Result> {
   readonly registry: PeerRegistry;
   readonly rollback: RollbackGuard;
+  readonly duplicates: DuplicateGuard;
   readonly bootstrapper: Bootstrapper;
   readonly #options: RunningOptions<Result>;
   readonly #ports: TrafficPorts;
@@ -67,6 +69,13 @@ export class PeerTraffic<Result> {
       runId: randomHex(options.random, 16),
       peers: this.registry,
       resumed: () => this.#resumed(),
+      failed: ports.failed,
+    });
+    const listed = options.membership?.seeds ?? options.configuredPeers.map(({ address }) => address);
+    this.duplicates = new DuplicateGuard({
+      ...options,
+      addresses: listed.filter((address) => address !== options.address),
+      state: () => ports.driver()?.state,
       failed: ports.failed,
     });
     this.bootstrapper = new Bootstrapper({
@@ -110,11 +119,13 @@ export class PeerTraffic<Result> {
   stop(): void {
     this.#isStopped = true;
     this.bootstrapper.stop();
+    this.duplicates.stop();
     this.#greeter.stop();
   }
 
   membershipChanged(view: MembershipView): void {
     this.registry.membershipChanged(view);
+    this.duplicates.membershipChanged();
     this.#options.transport.setPeers(this.registry.targets());
   }
 
@@ -153,6 +164,7 @@ export class PeerTraffic<Result> {
       },
       sequence: () => this.#options.log.sequence,
       reached: (peer) => this.#guard(() => this.#reached(peer)),
+      challenged: (peer, isServing) => this.duplicates.challenged(peer, isServing),
       admit: (peer) => this.#admit(peer),
       connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
       received: (from, sequence, messages, hello) => this.#received(from, sequence, messages, hello),
@@ -209,7 +221,7 @@ export class PeerTraffic<Result> {
   /** Returns true for a refusal that needs no warning, because the refused node is about to join. */
   #precedesJoin({ code }: Refusal): boolean {
     const { membership } = this.#options;
-    const joinsByItself = membership?.autopilot !== undefined || membership?.hasSeeds === true;
+    const joinsByItself = membership?.autopilot !== undefined || membership?.seeds !== undefined;
     return joinsByItself && (code === "NOT_MEMBER" || code === "OTHER_INCARNATION");
   }
 

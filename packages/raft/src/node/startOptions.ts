@@ -12,8 +12,8 @@ export interface MembershipOptions {
   readonly requests: MemberRequests;
   /** How long a stopping node tries to tell the leader. */
   readonly departureTimeoutMs: number;
-  /** If true, a node without data never bootstraps. It asks to join, and stops if it is refused or gets no answer. */
-  readonly hasSeeds: boolean;
+  /** If set, a node without data never bootstraps. It asks to join, and stops if it is refused or gets no answer. */
+  readonly seeds: readonly string[] | undefined;
   /** The members that the previous incarnation knew, if this node is joining again. */
   readonly formerMembers?: readonly PeerAddress[] | undefined;
   /**

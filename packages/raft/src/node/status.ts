@@ -269,7 +269,7 @@ const maxBacklog = 65_536;
 const notRunningReason: Readonly<Record<Lifecycle["kind"], string>> = {
   uninitialized: "This node does not belong to a cluster yet. It is waiting for all its peers.",
   metadataLost: "This node lost its cluster metadata and is waiting for a member to send it.",
-  initialized: "This node is starting and is restoring its newest snapshot. Try again shortly.",
+  initialized: "This node is starting. Try again shortly.",
 };
 
 /** Returns an error if the node cannot accept a request. `driver` is undefined until the core runs. */
@@ -377,6 +377,10 @@ export function isTransient({ code }: Refusal): boolean {
   return code === "STARTING" || code === "CLOSING";
 }
 
+const recoveryAdvice =
+  "Recovery is automatic only if the other voters form a majority without this node. If they cannot, stop all " +
+  'nodes and run "quorate rebuild" on the most up-to-date one.';
+
 /** Returns a warning if the data directory has lost data. */
 export function dataLossWarning(lifecycle: Lifecycle): string | undefined {
   switch (lifecycle.kind) {
@@ -385,14 +389,14 @@ export function dataLossWarning(lifecycle: Lifecycle): string | undefined {
     case "metadataLost":
       return (
         "This node lost its cluster metadata and is recovering. It cannot vote until it receives the metadata " +
-        `from a member and its own log reaches entry ${lifecycle.recoveryTarget.lastIndex}.`
+        `from a member and its own log reaches entry ${lifecycle.recoveryTarget.lastIndex}. ${recoveryAdvice}`
       );
     case "initialized": {
       const { recoveryTarget } = lifecycle.restored;
       if (recoveryTarget === undefined) return undefined;
       return (
         "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " +
-        `entry ${recoveryTarget.lastIndex}. Recovery is automatic if the other members have a quorum.`
+        `entry ${recoveryTarget.lastIndex}. ${recoveryAdvice}`
       );
     }
   }

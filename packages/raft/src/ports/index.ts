@@ -43,6 +43,7 @@ export type {
   SnapshotWriter,
   VolumeSpace,
 } from "./storage.ts";
+export { duplicateClusterMessage } from "./storage.ts";
 export type {
   BootstrapAck,
   BootstrapCommit,

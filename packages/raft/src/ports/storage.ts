@@ -110,10 +110,22 @@ export interface LogStore {
   setRollbackReport(report: RollbackReport | undefined): Promise<void>;
   /** Durably sets `isRestoring`. */
   setRestoring(isRestoring: boolean): Promise<void>;
+  /** Durably records that the cluster at `address` takes precedence over this one. The log never opens again. */
+  markDuplicate(address: string): Promise<void>;
   /** Records that the data needs a version, so that a release without it refuses the store before changing anything. */
   requireVersion?(required: RequiredVersion): Promise<void>;
   /** Waits for the write in flight, makes a checkpoint and closes the store. Idempotent. */
   close(): Promise<void>;
+}
+
+/** Why a node stops, and does not start again, after `LogStore.markDuplicate`. */
+export function duplicateClusterMessage(address: string): string {
+  return (
+    `This node is the only member of its cluster, and the node at ${address} belongs to another cluster with the same ` +
+    "origin. Both could grant the same lock, so this node does not run. A backup must be restored on one node only. " +
+    "To join the other cluster, start this node with an empty directory. To keep this node's data instead, stop the " +
+    "other cluster for good, and run `quorate rebuild` on this node's directory."
+  );
 }
 
 /** Writes a local snapshot. Only one writer can be active, and it must end with either `finish` or `abort`. */

@@ -77,6 +77,8 @@ export interface TransportHandlers {
   sequence(): number;
   /** Called for each incoming hello that names this node, before `admit`. A greeting causes only this call. */
   reached(peer: PeerHello): void;
+  /** Answers another node's `Transport.challenge`. No other handler is called for that connection. */
+  challenged(peer: PeerHello, isServing: boolean): boolean;
   /** Validates a peer before any of its frames is decoded. Called for both incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
   /**
@@ -112,6 +114,11 @@ export interface Transport {
    * hello and responded. Never rejects.
    */
   greet(target: PeerTarget): Promise<boolean>;
+  /**
+   * Tells the node at `address` that this node is the only member of its cluster, and whether it serves yet. Resolves
+   * with true if that node answers that this one must stop. Never rejects. See `DuplicateGuard`.
+   */
+  challenge(address: string, isServing: boolean): Promise<boolean>;
   brokenLinks(): readonly BrokenLink[];
   /**
    * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft

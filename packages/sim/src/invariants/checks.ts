@@ -158,6 +158,7 @@ export class Checks {
         member.restoring = header;
         return restored;
       },
+      markDuplicate: (address) => inner.markDuplicate(address),
       recordPeer: (peer, seen, mustPersist) => inner.recordPeer(peer, seen, mustPersist),
       get rollbackReport() {
         return inner.rollbackReport;
@@ -177,6 +178,7 @@ export class Checks {
       start: (handlers) => inner.start(handlers),
       setPeers: (peers) => inner.setPeers(peers),
       greet: (target) => inner.greet(target),
+      challenge: (address, isServing) => inner.challenge(address, isServing),
       brokenLinks: () => inner.brokenLinks(),
       send: (to, messages) => {
         for (const message of messages) this.sending(member, to, message);

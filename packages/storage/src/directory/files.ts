@@ -14,15 +14,48 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { errorCode, QuorateError, syncFile } from "@quorate/base";
+import { errorCode, isError, QuorateError, syncFile } from "@quorate/base";
 import type { Slot, SlotContents, SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
 import { assertFits, emptySlots, slotBytes, slotsOf } from "../log/slots.ts";
-import { isSnapshotName } from "../snapshots/format.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 /** Opens a file and retries after transient errors. A newly created file is accessible only to its owner. */
 export function openFile(path: string, flags: string | number): Promise<FileHandle> {
   return retryTransient(() => open(path, flags, 0o600));
+}
+
+/** Adds the path to the message of a failed call on a descriptor, as Node.js does for a call on a path. */
+export function naming<Result>(path: string, call: Promise<Result>): Promise<Result> {
+  return call.catch((error: unknown) => {
+    if (isError(error) && "syscall" in error && !("path" in error))
+      Object.assign(error, { path, message: `${error.message} '${path}'` });
+    throw error;
+  });
+}
+
+/** Opens a file for `use`, and closes it afterwards. */
+async function withFile<Result>(
+  path: string,
+  flags: string,
+  use: (handle: FileHandle) => Promise<Result>,
+): Promise<Result> {
+  const handle = await openFile(path, flags);
+  return naming(
+    path,
+    use(handle).finally(() => handle.close()),
+  );
+}
+
+export async function closeOnError<Result>(
+  resource: { close(): Promise<void> },
+  step: Promise<Result>,
+): Promise<Result> {
+  try {
+    return await step;
+  } catch (error) {
+    await resource.close();
+    throw error;
+  }
 }
 
 /** Durably creates a directory and its missing parents. Only the owner can access them. `path` must be absolute. */
@@ -36,13 +69,7 @@ export async function createDirectory(path: string): Promise<void> {
 
 /** Does nothing on Windows, which cannot sync a directory (nodejs/node#3879). */
 export async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === "win32") return;
-  const handle = await openFile(path, "r");
-  try {
-    await syncFile(handle);
-  } finally {
-    await handle.close();
-  }
+  if (process.platform !== "win32") await withFile(path, "r", syncFile);
 }
 
 /** Atomically replaces `path`. After a power failure, the file has either the old or the new content. */
@@ -52,26 +79,44 @@ export async function writeDurably(path: string, content: Uint8Array): Promise<v
   await syncDirectory(dirname(path));
 }
 
+export async function copyDurably(from: string, to: string): Promise<void> {
+  await writeDurably(to, await readWhole(from));
+}
+
+/** Creates a hard link, unless `to` exists. Returns false on a volume that has no hard links. */
+export async function linkIfSupported(from: string, to: string): Promise<boolean> {
+  try {
+    await retryTransient(() => link(from, to));
+  } catch (error) {
+    if (["EPERM", "ENOTSUP", "ENOSYS", "EISDIR"].includes(String(errorCode(error)))) return false;
+    if (errorCode(error) !== "EEXIST") throw error;
+  }
+  return true;
+}
+
 /** Atomically creates `path`. Does nothing if another process created it first. */
 async function createDurably(path: string, chunks: readonly Uint8Array[]): Promise<void> {
   const temporary = await writeTemporary(path, chunks);
   try {
-    await retryTransient(() => link(temporary, path));
-  } catch (error) {
-    // Some volumes have no hard links. On those volumes, use a rename instead, and rely on the directory lock to
-    // prevent a race.
-    if (["EPERM", "ENOTSUP", "ENOSYS", "EISDIR"].includes(String(errorCode(error)))) {
-      if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
-    } else if (errorCode(error) !== "EEXIST") throw error;
+    // Without hard links, only the directory lock prevents a race.
+    if (!(await linkIfSupported(temporary, path)) && (await readIfPresent(path)) === undefined)
+      await rename(temporary, path);
   } finally {
     await unlink(temporary).catch(ignoreMissing);
   }
   await syncDirectory(dirname(path));
 }
 
+export function readWhole(path: string): Promise<Buffer> {
+  return naming(
+    path,
+    retryTransient(() => readFile(path)),
+  );
+}
+
 /** Returns undefined if the file does not exist. */
-export async function readIfPresent(path: string): Promise<Buffer | undefined> {
-  return retryTransient(() => readFile(path)).catch(ignoreMissing);
+export function readIfPresent(path: string): Promise<Buffer | undefined> {
+  return readWhole(path).catch(ignoreMissing);
 }
 
 /** A rejection handler that rethrows every error except `ENOENT`. */
@@ -82,13 +127,10 @@ export function ignoreMissing(error: unknown): undefined {
 
 async function writeTemporary(path: string, chunks: readonly Uint8Array[]): Promise<string> {
   const temporary = `${path}.${process.pid}.tmp`;
-  const handle = await openFile(temporary, "w");
-  try {
+  await withFile(temporary, "w", async (handle) => {
     for (const chunk of chunks) await writeAll(handle, chunk);
     await syncFile(handle);
-  } finally {
-    await handle.close();
-  }
+  });
   return temporary;
 }
 
@@ -131,10 +173,10 @@ export class DiskSlotFile implements SlotFile {
   async write(first: Slot, content: Uint8Array): Promise<void> {
     assertFits(first, content);
     this.handle ??= await openSlotFile(this.path);
-    const bytesWritten = await writeAt(this.handle, content, first * slotBytes);
+    const bytesWritten = await naming(this.path, writeAt(this.handle, content, first * slotBytes));
     if (bytesWritten !== content.length)
       throw new Error(`${this.path}: ${bytesWritten} of ${content.length} bytes written`);
-    if (!writesAreSynced) await syncFile(this.handle, "fdatasync");
+    if (!writesAreSynced) await naming(this.path, syncFile(this.handle, "fdatasync"));
   }
 
   async close(): Promise<void> {
@@ -224,20 +266,13 @@ export class DiskSnapshotFiles implements SnapshotFiles {
     await syncDirectory(this.folder);
   }
 
-  async read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
-    const handle = await openFile(this.path(name), "r");
-    try {
-      return await readAt(handle, offset, maxBytes);
-    } finally {
-      await handle.close();
-    }
+  read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
+    return withFile(this.path(name), "r", (handle) => readAt(handle, offset, maxBytes));
   }
 
   /** Measures the parent, because the folder may not exist yet. */
-  async space(): Promise<VolumeSpace> {
-    // Not every runtime has `statfs` in node:fs/promises, and a missing named import would fail to load.
-    const { bavail, blocks, bsize } = await promisify(fs.statfs)(dirname(this.folder));
-    return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+  space(): Promise<VolumeSpace> {
+    return spaceOf(dirname(this.folder));
   }
 
   async close(): Promise<void> {
@@ -245,7 +280,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
     for (const name of [...this.handles.keys()]) await this.release(name);
   }
 
-  protected path(name: string): string {
+  private path(name: string): string {
     return join(this.folder, name);
   }
 
@@ -262,7 +297,13 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 }
 
-async function readAt(handle: FileHandle, offset: number, maxBytes: number): Promise<Uint8Array> {
+export async function spaceOf(path: string): Promise<VolumeSpace> {
+  // Not every runtime has `statfs` in node:fs/promises, and a missing named import would fail to load.
+  const { bavail, blocks, bsize } = await promisify(fs.statfs)(path);
+  return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+}
+
+export async function readAt(handle: FileHandle, offset: number, maxBytes: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafeSlow(maxBytes);
   let length = 0;
   while (length < maxBytes) {
@@ -271,27 +312,4 @@ async function readAt(handle: FileHandle, offset: number, maxBytes: number): Pro
     length += bytesRead;
   }
   return bytes.subarray(0, length);
-}
-
-/** The snapshots that existed when `retain` was called. They stay readable even if a running node deletes them. */
-export class RetainedSnapshotFiles extends DiskSnapshotFiles {
-  private readonly retained: Map<string, FileHandle> = new Map();
-  private files: readonly SnapshotFile[] = [];
-
-  async retain(): Promise<void> {
-    this.files = (await super.list()).filter(({ name }) => isSnapshotName(name));
-    for (const { name } of this.files) this.retained.set(name, await openFile(this.path(name), "r"));
-  }
-
-  override async list(): Promise<readonly SnapshotFile[]> {
-    return this.files;
-  }
-
-  override read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
-    return readAt(this.retained.get(name)!, offset, maxBytes);
-  }
-
-  override async close(): Promise<void> {
-    for (const handle of this.retained.values()) await handle.close();
-  }
 }

@@ -1,32 +1,20 @@
 /** Checks a data directory without starting a node. `quorate doctor` prints the report. */
 
-import { copyFile, mkdir, mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { errorCode, invalidArgument, QuorateError } from "@quorate/base";
-import {
-  type Identity,
-  type MemberId,
-  type NodeId,
-  nodeIdOf,
-  type RecoveryTarget,
-  type SnapshotFiles,
-} from "@quorate/raft";
-import { withAppends } from "../log/journal.ts";
-import type { Ranges } from "../log/read.ts";
-import {
-  decideRecovery,
-  type RecoveryDecision,
-  readStoredState,
-  type StoredState,
-} from "../recovery/decide.ts";
-import { type Finding, outcomeMessage, planRecovery, type RecoveryPlan } from "../recovery/plan.ts";
+import { resolve } from "node:path";
+import { invalidArgument, QuorateError } from "@quorate/base";
+import { type Identity, type MemberId, type NodeId, nodeIdOf, type RecoveryTarget } from "@quorate/raft";
+import { readDatabase } from "../leveldb/database.ts";
+import { slotsOf } from "../log/slots.ts";
+import { newestRecord, readStoredState, type StoredState } from "../recovery/decide.ts";
+import { type Finding, loss, type RecoveryPlan, type Sources } from "../recovery/plan.ts";
+import { judgeStart, outcomeMessage, type Start } from "../recovery/verdict.ts";
 import { isIntact } from "../snapshots/format.ts";
-import type { StateRecord } from "../stateRecord.ts";
-import { DiskSlotFile, filesIn, RetainedSnapshotFiles, readIfPresent } from "./files.ts";
-import { assertCurrentLayout, type Layout, layoutOf, readIdentity } from "./layout.ts";
-import { corruptionMessage, isCorruption, openLevelBatchStore } from "./levelBatchStore.ts";
+import { filesIn, spaceOf } from "./files.ts";
+import { assertCurrentLayout, isNew, type Layout, layoutOf, readIdentity } from "./layout.ts";
 import { holderOf } from "./lock.ts";
+import { accessObstacle, readObstacle, spaceObstacle, startBytes } from "./obstacles.ts";
+import { damageOf } from "./openDatabase.ts";
+import { SalvagedFiles } from "./openFiles.ts";
 import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
 
 /** The state in which a node would start. `refused` means that the node would not start. */
@@ -63,6 +51,8 @@ export interface Report {
   readonly log: LogReport | undefined;
   /** The snapshots that the node would keep, newest first. */
   readonly snapshots: readonly SnapshotReport[];
+  /** The space on the volume that a node can still use. */
+  readonly freeBytes: number;
   readonly startupOutcome: StartupOutcome;
   /** A description of the startup outcome. */
   readonly verdict: string;
@@ -97,64 +87,132 @@ export interface LogReport {
   readonly fault: string | undefined;
 }
 
-export interface Inspection {
-  readonly directory: string;
-  readonly pid: number | undefined;
-  readonly identity: Identity | undefined;
-  readonly stored: StoredState | undefined;
-  readonly decision: RecoveryDecision;
-  readonly plan: RecoveryPlan | undefined;
-  readonly snapshots: readonly SnapshotReport[];
+/** The maximum number of attempts to read a directory. A running node can change the files meanwhile. */
+const readAttempts = 10;
+
+/**
+ * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing. The directory
+ * can be inspected while its node is running. A block that stays unreadable counts as corrupt.
+ *
+ * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if the directory's
+ * format is unsupported or a restore was interrupted. For `supportedVersion`, see `openDirectory`.
+ */
+export async function inspectDirectory(directory: string, supportedVersion?: number): Promise<Report> {
+  return withInspection(directory, supportedVersion, async ({ report }) => report);
 }
 
-function reportOf(inspection: Inspection): Report {
-  const { directory, pid, identity, stored, decision, plan, snapshots } = inspection;
-  const record = decision.kind === "open" ? decision.record : stored && highest(stored);
-  const slots = stored?.slots;
-  return {
+/** A directory as it was at one moment. */
+export interface Inspection {
+  readonly report: Report;
+  /** Undefined if the directory is new, or if its state records cannot be trusted. */
+  readonly start: Start | undefined;
+  readonly stored: StoredState;
+  readonly sources: Sources;
+  /** What is missing or corrupt, as in `Report.findings`. */
+  readonly damage: readonly string[];
+}
+
+/** Inspects a directory as `inspectDirectory` does, and keeps its files readable until `use` settles. */
+export async function withInspection<Result>(
+  directory: string,
+  supportedVersion: number | undefined,
+  use: (inspection: Inspection) => Promise<Result>,
+): Promise<Result> {
+  const layout = layoutOf(resolve(directory));
+  const names = await filesIn(layout.directory);
+  if (hasStagedData(names)) {
+    throw new QuorateError(
+      "WRONG_DIRECTORY",
+      `A restore, rebuild or repair of ${layout.directory} was interrupted after it wrote all data. Start the node to complete it.`,
+    );
+  }
+  await assertNoPartialRestore(layout);
+  await assertCurrentLayout(layout);
+  if (!names.some(isData)) throw invalidArgument(`${layout.directory} is empty or does not exist.`);
+  for (let attempt = 1; ; attempt += 1) {
+    const files = new SalvagedFiles();
+    try {
+      // A process id does not show a node in another container, so look for changes instead.
+      const before = await changeMarker(layout, files);
+      const hasChanged = async (): Promise<boolean> => (await changeMarker(layout, files)) !== before;
+      const inspection = await inspect(layout, files, supportedVersion, hasChanged);
+      const isWhole = inspection.start !== undefined && inspection.damage.length === 0;
+      if (isWhole || attempt === readAttempts || !(await hasChanged())) return await use(inspection);
+    } finally {
+      await files.close();
+    }
+  }
+}
+
+/** Returns a value that changes with each write, compaction and snapshot. */
+async function changeMarker({ superblock, log, snapshots }: Layout, files: SalvagedFiles): Promise<string> {
+  const slots = (await files.readIfPresent(superblock))?.toString("latin1");
+  return [slots, await filesIn(log), await filesIn(snapshots)].join();
+}
+
+async function inspect(
+  layout: Layout,
+  files: SalvagedFiles,
+  supportedVersion: number | undefined,
+  hasChanged: () => Promise<boolean>,
+): Promise<Inspection> {
+  const { directory } = layout;
+  const identity = await readIdentity(layout.identity, supportedVersion, files.readIfPresent);
+  const snapshots = await files.openSnapshots(layout.snapshots);
+  // In the opposite order, a concurrent write could make the superblock newer than the database, which would look like
+  // a lost batch.
+  const superblock = await files.readIfPresent(layout.superblock);
+  const database = await readDatabase(layout.log, files);
+  const circumstances = { mayCreate: await isNew(layout), isLiveCopy: await hasChanged() };
+  const stored = await readStoredState(database, superblock && slotsOf(superblock));
+  const sources = { batches: database, snapshots, damage: damageOf(database) };
+  const nodeId = nameOf(identity, stored);
+  const verdict = await judgeStart(sources, stored, { nodeId, location: directory, ...circumstances });
+  const start = verdict.kind === "refuse" ? verdict.found : verdict.kind === "start" ? verdict : undefined;
+  const { freeBytes } = await spaceOf(directory);
+  // So far, this function has read exactly what a start reads.
+  const obstacle =
+    readObstacle(directory, [...files.unreadable]) ??
+    (verdict.kind === "refuse" ? verdict.reason : undefined) ??
+    (await accessObstacle(layout)) ??
+    spaceObstacle(freeBytes, startBytes(database));
+  const pid = await holderOf(layout, files.readIfPresent);
+  const kept = start === undefined ? [] : await snapshotReports(sources, start.plan);
+  const unreadable = Array.from(files.unreadable, (path) => loss(`a block of ${path} cannot be read`));
+  const findings = [...unreadable, ...(start?.plan.findings ?? sources.damage)];
+  const report: Report = {
     directory,
     pid,
     identity,
+    ...contentOf(stored, start),
+    snapshots: kept,
+    freeBytes,
+    ...outcomeOf(obstacle, start?.plan),
+    findings: findings.map(formatFinding),
+  };
+  const damage = findings.filter(({ kind }) => kind === "loss").map(formatFinding);
+  return { report, start, stored, sources, damage };
+}
+
+function contentOf(
+  stored: StoredState,
+  start: Start | undefined,
+): Pick<Report, "clusterId" | "bootCount" | "sequence" | "term" | "vote" | "recoveryTarget" | "log"> {
+  const record = start?.plan.record ?? newestRecord(stored);
+  const { database, slots } = stored;
+  return {
     clusterId: record?.membership?.clusterId,
     bootCount: record?.bootCount,
     sequence: {
-      database: stored?.database?.sequence,
+      database: database?.sequence,
       slots: slots && [slots[0]?.sequence, slots[1]?.sequence],
-      journal: decision.kind === "open" ? decision.appends.map(({ sequence }) => sequence) : [],
+      journal: start?.decision.appends.map(({ sequence }) => sequence) ?? [],
     },
     term: record?.term,
     vote: record?.vote,
-    recoveryTarget: plan?.recoveryTarget ?? record?.recoveryTarget,
-    log: plan && logReport(plan),
-    snapshots,
-    startupOutcome: startupOutcomeOf(decision, plan),
-    verdict: verdictOf(decision, plan),
-    findings: (plan?.findings ?? []).map(formatFinding),
+    recoveryTarget: start?.plan.recoveryTarget ?? record?.recoveryTarget,
+    log: start && logReport(start.plan),
   };
-}
-
-/** Returns the report for a directory whose database cannot be read. */
-function refusalReport(
-  directory: string,
-  pid: number | undefined,
-  identity: Identity | undefined,
-  reason: string,
-): Report {
-  const decision: RecoveryDecision = { kind: "refuse", code: "DATA_LOST", reason };
-  return reportOf({
-    directory,
-    pid,
-    identity,
-    stored: undefined,
-    decision,
-    plan: undefined,
-    snapshots: [],
-  });
-}
-
-function highest({ database, slots }: StoredState): StateRecord | undefined {
-  const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
-  return records.sort((one, other) => other.sequence - one.sequence)[0];
 }
 
 function logReport({ lastIncluded, scan, record }: RecoveryPlan): LogReport {
@@ -167,165 +225,41 @@ function logReport({ lastIncluded, scan, record }: RecoveryPlan): LogReport {
   };
 }
 
-function startupOutcomeOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): StartupOutcome {
-  if (decision.kind === "refuse") return "refused";
-  if (plan?.record.rollbackReport !== undefined) return "suspended";
-  return decision.kind === "create" || plan === undefined ? "new" : plan.outcome;
-}
-
-function verdictOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): string {
-  if (decision.kind === "refuse") return `The node would refuse to start. ${decision.reason}`;
-  if (plan === undefined)
-    return "The directory has no data. The node starts as a new node that belongs to no cluster.";
+function outcomeOf(
+  obstacle: string | undefined,
+  plan: RecoveryPlan | undefined,
+): Pick<Report, "startupOutcome" | "verdict"> {
+  if (obstacle !== undefined)
+    return { startupOutcome: "refused", verdict: `The node would not start. ${obstacle}` };
+  if (plan === undefined) {
+    const verdict = "The directory has no data. The node starts as a new node that belongs to no cluster.";
+    return { startupOutcome: "new", verdict };
+  }
   const reporters = plan.record.rollbackReport?.reporters.join(" and ");
-  if (reporters === undefined) return outcomeMessage(plan);
-  return `The node would not vote or replicate, because ${reporters} reported that this directory is an older copy.`;
+  if (reporters === undefined) return { startupOutcome: plan.outcome, verdict: outcomeMessage(plan) };
+  const verdict = `The node would not vote or replicate, because ${reporters} reported that this directory is an older copy.`;
+  return { startupOutcome: "suspended", verdict };
 }
 
 function formatFinding({ text }: Finding): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
-/** The maximum number of attempts to copy the database. A copy can fail if a running node changes the files. */
-const copyAttempts = 10;
-
-/**
- * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
- *
- * Opening a LevelDB database modifies its files, so this function opens a copy. The system's temporary directory must
- * have enough space for that copy. The directory can be inspected while its node is running. This function copies the
- * superblock before the database. In the opposite order, a concurrent write could make the copied superblock newer than
- * the copied database, which would look like a lost batch.
- *
- * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if the directory's
- * format is unsupported or a restore was interrupted. For `supportedVersion`, see `openDirectory`.
- */
-export async function inspectDirectory(directory: string, supportedVersion?: number): Promise<Report> {
-  return withCopy(directory, supportedVersion, async ({ report }) => report);
-}
-
-/** A directory as it was at one moment. */
-export interface DirectoryCopy {
-  readonly report: Report;
-  /** Undefined if the directory has no data that a rebuild could use. */
-  readonly data?: {
-    readonly plan: RecoveryPlan;
-    readonly batches: Ranges;
-    readonly snapshots: SnapshotFiles;
-  };
-}
-
-/** Inspects a directory as `inspectDirectory` does, and keeps the copy readable until `use` settles. */
-export async function withCopy<Result>(
-  directory: string,
-  supportedVersion: number | undefined,
-  use: (copy: DirectoryCopy) => Promise<Result>,
-): Promise<Result> {
-  const layout = layoutOf(resolve(directory));
-  const names = await filesIn(layout.directory);
-  if (hasStagedData(names)) {
-    throw new QuorateError(
-      "WRONG_DIRECTORY",
-      `A restore or rebuild of ${layout.directory} was interrupted after it wrote all data. Start the node to complete it.`,
-    );
-  }
-  await assertNoPartialRestore(layout);
-  await assertCurrentLayout(layout);
-  if (!names.some(isData)) throw invalidArgument(`${layout.directory} is empty or does not exist.`);
-  const pid = await holderOf(layout);
-  const identity = await readIdentity(layout.identity, supportedVersion);
-  for (let attempt = 1; ; attempt += 1) {
-    // `pid` does not show a node in another container, so look for changes instead.
-    const before = await changeMarker(layout);
-    const hasChanged = async (): Promise<boolean> => (await changeMarker(layout)) !== before;
-    const mayRetry = async (): Promise<boolean> => attempt < copyAttempts && hasChanged();
-    const cleanUps: CleanUp[] = [];
-    try {
-      const copy = await openCopy(layout, pid, identity, hasChanged, cleanUps).catch(
-        async (error: unknown) => {
-          if (errorCode(error) === "ENOENT" && (await mayRetry())) return undefined;
-          if (!isCorruption(error)) throw error;
-          return {
-            report: refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error)),
-          };
-        },
-      );
-      if (copy !== undefined && (isComplete(copy) || !(await mayRetry()))) return await use(copy);
-    } finally {
-      for (const cleanUp of cleanUps.reverse()) await cleanUp();
-    }
-  }
-}
-
-type CleanUp = () => Promise<void>;
-
-/** Returns a value that changes with each write, compaction and snapshot. */
-async function changeMarker({ superblock, log, snapshots }: Layout): Promise<string> {
-  const slots = (await readIfPresent(superblock))?.toString("latin1");
-  return [slots, await filesIn(log), await filesIn(snapshots)].join();
-}
-
-function isComplete({ data }: DirectoryCopy): boolean {
-  return data?.plan.findings.every(({ kind }) => kind === "note") ?? false;
-}
-
-async function openCopy(
-  layout: Layout,
-  pid: number | undefined,
-  identity: Identity | undefined,
-  hasChanged: () => Promise<boolean>,
-  cleanUps: CleanUp[],
-): Promise<DirectoryCopy> {
-  const copy = layoutOf(await mkdtemp(join(tmpdir(), "quorate-doctor-")));
-  cleanUps.push(() => rm(copy.directory, { recursive: true }));
-  const snapshots = new RetainedSnapshotFiles(layout.snapshots);
-  cleanUps.push(() => snapshots.close());
-  await snapshots.retain();
-  await copyInto(layout, copy);
-  const isLiveCopy = await hasChanged();
-  const batches = await openLevelBatchStore(copy.log);
-  cleanUps.push(() => batches.close());
-  const stored = await readStoredState(batches, new DiskSlotFile(copy.superblock));
-  const decision = decideRecovery(stored, nameOf(identity, stored), {
-    mayCreate: stored.slots === undefined,
-    isLiveCopy,
-  });
-  const found = { directory: layout.directory, pid, identity, stored, decision };
-  const usable = decision.kind === "refuse" ? decision.remains : decision;
-  if (usable?.kind !== "open") return { report: reportOf({ ...found, plan: undefined, snapshots: [] }) };
-  const plan = await planRecovery({ batches, snapshots }, stored, usable);
-  return {
-    report: reportOf({ ...found, plan, snapshots: await snapshotReports(snapshots, plan) }),
-    data: { plan, snapshots, batches: withAppends(batches, usable.appends) },
-  };
-}
-
 /** Verifies the older snapshot too, because the node uses it if the newer snapshot is corrupt. */
-async function snapshotReports(files: SnapshotFiles, plan: RecoveryPlan): Promise<readonly SnapshotReport[]> {
+async function snapshotReports(
+  { snapshots }: Sources,
+  plan: RecoveryPlan,
+): Promise<readonly SnapshotReport[]> {
   const reports: SnapshotReport[] = [];
   for (const snapshot of plan.snapshots) {
     const { lastIncluded, bytes } = snapshot.header;
-    reports.push({ ...lastIncluded, bytes, intact: await isIntact(files, snapshot) });
+    reports.push({ ...lastIncluded, bytes, intact: await isIntact(snapshots, snapshot) });
   }
   return reports;
 }
 
-async function copyInto(from: Layout, to: Layout): Promise<void> {
-  await mkdir(to.log);
-  const names = await filesIn(from.directory);
-  if (names.includes("superblock")) await copyFile(from.superblock, to.superblock);
-  // Copy the manifest first, so that the tables in it are complete. The newest files follow, because LevelDB replaces
-  // them soonest.
-  for (const name of (await filesIn(from.log)).toSorted().reverse()) {
-    if (name !== "LOCK") await copyFile(join(from.log, name), join(to.log, name));
-  }
-}
-
-/**
- * Returns the directory's node id from the identity file, the superblock or the database, whichever is the first that
- * can be read.
- */
-function nameOf(identity: Identity | undefined, { database, slots }: StoredState): NodeId {
-  const record = slots?.[0] ?? slots?.[1] ?? database;
+/** Returns the directory's node id from the identity file, or else from a state record. */
+function nameOf(identity: Identity | undefined, stored: StoredState): NodeId {
+  const record = newestRecord(stored);
   return identity?.nodeId ?? (record === undefined ? ("unknown" as NodeId) : nodeIdOf(record.member));
 }

@@ -11,6 +11,7 @@
 import { dirname, join } from "node:path";
 import { QuorateError, type RequiredVersion, unsupportedVersion } from "@quorate/base";
 import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
+import { isSnapshotName } from "../snapshots/format.ts";
 import { newerFormat, parseJson, preReleaseFormat } from "../stateRecord.ts";
 import { filesIn, readIfPresent, writeDurably } from "./files.ts";
 
@@ -40,6 +41,15 @@ export function isNodeFile(name: string): boolean {
 }
 
 /**
+ * Returns true if no node has run in the directory. A node creates its superblock before the database and the
+ * snapshots, and acknowledges nothing until then.
+ */
+export async function isNew({ directory, log, snapshots }: Layout): Promise<boolean> {
+  if ((await filesIn(directory)).includes("superblock")) return false;
+  return (await filesIn(log)).length === 0 && !(await filesIn(snapshots)).some(isSnapshotName);
+}
+
+/**
  * Rejects if a pre-release build wrote the directory. Those builds named the superblock file `witness`, so without this
  * check their directories would appear to have no superblock and could be mistaken for new directories.
  */
@@ -61,8 +71,9 @@ const identityFormat = 1;
 export async function readIdentity(
   path: string,
   supported: number = Infinity,
+  read: typeof readIfPresent = readIfPresent,
 ): Promise<Identity | undefined> {
-  const content = await readIfPresent(path);
+  const content = await read(path);
   if (content === undefined) return undefined;
   const value = parseJson(content.toString("utf8"));
   if (typeof value !== "object" || value === null) return undefined;

@@ -8,26 +8,26 @@ import type { Logger } from "@quorate/base";
 import { partialNames } from "../snapshots/snapshotStore.ts";
 import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";
-import { isLevelLocked } from "./levelBatchStore.ts";
-import { inUse } from "./lock.ts";
-import { stagingName } from "./staging.ts";
+import { lockHolderPrefix } from "./lock.ts";
+import { archivePrefix, repairId, stagingName } from "./staging.ts";
 
 const temporaryName = /^(identity\.json|superblock)\.\d+\.tmp$/;
 
-/** The caller must hold the directory lock, and must have checked that the directory belongs to this node. */
-export async function removeLeftovers(layout: Layout, logger: Logger): Promise<void> {
-  const { directory, snapshots, log } = layout;
+/** The caller must hold the directory lock, and must have checked that no other node uses or owns the directory. */
+export async function removeLeftovers({ directory, snapshots }: Layout, logger: Logger): Promise<void> {
   const paths = [
-    ...(await pathsIn(directory, (name) => name === stagingName || temporaryName.test(name))),
+    ...(await pathsIn(directory, isLeftover)),
     ...(await pathsIn(snapshots, (name) => partialNames.includes(name))),
   ];
-  if (paths.length === 0) return;
-  // A process in another network namespace may still be writing these files. Only LevelDB's lock shows that.
-  if (await isLevelLocked(log)) throw await inUse(layout);
   for (const path of paths) {
     await rm(path, { recursive: true, force: true });
     logger.info({ location: directory }, `Deleted ${path}, which an interrupted operation left behind.`);
   }
+}
+
+function isLeftover(name: string): boolean {
+  if (name === stagingName || name === archivePrefix + repairId) return true;
+  return name.startsWith(lockHolderPrefix) || temporaryName.test(name);
 }
 
 async function pathsIn(folder: string, matches: (name: string) => boolean): Promise<readonly string[]> {

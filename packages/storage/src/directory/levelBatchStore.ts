@@ -10,16 +10,15 @@ import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level, BatchOperation as LevelOperation } from "level";
 import { retryTransient } from "./transientErrors.ts";
 
-/** The reason why a database did not open. `corrupt` means that LevelDB itself detected corruption. */
-export type OpenFailure = "locked" | "corrupt" | "failed";
-
 export class LevelOpenError extends Error {
-  readonly failure: OpenFailure;
+  /** True if another process has the database open. */
+  readonly isLocked: boolean;
 
-  constructor(failure: OpenFailure, message: string, cause: unknown) {
-    super(message, { cause });
+  constructor(path: string, error: unknown) {
+    const cause = isError(error) && isError(error.cause) ? error.cause : error;
+    super(`LevelDB failed to open ${path}: ${errorText(cause)}`, { cause: error });
     this.name = "LevelOpenError";
-    this.failure = failure;
+    this.isLocked = errorCode(cause) === "LEVEL_LOCKED";
   }
 }
 
@@ -50,18 +49,23 @@ function loadLevel(): Promise<typeof import("level")> {
 }
 
 /** Loads LevelDB on first use, and opens or creates the database. Rejects with `LevelOpenError`. */
-export async function openLevelBatchStore(path: string): Promise<LevelBatchStore> {
+export async function openLevelBatchStore(
+  path: string,
+  createIfMissing: boolean = true,
+): Promise<LevelBatchStore> {
   const { Level } = await loadLevel();
   // Entries are deleted soon after they are written and are rarely read, so compression would only cost CPU time.
+  // `decodeTable` relies on this setting.
   const database: Database = new Level(path, {
     keyEncoding: "view",
     valueEncoding: "view",
     compression: false,
+    createIfMissing,
   });
   try {
     await retryTransient(() => database.open());
   } catch (error) {
-    throw openError(path, error);
+    throw new LevelOpenError(path, error);
   }
   return new LevelBatchStore(database);
 }
@@ -74,7 +78,7 @@ export async function isLevelLocked(path: string): Promise<boolean> {
   const database = new Level(path, { createIfMissing: false, errorIfExists: true });
   return database.open().then(
     () => database.close().then(() => false),
-    (error: unknown) => openError(path, error).failure === "locked",
+    (error: unknown) => new LevelOpenError(path, error).isLocked,
   );
 }
 
@@ -114,6 +118,10 @@ export class LevelBatchStore implements BatchStore {
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     return retryTransient(() => this.database.get(key));
+  }
+
+  async getMany(keys: Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
+    return retryTransient(() => this.database.getMany(keys));
   }
 
   async range(from: Uint8Array, to: Uint8Array, limit: number): Promise<[Uint8Array, Uint8Array][]> {
@@ -162,35 +170,4 @@ export class LevelBatchStore implements BatchStore {
   async close(): Promise<void> {
     await this.database.close();
   }
-}
-
-/** Returns true if LevelDB reported corruption. LevelDB does not detect all corruption. */
-export function isCorruption(error: unknown): error is Error {
-  if (!isError(error)) return false;
-  return error instanceof LevelOpenError
-    ? error.failure === "corrupt"
-    : errorCode(error) === "LEVEL_CORRUPTION";
-}
-
-/** Explains how to recover from the corrupt database at `path`. */
-export function corruptionMessage(path: string, error: Error): string {
-  return (
-    `The database is corrupt (${error.message}). The node cannot start. Its term and vote are ` +
-    `preserved in the superblock file, so you can move ${path} away and restart the node. ` +
-    "It will not vote until it has recovered its log from the leader."
-  );
-}
-
-function openError(path: string, error: unknown): LevelOpenError {
-  const cause = isError(error) && isError(error.cause) ? error.cause : error;
-  return new LevelOpenError(failureOf(cause), `LevelDB failed to open ${path}: ${errorText(cause)}`, error);
-}
-
-function failureOf(cause: unknown): OpenFailure {
-  if (!isError(cause)) return "failed";
-  if (errorCode(cause) === "LEVEL_LOCKED") return "locked";
-  // The directory exists at this point. A "No such file" error therefore means that LevelDB's CURRENT file or manifest
-  // refers to a missing file.
-  const isMissing = /No such file|cannot find the|not found/.test(cause.message);
-  return errorCode(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
 }

@@ -17,12 +17,28 @@
  */
 import { once } from "node:events";
 import { constants } from "node:fs";
-import { type FileHandle, open, readdir, readlink, realpath, unlink, writeFile } from "node:fs/promises";
+import {
+  type FileHandle,
+  mkdtemp,
+  open,
+  readdir,
+  readlink,
+  realpath,
+  rm,
+  unlink,
+  writeFile,
+} from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { errorCode, QuorateError } from "@quorate/base";
-import { ignoreMissing, openFile, readIfPresent } from "./files.ts";
+import { createDirectory, ignoreMissing, linkIfSupported, naming, openFile, readIfPresent } from "./files.ts";
 import type { Layout } from "./layout.ts";
+import {
+  isLevelLocked,
+  type LevelBatchStore,
+  LevelOpenError,
+  openLevelBatchStore,
+} from "./levelBatchStore.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 /** Releases a lock. Further calls do nothing. */
@@ -71,6 +87,43 @@ async function bindSocket(directory: FileHandle): Promise<Unlock> {
   };
 }
 
+/** Rejects with `IN_USE` if a process in another network namespace has the database open. */
+export async function assertLevelUnlocked(layout: Layout): Promise<void> {
+  // LevelDB has no option for file modes. The mode of the `log` directory keeps the database files private.
+  await createDirectory(layout.log);
+  if (await isLevelLocked(layout.log)) throw await inUse(layout);
+}
+
+/** Opens a database whose lock stands for the whole directory. */
+export function openOrInUse(
+  layout: Layout,
+  path: string,
+  createIfMissing: boolean,
+): Promise<LevelBatchStore> {
+  return openLevelBatchStore(path, createIfMissing).catch(async (error: unknown) => {
+    throw error instanceof LevelOpenError && error.isLocked ? await inUse(layout) : error;
+  });
+}
+
+/** The name prefix of the empty database that `withLevelLock` opens. */
+export const lockHolderPrefix = ".lock-";
+
+/**
+ * Holds LevelDB's lock without opening the node's database, which may be damaged. An empty database takes the lock
+ * through a hard link. On a volume without hard links, the lock is only tested.
+ */
+export async function withLevelLock<Result>(layout: Layout, use: () => Promise<Result>): Promise<Result> {
+  await assertLevelUnlocked(layout);
+  const folder = await mkdtemp(join(layout.directory, lockHolderPrefix));
+  try {
+    await linkIfSupported(join(layout.log, "LOCK"), join(folder, "LOCK"));
+    const holder = await openOrInUse(layout, folder, true);
+    return await use().finally(() => holder.close());
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
 /** Returns the `IN_USE` error, which includes the owner's process id if that id is known. */
 export async function inUse(layout: Layout): Promise<QuorateError> {
   const holder = await holderOf(layout);
@@ -84,7 +137,10 @@ export async function inUse(layout: Layout): Promise<QuorateError> {
 }
 
 export async function writeLockFile({ lock }: Layout): Promise<void> {
-  await retryTransient(() => writeFile(lock, `${process.pid}\n`, { mode: 0o600 }));
+  await naming(
+    lock,
+    retryTransient(() => writeFile(lock, `${process.pid}\n`, { mode: 0o600 })),
+  );
 }
 
 export async function removeLockFile({ lock }: Layout): Promise<void> {
@@ -92,8 +148,11 @@ export async function removeLockFile({ lock }: Layout): Promise<void> {
 }
 
 /** Returns the id of the process that appears to have the directory open. */
-export async function holderOf(layout: Layout): Promise<number | undefined> {
-  const text = (await readIfPresent(layout.lock))?.toString("latin1").trim();
+export async function holderOf(
+  layout: Layout,
+  read: typeof readIfPresent = readIfPresent,
+): Promise<number | undefined> {
+  const text = (await read(layout.lock))?.toString("latin1").trim();
   if (text === undefined || !/^[1-9][0-9]{0,9}$/.test(text)) return undefined;
   const pid = Number(text);
   return isAlive(pid) && (await mayHold(pid, layout)) ? pid : undefined;

@@ -12,16 +12,22 @@ import {
   type Identity,
   incarnationOf,
   type LastIncluded,
+  type MemberId,
   nodeIdOf,
+  votersOnly,
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "../bytes.ts";
-import { positionAt, readEntries, restoredState } from "../log/read.ts";
+import { readEntries } from "../log/read.ts";
 import { decodeEntry, encodeRecord, endOfEntry } from "../log/records.ts";
+import { newestRecord } from "../recovery/decide.ts";
+import { type Salvage, salvage } from "../recovery/salvage.ts";
 import { type DescribedSnapshot, preamble, type SnapshotExtent } from "../snapshots/format.ts";
 import { origin } from "../stateRecord.ts";
 import { writeSnapshotFile } from "./backup.ts";
 import { DiskSnapshotFiles } from "./files.ts";
-import { type DirectoryCopy, type Report, withCopy } from "./inspect.ts";
+import { type Inspection, type Report, withInspection } from "./inspect.ts";
+import { SalvagedFiles } from "./openFiles.ts";
+import { recordsIn } from "./owner.ts";
 
 const chunkBytes = 1_048_576;
 const chunkEntries = 8_192;
@@ -29,6 +35,7 @@ const chunkEntries = 8_192;
 /** A snapshot and all later entries, committed or not. Both methods verify what they read. */
 export interface LogContent {
   readonly clusterId: string;
+  /** Has no members if they are unknown. */
   readonly configuration: Configuration;
   readonly base: SnapshotExtent;
   /** The last entry. */
@@ -42,59 +49,104 @@ export interface LogContent {
 export interface DirectoryLog extends LogContent {
   readonly identity: Identity;
   readonly report: Report;
+  readonly isApplication: boolean;
+  /** The last entry that the node is known to have had. It is above `lastIncluded` if entries were lost. */
+  readonly knownIndex: number;
+  /** A sentence for each reason why the log may be incomplete. */
+  readonly doubts: readonly string[];
+  /** A sentence for each part of the directory that is missing or corrupt, even if the log is whole. */
+  readonly damage: readonly string[];
 }
 
 /**
- * Calls `use` with the log of a directory, whose node may be running. Changes nothing. Rejects with `SNAPSHOT_CORRUPT`
- * if no intact snapshot covers the compacted entries, and with `DATA_LOST` if the directory has no usable log.
- * The log may have lost its last entries, as its report shows. For `supportedVersion`, see `openDirectory`.
+ * Calls `use` with all that is intact of the log in a directory, whose node may be running. Changes nothing. Rejects
+ * with `SNAPSHOT_CORRUPT` if no intact snapshot covers the compacted entries, and with `DATA_LOST` if the directory has
+ * no data of a cluster. For `supportedVersion`, see `openDirectory`.
  */
 export function withDirectoryLog<Result>(
   directory: string,
   use: (log: DirectoryLog) => Promise<Result>,
   supportedVersion?: number,
 ): Promise<Result> {
-  return withCopy(directory, supportedVersion, async (copy) => use(await logOfCopy(copy)));
+  return withInspection(directory, supportedVersion, async (inspection) => use(await logOf(inspection)));
 }
 
-async function logOfCopy({ report, data }: DirectoryCopy): Promise<DirectoryLog> {
+/** Returns true for a directory of `quorate/raft`, and false for one of the store. Rejects as `withDirectoryLog` does. */
+export async function isApplicationDirectory(directory: string): Promise<boolean> {
+  const files = new SalvagedFiles();
+  const [record] = await recordsIn(directory, files.readIfPresent).finally(() => files.close());
+  if (record !== undefined) return record.isApplication === true;
+  return withDirectoryLog(directory, async ({ isApplication }) => isApplication);
+}
+
+async function logOf(inspection: Inspection): Promise<DirectoryLog> {
+  const { report, sources, stored, damage } = inspection;
   const unreadable = (reason: string): QuorateError =>
     new QuorateError("DATA_LOST", `Cannot read the data in ${report.directory}. ${reason}`);
-  if (data?.plan.bootstrap === undefined || data.plan.record.rollbackReport !== undefined)
-    throw unreadable(report.verdict);
-  const { bootstrap, record, scan, keepTo, lastIncluded: start } = data.plan;
-  const [newest] = data.plan.snapshots;
-  if (start.index < record.lastIncluded.index) {
+  const [found, record] = [await salvage(sources, stored), newestRecord(stored)];
+  const identity = record ? identityOf(record.member) : report.identity;
+  if (found === undefined || identity === undefined)
+    throw unreadable(
+      "Nothing in it shows that the node was a member of a cluster. Use another node or a backup.",
+    );
+  const { snapshot, scan, batches, clusterId, knownIndex, configuration = votersOnly([]) } = found;
+  const { index, term } = scan.tail.last;
+  if (index === 0 && record !== undefined && record.lastIncluded.index > 0) {
     throw new QuorateError(
       "SNAPSHOT_CORRUPT",
       `${report.directory} has no intact snapshot, and its log begins after entry ${record.lastIncluded.index}. ` +
         "Use another node or a backup. Nothing was changed.",
     );
   }
-  const last = keepTo === start.index ? start : await positionAt(data.batches, scan.tail, keepTo);
-  if (last === undefined) throw unreadable(`Entry ${keepTo} is missing or corrupt.`);
-  const { configurations } = restoredState({ ...record, last }, bootstrap, scan, newest?.header);
-  const base = newest?.header ?? { lastIncluded: origin, bytes: 0, checksum: 0 };
+  const base = snapshot?.header ?? { lastIncluded: origin, bytes: 0, checksum: 0 };
   return {
     report,
-    isRestoring: record.isRestoring,
-    identity: { nodeId: nodeIdOf(record.member), incarnation: incarnationOf(record.member) },
-    clusterId: bootstrap.clusterId,
-    configuration: configurations.at(-1)!.configuration,
+    identity,
+    isApplication: found.isApplication === true,
+    knownIndex,
+    doubts: doubtsOf(inspection, found),
+    damage,
+    isRestoring: record?.isRestoring,
+    clusterId,
+    configuration,
     base,
-    lastIncluded: { index: last.index, term: last.term },
+    lastIncluded: { index, term },
     snapshot: () =>
-      verifiedChunks(base, (at, bytes) => data.snapshots.read(newest!.name, preamble.length + at, bytes)),
+      verifiedChunks(base, (at, bytes) =>
+        sources.snapshots.read(snapshot!.name, preamble.length + at, bytes),
+      ),
     async *entries() {
-      for (let done: number = base.lastIncluded.index; done < keepTo; ) {
-        const to = asIndex(Math.min(keepTo, done + chunkEntries));
-        const read = await readEntries(data.batches, scan.tail, asIndex(done + 1), to, chunkBytes);
+      for (let done: number = base.lastIncluded.index; done < index; ) {
+        const to = asIndex(Math.min(index, done + chunkEntries));
+        const read = await readEntries(batches, scan.tail, asIndex(done + 1), to, chunkBytes);
         if (read.kind === "fault") throw unreadable(`In its log, ${read.fault}.`);
         yield read.entries;
         done += read.entries.length;
       }
     },
   };
+}
+
+function identityOf(member: MemberId): Identity {
+  return { nodeId: nodeIdOf(member), incarnation: incarnationOf(member) };
+}
+
+function doubtsOf(
+  { start, stored }: Inspection,
+  { scan, knownIndex, configuration }: Salvage,
+): readonly string[] {
+  const lastIndex = scan.tail.last.index;
+  const doubts: string[] = [];
+  if (knownIndex > lastIndex)
+    doubts.push(`Its log once reached entry ${knownIndex}, but the entries after ${lastIndex} were lost.`);
+  else if (start?.plan.outcome === "recovering")
+    doubts.push("Its last entries may not be those that it acknowledged.");
+  if (start === undefined)
+    doubts.push("Its superblock is damaged or outdated, so it may have lost later entries.");
+  if (configuration === undefined) doubts.push("Its member list is lost.");
+  const reporters = newestRecord(stored)?.rollbackReport?.reporters.join(" and ");
+  if (reporters !== undefined) doubts.push(`${reporters} reported that this directory is an older copy.`);
+  return doubts;
 }
 
 type ReadContent = (offset: number, bytes: number) => Promise<Uint8Array>;

@@ -6,8 +6,8 @@
  * creates the LevelDB database. With this order, the node can recover from a crash at any point.
  */
 
-import { realpath, rm } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { realpath } from "node:fs/promises";
+import { resolve } from "node:path";
 import {
   guardLogger,
   invalidArgument,
@@ -19,21 +19,26 @@ import {
   randomHex,
 } from "@quorate/base";
 import type { BatchStore, Identity, LogStore, NodeId, SlotFile } from "@quorate/raft";
+import { readDatabase } from "../leveldb/database.ts";
 import { slotsOf } from "../log/slots.ts";
-import { decodeSlots } from "../log/superblock.ts";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory.ts";
-import { initialSlots, type LogOptions, openLog } from "../recovery/open.ts";
+import { readStoredState } from "../recovery/decide.ts";
+import { failedToOpen, initialSlots, type LogOptions, openLog, startLog, startOf } from "../recovery/open.ts";
+import { judgeStart } from "../recovery/verdict.ts";
 import { type Ownership, ownershipOf } from "../stateRecord.ts";
 import {
+  closeOnError,
   createDirectory,
   createSlotFile,
   DiskSlotFile,
   DiskSnapshotFiles,
   filesIn,
   readIfPresent,
+  readWhole,
 } from "./files.ts";
 import {
   assertCurrentLayout,
+  isNew,
   isNodeFile,
   type Layout,
   layoutOf,
@@ -42,17 +47,20 @@ import {
   writeIdentity,
 } from "./layout.ts";
 import { removeLeftovers } from "./leftovers.ts";
-import { corruptionMessage, isCorruption, LevelOpenError, openLevelBatchStore } from "./levelBatchStore.ts";
-import { inUse, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./lock.ts";
-import { DirectoryMonitor } from "./monitor.ts";
+import { LevelOpenError } from "./levelBatchStore.ts";
 import {
-  archivePrefix,
-  assertNoPartialRestore,
-  commitStaging,
-  installStaged,
-  isData,
-  stagingName,
-} from "./staging.ts";
+  assertLevelUnlocked,
+  inUse,
+  lockDirectory,
+  removeLockFile,
+  type Unlock,
+  writeLockFile,
+} from "./lock.ts";
+import { DirectoryMonitor } from "./monitor.ts";
+import { damageOf, openDatabase } from "./openDatabase.ts";
+import { OpenFiles } from "./openFiles.ts";
+import { assertNotNested, assertOwner } from "./owner.ts";
+import { archivePath, assertNoPartialRestore, installStaged, isData, replaceData } from "./staging.ts";
 
 /** How long `close()` waits for a disk that does not respond. */
 const closeTimeoutMs = 10_000;
@@ -75,7 +83,7 @@ export interface DirectoryOptions extends Pick<LogOptions, "storedIndex"> {
  * - `IN_USE` if the directory is already open.
  * - `WRONG_DIRECTORY` if the directory belongs to another node or kind of node, or has an unsupported format.
  * - `UNSUPPORTED_VERSION` if the data needs a version above `supportedVersion`.
- * - `DATA_LOST` if the term or vote may have been lost.
+ * - `DATA_LOST` if the term or vote may have been lost, or if a sole voter has lost entries.
  * - `STORAGE_FAILED` if the disk fails.
  */
 export async function openDirectory(directory: string, options: DirectoryOptions): Promise<LogStore> {
@@ -113,40 +121,10 @@ export async function replaceDirectory<Result>(
   return lockAndRun(directory, async (layout, unlock) => {
     if (archiveId !== undefined) await assertEmpty(archivePath(layout.directory, archiveId));
     else await assertEmpty(layout.directory, isApplication ? isNodeFile : isData);
-    const staging = join(layout.directory, stagingName);
-    // Open the old database to hold LevelDB's lock until the new data is committed. The directory lock alone does not
-    // stop processes in other network namespaces.
-    const old = archiveId === undefined ? undefined : await openDatabase(layout);
-    let result: Result;
-    try {
-      await createDirectory(staging);
-      await removeContents(staging);
-      result = await build(staging);
-      if (archiveId !== undefined) await createDirectory(archivePath(staging, archiveId));
-      await commitStaging(layout);
-    } catch (error) {
-      // Delete the partial data, because the disk may be full. The empty staging directory marks the restore as
-      // unfinished.
-      await removeContents(staging);
-      throw error;
-    } finally {
-      // LevelDB's compaction opens files by path, so close the old database before the new database moves to the same
-      // path.
-      await old?.close();
-    }
-    await installStaged(layout);
+    const result = await replaceData(layout, archiveId, build);
     await unlock();
     return result;
   });
-}
-
-/** Returns the path at which `replaceDirectory` keeps the old data. */
-export function archivePath(directory: string, archiveId: string): string {
-  return resolve(directory, `${archivePrefix}${archiveId}`);
-}
-
-async function removeContents(directory: string): Promise<void> {
-  for (const name of await filesIn(directory)) await rm(join(directory, name), { recursive: true });
 }
 
 async function assertEmpty(directory: string, counts = isData): Promise<void> {
@@ -172,7 +150,8 @@ async function lockAndRun<Result>(
     return await use(layout, unlock);
   } catch (error) {
     await unlock?.();
-    throw isError(error) && "syscall" in error ? failed(directory, error) : error;
+    const isDiskError = error instanceof LevelOpenError || (isError(error) && "syscall" in error);
+    throw isDiskError ? failedToOpen(error, directory) : error;
   }
 }
 
@@ -181,27 +160,14 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   await assertNoPartialRestore(layout);
   await assertCurrentLayout(layout);
   const identity = await readIdentity(layout.identity, options.supportedVersion);
-  if (identity !== undefined && identity.nodeId !== nodeId) throw wrongNodeError(layout, identity, nodeId);
   await assertOwner(layout, identity, options);
-  const exists = await isCreated(layout);
+  const isFirstStart = await isNew(layout);
+  if (isFirstStart) await assertNotNested(layout, options);
+  else await assertLevelUnlocked(layout);
   await removeLeftovers(layout, guardLogger(logger));
-  if (!exists) await create(layout, { nodeId, incarnation: randomHex(random, 16) }, ownershipOf(options));
-  const monitor = new DirectoryMonitor(layout);
-  const batches = locked(layout, await openDatabase(layout), monitor, unlock);
-  await closeOnError(batches, writeLockFile(layout));
-  const store = await openLog({
-    batches,
-    slots: monitored(new DiskSlotFile(layout.superblock), monitor),
-    snapshots: new DiskSnapshotFiles(layout.snapshots),
-    nodeId,
-    random,
-    logger,
-    location: layout.directory,
-    mayCreate: false,
-    storedIndex: options.storedIndex,
-  }).catch((error: unknown) => {
-    throw error instanceof QuorateError && isCorruption(error.cause) ? corrupt(layout, error.cause) : error;
-  });
+  if (isFirstStart)
+    await create(layout, { nodeId, incarnation: randomHex(random, 16) }, ownershipOf(options));
+  const store = await recoverLog(layout, unlock, options);
   await closeOnError(store, repairIdentity(layout, store.identity));
   const close = store.close.bind(store);
   // The directory must stay locked until the identity file is written.
@@ -218,47 +184,36 @@ async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOpti
   });
 }
 
-/**
- * Returns true for a directory of `quorate/raft`, and false for one of the store. Returns undefined if the superblock
- * is missing or corrupt. Throws if its format is unsupported.
- */
-export async function isApplicationDirectory(directory: string): Promise<boolean | undefined> {
-  const content = await readIfPresent(layoutOf(directory).superblock);
-  const record = content && decodeSlots(slotsOf(content))?.find((slot) => slot !== undefined);
-  return record && record.isApplication === true;
-}
-
-/**
- * Rejects if the directory belongs to the other kind of node, or if a new node would take over a file of the
- * application. Call this function before opening LevelDB, because opening modifies the database files.
- */
-async function assertOwner(
-  { directory }: Layout,
-  identity: Identity | undefined,
-  { isApplication = false }: DirectoryOptions,
-): Promise<void> {
-  const refusal = (reason: string): QuorateError =>
-    new QuorateError("WRONG_DIRECTORY", `${directory} ${reason} Nothing was changed.`);
-  if ((await isApplicationDirectory(directory)) === !isApplication) {
-    const owner = isApplication
-      ? "the key-value store. Open it with join() or quorate node"
-      : "quorate/raft. Open it with startNode()";
-    throw refusal(`belongs to a node of ${owner}, or choose another data directory.`);
-  }
-  if (!isApplication || identity !== undefined) return;
-  const taken = (await filesIn(directory)).filter(isNodeFile);
-  if (taken.length === 0 || taken.includes("superblock")) return;
-  throw refusal(
-    `already contains "${taken[0]}", and a new node needs that name. Rename it, or choose another data directory.`,
-  );
-}
-
-async function closeOnError(store: BatchStore | LogStore, step: Promise<void>): Promise<void> {
+/** Recovery reads the files of the database until it has decided to start. Only then does LevelDB open them. */
+async function recoverLog(layout: Layout, unlock: Unlock, options: DirectoryOptions): Promise<LogStore> {
+  const { nodeId, storedIndex } = options;
+  const [location, logger] = [layout.directory, guardLogger(options.logger)];
+  const superblock = await readIfPresent(layout.superblock);
+  // Every start changes the superblock.
+  const assertUnchanged = async (): Promise<void> => {
+    if (!superblock?.equals(await readWhole(layout.superblock))) throw await inUse(layout);
+  };
+  const files = new OpenFiles();
   try {
-    await step;
-  } catch (error) {
-    await store.close();
-    throw error;
+    const database = await readDatabase(layout.log, files);
+    const stored = await readStoredState(database, superblock && slotsOf(superblock));
+    const snapshots = new DiskSnapshotFiles(layout.snapshots);
+    const sources = { batches: database, snapshots, damage: damageOf(database), storedIndex };
+    const start = startOf(
+      await judgeStart(sources, stored, { nodeId, location, mayCreate: false }),
+      location,
+    );
+    const monitor = new DirectoryMonitor(layout);
+    const level = await openDatabase({ layout, stored: database, logger, assertUnchanged });
+    const batches = locked(layout, level, monitor, unlock);
+    await closeOnError(
+      batches,
+      files.close().then(() => writeLockFile(layout)),
+    );
+    const slots = monitored(new DiskSlotFile(layout.superblock), monitor);
+    return await startLog({ batches, slots, snapshots, location, logger }, () => start);
+  } finally {
+    await files.close();
   }
 }
 
@@ -275,20 +230,6 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Returns true if the superblock exists. Returns false if neither the superblock nor the database exists. The directory
- * can then be treated as new, because a node acknowledges nothing until it has a superblock.
- */
-async function isCreated(layout: Layout): Promise<boolean> {
-  if ((await readIfPresent(layout.superblock)) !== undefined) return true;
-  if ((await filesIn(layout.log)).length === 0) return false;
-  throw new QuorateError(
-    "DATA_LOST",
-    `${layout.directory}: the superblock file is missing, so the node's last vote is unknown. ` +
-      "The node cannot start, because it could vote twice in one term. The cluster continues without it.",
-  );
-}
-
-/**
  * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
  * file. Overwriting that file is safe, because no peer saw the old incarnation.
  */
@@ -296,32 +237,6 @@ async function create(layout: Layout, identity: Identity, ownership: Ownership):
   await writeIdentity(layout.identity, identity);
   const slots = initialSlots(identity.nodeId, identity.incarnation, ownership);
   await createSlotFile(layout.superblock, slots);
-}
-
-async function openDatabase(layout: Layout): Promise<BatchStore> {
-  // LevelDB has no option for file modes. The mode of the `log` directory keeps the database files private.
-  await createDirectory(layout.log);
-  try {
-    return await openLevelBatchStore(layout.log);
-  } catch (error) {
-    if (!(error instanceof LevelOpenError)) throw error;
-    if (error.failure === "locked") throw await inUse(layout);
-    if (error.failure === "failed") throw failed(layout.directory, error);
-    if (!(await hasNoWrites(layout))) throw corrupt(layout, error);
-    await rm(layout.log, { recursive: true });
-    await createDirectory(layout.log);
-    return await openLevelBatchStore(layout.log);
-  }
-}
-
-/**
- * Returns true if both superblock slots are valid and show that no batch was ever written. If the database is corrupt
- * in that case, its creation was interrupted. It holds no data and can be deleted.
- */
-async function hasNoWrites(layout: Layout): Promise<boolean> {
-  const content = await readIfPresent(layout.superblock);
-  const slots = content && decodeSlots(slotsOf(content));
-  return slots?.every((slot) => slot?.sequence === 0) ?? false;
 }
 
 function monitored(slots: SlotFile, monitor: DirectoryMonitor): SlotFile {
@@ -353,25 +268,4 @@ async function repairIdentity(layout: Layout, identity: Identity): Promise<void>
   const written = await readIdentity(layout.identity);
   if (written?.nodeId === identity.nodeId && written.incarnation === identity.incarnation) return;
   await writeIdentity(layout.identity, identity);
-}
-
-function wrongNodeError({ directory }: Layout, found: Identity, wanted: NodeId): QuorateError {
-  return new QuorateError(
-    "WRONG_DIRECTORY",
-    `${directory} belongs to node "${found.nodeId}", but this is node "${wanted}". Use the data ` +
-      `directory of "${wanted}", or start the node as "${found.nodeId}". Nothing was changed.`,
-  );
-}
-
-function failed(directory: string, cause: Error): QuorateError {
-  const advice = "Check for a full or failing disk and for missing permissions, then restart the node.";
-  return new QuorateError("STORAGE_FAILED", `${directory}: ${cause.message}. ${advice}`, { cause });
-}
-
-/**
- * Returns the error for a database that LevelDB reports as corrupt. The node must not write to such a database, because
- * LevelDB's next compaction would fail.
- */
-function corrupt({ directory, log }: Layout, cause: Error): QuorateError {
-  return new QuorateError("DATA_LOST", `${directory}: ${corruptionMessage(log, cause)}`, { cause });
 }

@@ -11,11 +11,12 @@
  * reason. Each step moves a file to or from a path inside the subdirectory, and each phase ends by renaming or removing
  * the subdirectory. Once a phase has ended, its paths no longer exist, so repeating one of its steps does nothing.
  */
-import { rename, rmdir } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { rename, rm, rmdir } from "node:fs/promises";
+import { basename, join, resolve } from "node:path";
 import { QuorateError } from "@quorate/base";
-import { filesIn, ignoreMissing, syncDirectory } from "./files.ts";
+import { createDirectory, filesIn, ignoreMissing, syncDirectory } from "./files.ts";
 import { isNodeFile, type Layout } from "./layout.ts";
+import { withLevelLock } from "./lock.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 export const stagingName = ".staging";
@@ -25,8 +26,51 @@ const installingName = ".installing";
 /** The name prefix of a subdirectory that holds replaced data. */
 export const archivePrefix = "before-";
 
+/** The archive of a repair, which is deleted when the new database is in place. */
+export const repairId = "repair";
+
+/** Returns the path at which a replacement keeps the old data. */
+export function archivePath(directory: string, archiveId: string): string {
+  return resolve(directory, `${archivePrefix}${archiveId}`);
+}
+
+/**
+ * Replaces the files that `build` writes at `staging`. If `archiveId` is set, the old ones move to that archive.
+ * Otherwise there must be none. The caller must hold the directory lock.
+ */
+export async function replaceData<Result>(
+  layout: Layout,
+  archiveId: string | undefined,
+  build: (staging: string) => Promise<Result>,
+): Promise<Result> {
+  const staging = join(layout.directory, stagingName);
+  const stage = async (): Promise<Result> => {
+    try {
+      await createDirectory(staging);
+      await removeContents(staging);
+      const result = await build(staging);
+      if (archiveId !== undefined) await createDirectory(archivePath(staging, archiveId));
+      await commitStaging(layout);
+      return result;
+    } catch (error) {
+      // Delete the partial data, because the disk may be full. The empty staging directory marks the restore as
+      // unfinished.
+      await removeContents(staging);
+      throw error;
+    }
+  };
+  // The directory lock alone does not stop processes in other network namespaces.
+  const result = await (archiveId === undefined ? stage() : withLevelLock(layout, stage));
+  await installStaged(layout);
+  return result;
+}
+
+async function removeContents(directory: string): Promise<void> {
+  for (const name of await filesIn(directory)) await rm(join(directory, name), { recursive: true });
+}
+
 /** Commits the data in `.staging`. From here on, `installStaged` completes the replacement. */
-export async function commitStaging({ directory }: Layout): Promise<void> {
+async function commitStaging({ directory }: Layout): Promise<void> {
   await syncDirectory(join(directory, stagingName));
   await retryTransient(() => rename(join(directory, stagingName), join(directory, stagedName)));
   await syncDirectory(directory);
@@ -46,7 +90,9 @@ export async function installStaged(layout: Layout): Promise<void> {
   const names = await filesIn(staged);
   const archive = names.find((name) => name.startsWith(archivePrefix));
   if (archive !== undefined) {
-    for (const name of new Set([...names, basename(layout.snapshots)])) {
+    // The snapshots belong to the old superblock.
+    const snapshots = names.includes(basename(layout.superblock)) ? [basename(layout.snapshots)] : [];
+    for (const name of new Set([...names, ...snapshots])) {
       await moveIfPresent(join(directory, name), join(staged, archive, name));
     }
     await syncDirectory(join(staged, archive));

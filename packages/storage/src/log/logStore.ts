@@ -10,7 +10,9 @@ import {
   asIndex,
   type BatchOperation,
   type BootstrapRecord,
+  type Configuration,
   type Entry,
+  hasQuorum,
   type Identity,
   type Index,
   incarnationOf,
@@ -38,6 +40,7 @@ import {
 } from "../stateRecord.ts";
 import { insertions, JournalWriter, withAppends } from "./journal.ts";
 import {
+  configurationOf,
   endRecordAt,
   positionAt,
   type Ranges,
@@ -181,6 +184,7 @@ export class ChainedLog implements LogStore {
         membership: { clusterId: bootstrap.clusterId, genesis },
         lastIncluded: start,
         last: start,
+        ...this.soleVoterIn(bootstrap.configuration, undefined),
       };
       await this.commit([put], membership === undefined ? initial : {});
       if (membership === undefined) this.tail.cutTo(start);
@@ -207,7 +211,15 @@ export class ChainedLog implements LogStore {
         obsolete = await this.truncateAfter(kept);
       }
       const encoder = new EntryEncoder(kept, entries);
-      const change = (): Partial<StateRecord> => ({ term, vote, recoveryTarget, last: encoder.last });
+      const changed = entries.findLast(({ kind }) => kind === "configuration");
+      const role = changed && this.soleVoterIn(configurationOf(changed).configuration, recoveryTarget);
+      const change = (): Partial<StateRecord> => ({
+        term,
+        vote,
+        recoveryTarget,
+        last: encoder.last,
+        ...role,
+      });
       await this.commit(concat(obsolete, encoder.operations()), change);
       if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
       for (const position of encoder.positions) this.tail.push(position);
@@ -304,6 +316,10 @@ export class ChainedLog implements LogStore {
     return this.enqueue(() => this.commit([], { isRestoring: isRestoring || undefined }));
   }
 
+  markDuplicate(address: string): Promise<void> {
+    return this.enqueue(() => this.commit([], { duplicateOf: address }));
+  }
+
   close(): Promise<void> {
     if (this.closing !== undefined) return this.closing;
     this.lastStep = this.lastStep.then(() => this.finishWriting());
@@ -326,7 +342,7 @@ export class ChainedLog implements LogStore {
    * Atomically moves the start of the log to the snapshot. Keeps the entries after the snapshot only if the log
    * contains the snapshot's last entry.
    */
-  private async startAtSnapshot({ lastIncluded, chain }: SnapshotHeader): Promise<void> {
+  private async startAtSnapshot({ lastIncluded, chain, configuration }: SnapshotHeader): Promise<void> {
     const { record } = this;
     const start: Position = { ...lastIncluded, chain };
     const before = record.last.index < start.index ? undefined : await this.positionOf(start.index);
@@ -341,8 +357,21 @@ export class ChainedLog implements LogStore {
       last: follows ? record.last : start,
       term: isNewTerm ? start.term : record.term,
       vote: isNewTerm ? undefined : record.vote,
+      ...(!follows && this.soleVoterIn(configuration.configuration, record.recoveryTarget)),
     });
     if (!follows) this.tail.restart(start);
+  }
+
+  /**
+   * A recovering node receives old configurations again, so they do not count. A truncation needs no update, because
+   * every leader that follows a sole voter has all of that voter's entries.
+   */
+  private soleVoterIn(
+    configuration: Configuration,
+    recoveryTarget: StateRecord["recoveryTarget"],
+  ): Pick<StateRecord, "isSoleVoter"> {
+    const isSole = hasQuorum(configuration, (id) => id === this.record.member);
+    return { isSoleVoter: (isSole && recoveryTarget === undefined) || undefined };
   }
 
   /** Returns the number of records that end at or before `index`. */

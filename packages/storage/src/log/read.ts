@@ -191,21 +191,8 @@ export async function scanLog(batches: Ranges, lastIncluded: Position, last: Pos
   const fault =
     (await visitEntries(batches, asIndex(lastIncluded.index + 1), last.index, verify)) ??
     endFault(progress.tail, last);
-  if (fault !== undefined) await readToEnd(batches, progress.tail.last.index);
   const beyond = await batches.range(entryKey(asIndex(last.index + 1)), entriesEnd, 1);
   return { ...progress, fault, surplus: beyond.length > 0 };
-}
-
-/**
- * Reads all records from `index` on, and rejects if the store cannot return them. Recovery later reads the same records
- * again to delete them. Reading them now reveals a read error before recovery has changed anything.
- */
-async function readToEnd(batches: Ranges, index: Index): Promise<void> {
-  for (let from = entryKey(index); ; ) {
-    const key = (await batches.range(from, entriesEnd, 64)).at(-1)?.[0];
-    if (key === undefined || Buffer.compare(key, from) <= 0) return;
-    from = key;
-  }
 }
 
 function verifyEntry(progress: ScanProgress, stored: StoredEntry, recordEnd: Index): string | true {
@@ -276,7 +263,7 @@ export function restoredState(
   };
 }
 
-function configurationOf(entry: Entry): ConfigurationAt {
+export function configurationOf(entry: Entry): ConfigurationAt {
   const { index, data } = entry;
   const configuration = decodeConfiguration(data);
   if (configuration !== undefined) return { index, configuration };

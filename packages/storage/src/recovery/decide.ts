@@ -22,7 +22,7 @@
  *
  * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for missing entries.
  */
-import { type BatchStore, type NodeId, nodeIdOf, type SlotFile } from "@quorate/raft";
+import { type BatchStore, type NodeId, nodeIdOf, type SlotContents } from "@quorate/raft";
 import { equalBytes } from "../bytes.ts";
 import { type Append, decodeJournal, replayJournal, type StoredJournal } from "../log/journal.ts";
 import { bootstrapKey, firstKey, lastKey, peersKey, recordKey } from "../log/records.ts";
@@ -32,14 +32,8 @@ import { decodeStateRecord, encodeStateRecord, type StateRecord } from "../state
 export type RecoveryDecision =
   /** The stores are empty, or their creation was interrupted. */
   | { readonly kind: "create" }
-  /** The node must not start. `reason` is the error message. */
-  | {
-      readonly kind: "refuse";
-      readonly code: "DATA_LOST" | "WRONG_DIRECTORY";
-      readonly reason: string;
-      /** Set if only the end of the log is in doubt. A rebuild, which accepts a loss, can use this data. */
-      readonly remains?: OpenDecision;
-    }
+  /** The node must not start. */
+  | { readonly kind: "refuse"; readonly code: "DATA_LOST" | "WRONG_DIRECTORY"; readonly reason: string }
   | OpenDecision;
 
 export interface OpenDecision {
@@ -55,10 +49,6 @@ export interface OpenDecision {
   /** True if the node crashed after writing the batch and before writing the superblock. */
   readonly isSuperblockBehind: boolean;
 }
-
-const cannotStartMessage =
-  "The node cannot start, because it could vote twice in one term. The cluster continues without it. " +
-  "Keep the directory if you want to inspect it with `quorate doctor`.";
 
 /**
  * A crash leaves the superblock one generation behind the database. A corrupt slot can add one more, and so can a slot
@@ -80,7 +70,7 @@ export function decideRecovery(
   { mayCreate, isLiveCopy }: Circumstances,
 ): RecoveryDecision {
   const { slots, journal, database, empty } = stored;
-  const records = [database, ...(slots ?? [])].filter((record) => record !== undefined);
+  const records = recordsOf(stored);
   const foreign = records.find((record) => nodeIdOf(record.member) !== nodeId);
   if (foreign !== undefined) return wrongNode(nodeIdOf(foreign.member), nodeId);
   if (new Set(records.map((record) => record.member)).size > 1) return lost(mismatchMessage);
@@ -94,9 +84,9 @@ export function decideRecovery(
     return lost(oneSlotMessage(superblock, database));
   const decision = compare(superblock, journal, database);
   if (decision.kind !== "open") return decision;
-  if (journal.isDestroyed) return unknownEnd("the journal is corrupt or truncated.", decision);
+  if (journal.isDestroyed) return lost("the journal is corrupt or truncated.", unknownEnd);
   if (!isLiveCopy && decision.checkpoint.generation > superblock.generation + maxSuperblockLag)
-    return unknownEnd("the superblock file is older than the database.", decision);
+    return lost("the superblock file is older than the database.", unknownEnd);
   return decision;
 }
 
@@ -139,6 +129,16 @@ function unfinished(slots: readonly [StateRecord | undefined, StateRecord | unde
   return (zero?.sequence ?? 0) === 0 && (one?.sequence ?? 0) === 0;
 }
 
+function recordsOf({ database, slots }: StoredState): readonly StateRecord[] {
+  return [database, ...(slots ?? [])].filter((record) => record !== undefined);
+}
+
+/** Returns the latest intact state record. If some come from another directory, the database's owner counts. */
+export function newestRecord(stored: StoredState): StateRecord | undefined {
+  const records = recordsOf(stored);
+  return records.filter(({ member }) => member === records[0]!.member).reduce(newest, undefined);
+}
+
 function newest(zero: StateRecord | undefined, one: StateRecord | undefined): StateRecord | undefined {
   return zero === undefined || one === undefined ? (zero ?? one) : newer(zero, one);
 }
@@ -158,19 +158,11 @@ function oneSlotMessage(superblock: StateRecord, database: StateRecord | undefin
   );
 }
 
-function lost(detail: string): RecoveryDecision {
-  return {
-    kind: "refuse",
-    code: "DATA_LOST",
-    reason: `This node's data cannot be trusted: ${detail} ${cannotStartMessage}`,
-  };
-}
+const unknownEnd = "it may have lost its last entries";
 
-function unknownEnd(detail: string, remains: OpenDecision): RecoveryDecision {
-  const reason =
-    `This node's data cannot be trusted: ${detail} The node cannot start, because it may have lost its last entries. ` +
-    "Start it with an empty directory. If the cluster has no majority without it, use `quorate rebuild` instead.";
-  return { kind: "refuse", code: "DATA_LOST", reason, remains };
+function lost(detail: string, risk = "it could vote twice in one term"): RecoveryDecision {
+  const reason = `This node's data cannot be trusted: ${detail} The node cannot start, because ${risk}.`;
+  return { kind: "refuse", code: "DATA_LOST", reason };
 }
 
 function wrongNode(found: NodeId, wanted: NodeId): RecoveryDecision {
@@ -194,8 +186,10 @@ export interface StoredState {
   readonly peerWatermarks: Uint8Array | undefined;
 }
 
-export async function readStoredState(batches: BatchStore, slotFile: SlotFile): Promise<StoredState> {
-  const contents = await slotFile.read();
+export async function readStoredState(
+  batches: Pick<BatchStore, "get" | "range">,
+  contents: SlotContents | undefined,
+): Promise<StoredState> {
   const record = await batches.get(recordKey);
   return {
     slots: decodeSlots(contents),

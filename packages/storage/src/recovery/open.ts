@@ -29,7 +29,6 @@ import {
   type LogStore,
   memberId,
   type NodeId,
-  type SlotFile,
   type SnapshotFiles,
 } from "@quorate/raft";
 import { insertions } from "../log/journal.ts";
@@ -45,11 +44,12 @@ import {
   type Position,
   type StateRecord,
 } from "../stateRecord.ts";
-import { decideRecovery, readStoredState, type StoredState } from "./decide.ts";
-import { outcomeMessage, planRecovery, type RecoveryPlan, type Sources } from "./plan.ts";
+import { readStoredState, type StoredState } from "./decide.ts";
+import type { RecoveryPlan, Sources } from "./plan.ts";
+import { judgeStart, outcomeMessage, type Start, type Verdict } from "./verdict.ts";
 
-export interface LogOptions extends Sources {
-  readonly slots: SlotFile;
+export interface LogOptions extends Stores, Pick<Sources, "storedIndex"> {
+  readonly snapshots: SnapshotFiles;
   readonly nodeId: NodeId;
   /** The source of randomness for the incarnation id of a new log. */
   readonly random: Random;
@@ -65,55 +65,66 @@ export interface LogOptions extends Sources {
  * Opens the log and takes ownership of the three stores. The stores are closed when the log closes or fails to open.
  * Rejects with:
  *
- * - `DATA_LOST` if the term or vote may have been lost.
+ * - `DATA_LOST` if the term or vote may have been lost, or if a sole voter has lost entries.
  * - `WRONG_DIRECTORY` if the data belongs to another node or has an unsupported format.
  * - `STORAGE_FAILED` if a read or write fails.
  */
-export async function openLog(options: LogOptions): Promise<LogStore> {
-  const { batches, slots, snapshots } = options;
+export function openLog(options: LogOptions): Promise<LogStore> {
+  const { batches, slots, nodeId, location = defaultLocation, mayCreate = true } = options;
+  const judge = async (mayCreate: boolean): Promise<Verdict> => {
+    const stored = await readStoredState(batches, await slots.read());
+    return judgeStart(options, stored, { nodeId, location, mayCreate });
+  };
+  return startLog(options, async () => {
+    const verdict = await judge(mayCreate);
+    if (verdict.kind !== "create") return startOf(verdict, location);
+    await create(options);
+    return startOf(await judge(false), location);
+  });
+}
+
+/** Throws if the verdict is a refusal. */
+export function startOf(verdict: Verdict, location: string): Start {
+  if (verdict.kind === "refuse") throw new QuorateError(verdict.code, `${location}: ${verdict.reason}`);
+  invariant(verdict.kind === "start", "a log that was created can be opened");
+  return verdict;
+}
+
+/** Carries out the plan that `judge` returns. Takes ownership of the stores as `openLog` does. */
+export async function startLog(
+  options: Pick<LogOptions, "batches" | "slots" | "snapshots" | "logger" | "location">,
+  judge: () => Start | Promise<Start>,
+): Promise<LogStore> {
+  const { batches, slots, snapshots, location = defaultLocation } = options;
+  const logger = guardLogger(options.logger);
+  const stores: Stores = { batches, slots };
   try {
-    return await open(options);
+    const { stored, decision, plan } = await judge();
+    report(logger, location, plan);
+    for (const slot of stored.journal.corruptSlots) await slots.write(slot, emptySlot);
+    if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.checkpoint);
+    // Remove the unused snapshots before the first batch, which may need their space.
+    for (const name of plan.leftovers) await snapshots.remove(name);
+    if (decision.appends.length > 0) await batches.write(insertions(decision.appends));
+    return await recover({ stores, snapshots, location, logger }, stored, plan);
   } catch (error) {
     await snapshots.close();
     await slots.close();
     await batches.close();
-    throw error instanceof QuorateError ? error : failedToOpen(error, options.location ?? defaultLocation);
+    throw error instanceof QuorateError ? error : failedToOpen(error, location);
   }
 }
 
 const defaultLocation = "the log";
 
-async function open(options: LogOptions): Promise<ChainedLog> {
-  const { batches, slots, snapshots, nodeId, location = defaultLocation, mayCreate = true } = options;
-  const logger = guardLogger(options.logger);
-  const stores: Stores = { batches, slots };
-  let stored = await readStoredState(batches, slots);
-  let decision = decideRecovery(stored, nodeId, { mayCreate });
-  if (decision.kind === "create") {
-    stored = await create(options, stores);
-    decision = decideRecovery(stored, nodeId, { mayCreate: false });
-  }
-  if (decision.kind === "refuse") throw new QuorateError(decision.code, `${location}: ${decision.reason}`);
-  invariant(decision.kind === "open", "a newly created log can be opened");
-  const plan = await planRecovery(options, stored, decision);
-  report(logger, location, plan);
-  for (const slot of stored.journal.corruptSlots) await slots.write(slot, emptySlot);
-  if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.checkpoint);
-  // Remove the unused snapshots before the first batch, which may need their space.
-  for (const name of plan.leftovers) await snapshots.remove(name);
-  if (decision.appends.length > 0) await batches.write(insertions(decision.appends));
-  return recover({ stores, snapshots, location, logger }, stored, plan);
-}
-
 /**
  * Creates a new incarnation. An earlier attempt that was interrupted may already have written a slot. Overwriting that
  * slot is safe, because the node has not acknowledged anything yet.
  */
-async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<StoredState> {
+async function create({ nodeId, random, slots }: LogOptions): Promise<void> {
   const [zero, one] = initialSlots(nodeId, randomHex(random, 16));
   await slots.write(0, zero);
   await slots.write(1, one);
-  return readStoredState(batches, slots);
 }
 
 /** Returns the content of both slots in a new directory. */
@@ -256,8 +267,10 @@ function report(logger: Logger, location: string, plan: RecoveryPlan): void {
   }
 }
 
-function failedToOpen(cause: unknown, location: string): QuorateError {
-  const advice = "Check for a full or failing disk and for missing permissions, then restart the node.";
+export function failedToOpen(cause: unknown, location: string): QuorateError {
+  const advice =
+    "Check for a full or failing disk and for missing permissions, then restart the node. " +
+    "If the error persists, run `quorate doctor`.";
   return new QuorateError("STORAGE_FAILED", `Opening ${location} failed: ${errorText(cause)}. ${advice}`, {
     cause,
   });

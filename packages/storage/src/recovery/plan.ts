@@ -2,11 +2,9 @@
  * The second stage of crash recovery. It chooses which entries and snapshots to keep. It also determines the recovery
  * target and the state in which the node starts. This stage writes nothing, so `inspectDirectory` can use it too.
  */
-import { errorCode, errorText, QuorateError } from "@quorate/base";
 import {
   asIndex,
   asTerm,
-  type BatchStore,
   type BootstrapRecord,
   continuesFromLog,
   type Index,
@@ -14,14 +12,20 @@ import {
   type PeerWatermark,
   type RecoveryTarget,
   reachesRecoveryTarget,
-  type SnapshotFiles,
   type Term,
 } from "@quorate/raft";
 import { withAppends } from "../log/journal.ts";
-import { keptEnd, positionAt, type Scan, scanLog } from "../log/read.ts";
+import { keptEnd, positionAt, type Ranges, type Scan, scanLog } from "../log/read.ts";
 import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
 import { Tail } from "../log/tail.ts";
-import { type FoundSnapshots, findSnapshots, isIntact, type StoredSnapshot } from "../snapshots/format.ts";
+import {
+  type FoundSnapshots,
+  findSnapshots,
+  isIntact,
+  type SnapshotSource,
+  type StoredSnapshot,
+} from "../snapshots/format.ts";
+import { isOwnFile } from "../snapshots/snapshotStore.ts";
 import { origin, type Position, type StateRecord } from "../stateRecord.ts";
 import type { OpenDecision, StoredState } from "./decide.ts";
 
@@ -36,6 +40,8 @@ export interface RecoveryPlan {
   /** The index of the last entry to keep. Later entries are removed. */
   readonly keepTo: Index;
   readonly recoveryTarget: RecoveryTarget | undefined;
+  /** See `LogBase.isStateLost`. */
+  readonly isStateLost: boolean;
   /** True if the store contains data that is not part of the retained log. */
   readonly cleanUp: boolean;
   /** The snapshots to keep: at most two, newest first. */
@@ -47,8 +53,10 @@ export interface RecoveryPlan {
 }
 
 export interface Sources {
-  readonly batches: BatchStore;
-  readonly snapshots: SnapshotFiles;
+  readonly batches: Ranges;
+  readonly snapshots: SnapshotSource;
+  /** What is known to be wrong with the files beneath `batches`. */
+  readonly damage?: readonly Finding[];
   /**
    * Returns the last entry that the state machine has stored by itself. If the machine can continue from the log, the
    * snapshot is not read. A follower that receives the snapshot later verifies it.
@@ -57,7 +65,7 @@ export interface Sources {
 }
 
 export async function planRecovery(
-  { batches: database, snapshots, storedIndex }: Sources,
+  { batches: database, snapshots, damage = [], storedIndex }: Sources,
   stored: StoredState,
   decision: OpenDecision,
 ): Promise<RecoveryPlan> {
@@ -68,19 +76,20 @@ export async function planRecovery(
   const initialized = membership !== undefined;
   const bootstrap =
     initialized && stored.bootstrap ? decodeBootstrap(stored.bootstrap, membership.genesis) : undefined;
-  const faulty = scan.fault !== undefined;
   const lost = initialized && bootstrap === undefined;
-  const verifiedTo = faulty ? keptEnd(scan, last.index, last.term, record.lastIncluded) : last.index;
   const found = await findSnapshots(snapshots, membership);
   const base = await chooseBase(snapshots, {
     record,
+    batches,
     scan,
-    keepTo: verifiedTo,
+    keepTo: trustedEnd(scan, record.lastIncluded, last),
     found,
     needsSnapshot:
-      faulty || record.isRestoring || !continuesFromLog(await storedIndex?.(), record.lastIncluded),
-    positionAt: (index) => positionAt(batches, scan.tail, index),
+      scan.fault !== undefined ||
+      record.isRestoring ||
+      !continuesFromLog(await storedIndex?.(), record.lastIncluded),
   });
+  const faulty = base.scan.fault !== undefined;
   const recoveryTarget =
     faulty || lost || base.isStateLost
       ? raiseRecoveryTarget(record.recoveryTarget, record)
@@ -101,11 +110,13 @@ export async function planRecovery(
     scan: base.scan,
     keepTo: base.keepTo,
     recoveryTarget,
+    isStateLost: base.isStateLost,
     cleanUp: faulty || base.scan.surplus || (!initialized && stored.bootstrap !== undefined),
     snapshots: base.kept,
-    leftovers: found.names.filter((name) => !kept.has(name)),
+    leftovers: found.names.filter((name) => isOwnFile(name) && !kept.has(name)),
     peerWatermarks: watermarks ?? new Map<MemberId, PeerWatermark>(),
     findings: [
+      ...damage,
       ...batchFindings(stored, decision),
       ...journalFindings(stored, decision),
       ...logFindings(scan, record, base),
@@ -116,6 +127,10 @@ export async function planRecovery(
         : []),
     ],
   };
+}
+
+function trustedEnd(scan: Scan, start: Position, last: Position): Index {
+  return scan.fault === undefined ? last.index : keptEnd(scan, last.index, last.term, start);
 }
 
 function isRecovering(
@@ -176,47 +191,16 @@ function journalFindings({ journal }: StoredState, { checkpoint, appends, record
   return findings;
 }
 
-function logFindings(
-  { fault, surplus }: Scan,
-  { lastIncluded, last }: StateRecord,
-  base: LogBase,
-): Finding[] {
-  if (fault !== undefined) {
-    const first = lastIncluded.index + 1;
-    return [
-      base.keepTo > base.lastIncluded.index || base.lastIncluded.index === lastIncluded.index
-        ? loss(
-            `${fault}; the log had entries ${first} to ${last.index}, and those after ${base.keepTo} cannot be trusted`,
-          )
-        : loss(`${fault}; the log restarts from the intact snapshot at entry ${base.lastIncluded.index}`),
-    ];
-  }
-  if (surplus) return [loss("truncated entries have reappeared after the end of the log")];
-  return [];
-}
-
-const recoveryAdvice =
-  "No action is needed if the other members form a majority. Otherwise, rebuild the cluster or restore a backup.";
-
-/** Describes how the node starts. */
-export function outcomeMessage(plan: RecoveryPlan): string {
-  const { outcome, recoveryTarget, record } = plan;
-  switch (outcome) {
-    case "voter":
-      return "The node starts as a voter with all acknowledged data.";
-    case "uninitialized":
-      return "The node starts uninitialized, because it has not joined a cluster yet.";
-    case "metadataLost":
-      return (
-        `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` +
-        `recovered its bootstrap record and log from its peers. ${recoveryAdvice}`
-      );
-    case "recovering":
-      return (
-        `The node cannot vote until it has recovered its log up to entry ` +
-        `${recoveryTarget?.lastIndex} from the leader. ${recoveryAdvice}`
-      );
-  }
+function logFindings(whole: Scan, { lastIncluded, last }: StateRecord, base: LogBase): Finding[] {
+  const findings: Finding[] = [];
+  const start = base.lastIncluded.index;
+  if (start > lastIncluded.index)
+    findings.push(loss(`${whole.fault}; the log restarts from the intact snapshot at entry ${start}`));
+  if (base.scan.fault !== undefined) {
+    const had = `the log had entries ${lastIncluded.index + 1} to ${last.index}`;
+    findings.push(loss(`${base.scan.fault}; ${had}, and those after ${base.keepTo} cannot be trusted`));
+  } else if (whole.surplus) findings.push(loss("truncated entries have reappeared after the end of the log"));
+  return findings;
 }
 
 export interface LogBase {
@@ -237,13 +221,12 @@ export interface LogBase {
 
 export interface BaseCandidates {
   readonly record: StateRecord;
+  readonly batches: Ranges;
   readonly scan: Scan;
   /** The end of the verified part of the log. */
   readonly keepTo: Index;
   readonly found: FoundSnapshots;
   readonly needsSnapshot: boolean;
-  /** Returns undefined if the log does not contain the entry. */
-  positionAt(index: Index): Promise<Position | undefined>;
 }
 
 /**
@@ -251,11 +234,11 @@ export interface BaseCandidates {
  *
  * - A snapshot beyond the end of the log was never installed. A snapshot before `lastIncluded` is obsolete.
  * - A snapshot within the log is valid if its chain value matches the log.
- * - If an intact snapshot extends beyond the verified part of the log, the log restarts from that snapshot. This is
- *   safe, because a snapshot contains only committed data.
+ * - If an intact snapshot extends beyond the verified part of the log, the log restarts from that snapshot, with
+ *   the entries that chain to it. This is safe, because a snapshot contains only committed data.
  * - If the log was compacted and no snapshot is intact, the node must recover everything from the leader.
  */
-async function chooseBase(files: SnapshotFiles, candidates: BaseCandidates): Promise<LogBase> {
+async function chooseBase(files: SnapshotSource, candidates: BaseCandidates): Promise<LogBase> {
   const { record, scan, keepTo } = candidates;
   const { lastIncluded } = record;
   const { kept, findings } = await usableSnapshots(files, candidates);
@@ -268,7 +251,9 @@ async function chooseBase(files: SnapshotFiles, candidates: BaseCandidates): Pro
   if (newest !== undefined && newest.header.lastIncluded.index > keepTo) {
     const { header } = newest;
     const start: Position = { ...header.lastIncluded, chain: header.chain };
-    return { ...emptyLogAt(start, scan), kept: [newest], isStateLost: false, findings };
+    const rest = await scanLog(candidates.batches, start, record.last);
+    const log = { lastIncluded: start, scan: rest, keepTo: trustedEnd(rest, start, record.last) };
+    return { ...log, kept: [newest], isStateLost: false, findings };
   }
   return { lastIncluded, scan, keepTo, kept, isStateLost: false, findings };
 }
@@ -288,7 +273,7 @@ function emptyLogAt(start: Position, { fault }: Scan): Pick<LogBase, "lastInclud
 
 /** Selects the newest intact snapshot and its predecessor. */
 async function usableSnapshots(
-  files: SnapshotFiles,
+  files: SnapshotSource,
   candidates: BaseCandidates,
 ): Promise<{ readonly kept: readonly StoredSnapshot[]; readonly findings: readonly Finding[] }> {
   const kept: StoredSnapshot[] = [];
@@ -298,34 +283,20 @@ async function usableSnapshots(
     if (kept.length === 2) break;
     if (!(await matchesLog(snapshot, candidates))) continue;
     const isNeeded = kept.length === 0 && candidates.needsSnapshot;
-    const damage = isNeeded ? await corruptionOf(files, snapshot) : undefined;
-    if (damage === undefined) kept.push(snapshot);
-    else findings.push(loss(`the snapshot at entry ${snapshot.header.lastIncluded.index} ${damage}`));
+    if (!isNeeded || (await isIntact(files, snapshot))) kept.push(snapshot);
+    else findings.push(loss(`the snapshot at entry ${snapshot.header.lastIncluded.index} is corrupt`));
   }
   return { kept, findings };
 }
 
 async function matchesLog({ header }: StoredSnapshot, candidates: BaseCandidates): Promise<boolean> {
-  const { record, keepTo } = candidates;
+  const { record, batches, scan, keepTo } = candidates;
   const { index, term } = header.lastIncluded;
   if (index < record.lastIncluded.index || index > record.last.index) return false;
   if (index > keepTo) return true;
   const position =
-    index === record.lastIncluded.index ? record.lastIncluded : await candidates.positionAt(index);
+    index === record.lastIncluded.index ? record.lastIncluded : await positionAt(batches, scan.tail, index);
   return position?.term === term && position.chain === header.chain;
-}
-
-/** Describes the problem with a snapshot, or returns undefined. An unreadable file counts as corrupt. */
-async function corruptionOf(files: SnapshotFiles, snapshot: StoredSnapshot): Promise<string | undefined> {
-  try {
-    return (await isIntact(files, snapshot)) ? undefined : "is corrupt";
-  } catch (error) {
-    // A missing file is not corruption, because a running node may have removed it. This can happen while
-    // `inspectDirectory` reads the directory. Rethrow the error, so that `inspectDirectory` retries.
-    const isGone = errorCode(error) === "ENOENT";
-    if (error instanceof QuorateError || isGone) throw error;
-    return `cannot be read (${errorText(error)})`;
-  }
 }
 
 /** Returns a recovery target that covers both the previous target and the end of the lost log. */
@@ -342,16 +313,16 @@ function raiseRecoveryTarget(
 
 /** A difference from the state after a clean shutdown. */
 export interface Finding {
-  /** `loss`: acknowledged data is missing. `note`: a harmless result of a crash. */
+  /** `loss`: stored data is missing or corrupt. `note`: a harmless result of a crash. */
   readonly kind: "loss" | "note";
   /** A lowercase clause without a final period. */
   readonly text: string;
 }
 
-function loss(text: string): Finding {
+export function loss(text: string): Finding {
   return { kind: "loss", text };
 }
 
-function note(text: string): Finding {
+export function note(text: string): Finding {
   return { kind: "note", text };
 }

@@ -32,7 +32,7 @@ import {
   parseJson,
 } from "../stateRecord.ts";
 
-export const snapshotFormat = 13;
+export const snapshotFormat = 14;
 
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");
@@ -105,19 +105,19 @@ function configurationOf(index: unknown, members: unknown): ConfigurationAt | un
   return configuration && { index: asIndex(index), configuration };
 }
 
-const suffix = ".snapshot";
-
 /**
  * Returns a file name that sorts by index. The name includes the checksum, so different contents get different names.
  */
 export function fileNameOf({ lastIncluded, checksum }: SnapshotHeader): string {
   const index = String(lastIncluded.index).padStart(16, "0");
-  return `${index}-${lastIncluded.term}-${checksum.toString(16).padStart(8, "0")}${suffix}`;
+  return `${index}-${lastIncluded.term}-${checksum.toString(16).padStart(8, "0")}.snapshot`;
 }
 
 export function isSnapshotName(name: string): boolean {
-  return name.endsWith(suffix);
+  return /^\d{16}-\d+-[\da-f]{8}\.snapshot$/.test(name);
 }
+
+export type SnapshotSource = Pick<SnapshotFiles, "list" | "read">;
 
 /** The size of one read. */
 const readChunkBytes = 1_048_576;
@@ -129,7 +129,7 @@ export interface StoredSnapshot {
 
 export interface FoundSnapshots {
   /** This cluster's snapshots with a valid trailer, newest first. Their content is not verified yet. */
-  readonly complete: readonly StoredSnapshot[];
+  readonly complete: readonly (StoredSnapshot & DescribedSnapshot)[];
   /** Files that are named like a snapshot, but are malformed or belong to another cluster. */
   readonly unusable: readonly string[];
   /** Names of all files. */
@@ -137,17 +137,17 @@ export interface FoundSnapshots {
 }
 
 export async function findSnapshots(
-  files: SnapshotFiles,
-  membership: Membership | undefined,
+  files: SnapshotSource,
+  membership: Membership | "any" | undefined,
 ): Promise<FoundSnapshots> {
-  const complete: StoredSnapshot[] = [];
+  const complete: (StoredSnapshot & DescribedSnapshot)[] = [];
   const unusable: string[] = [];
   const listed = await files.list();
   for (const file of listed) {
     if (!isSnapshotName(file.name)) continue;
     const described = await readTrailer(files, file);
-    if (described !== undefined && described.membership.genesis === membership?.genesis) {
-      complete.push({ header: described.header, name: file.name });
+    if (described && (membership === "any" || described.membership.genesis === membership?.genesis)) {
+      complete.push({ ...described, name: file.name });
     } else {
       unusable.push(file.name);
     }
@@ -163,7 +163,7 @@ function newerFirst(one: SnapshotHeader, other: SnapshotHeader): number {
 
 /** Reads the trailer. Returns undefined if it is missing or corrupt. Throws if the format is unsupported. */
 export async function readTrailer(
-  files: SnapshotFiles,
+  files: SnapshotSource,
   { name, bytes }: SnapshotFile,
 ): Promise<DescribedSnapshot | undefined> {
   if (bytes < preamble.length + footerBytes) return undefined;
@@ -177,7 +177,7 @@ export async function readTrailer(
 }
 
 /** Reads the whole content, and returns true if it matches the header. */
-export async function isIntact(files: SnapshotFiles, { header, name }: StoredSnapshot): Promise<boolean> {
+export async function isIntact(files: SnapshotSource, { header, name }: StoredSnapshot): Promise<boolean> {
   if (!equalBytes(await files.read(name, 0, preamble.length), preamble)) return false;
   let sum = 0;
   for (let offset = 0; offset < header.bytes; ) {

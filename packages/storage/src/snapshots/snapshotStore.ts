@@ -20,7 +20,7 @@ import type {
 } from "@quorate/raft";
 import { sameSnapshot } from "@quorate/raft";
 import type { Membership } from "../stateRecord.ts";
-import { preamble, type StoredSnapshot } from "./format.ts";
+import { isSnapshotName, preamble, type StoredSnapshot } from "./format.ts";
 import { PartialFile } from "./partialFile.ts";
 
 const maxReadBytes = 1_048_576;
@@ -29,6 +29,11 @@ const maxKept = 2;
 const writingName = "writing.partial";
 const receivingName = "receiving.partial";
 export const partialNames: readonly string[] = [writingName, receivingName];
+
+/** Returns false for a file that no node has written, such as a backup. A start leaves it alone. */
+export function isOwnFile(name: string): boolean {
+  return isSnapshotName(name) || partialNames.includes(name);
+}
 
 /** The parts of the log store that the snapshot store uses. */
 export interface SnapshotContext {

@@ -135,21 +135,35 @@ class Links implements PeerTransport {
   }
 
   async greet({ nodeId, addresses }: PeerTarget): Promise<boolean> {
-    if (this.#context === undefined || this.#isClosing) return false;
-    const { network, handlers, versions, linkSettings } = this.#context;
-    const hello = { ...writePeerHello(handlers.hello(), versions, nodeId), greeting: "1" };
-    const greetings = addresses.map((address) =>
-      this.#greetings.run(new AbortScope(), async ({ signal }) => {
-        const { channel } = await network.dial(address, hello, {
-          signal,
-          timeoutMs: linkSettings.dialTimeoutMs,
-        });
-        channel.close("UNUSED", "the greeting is complete");
-      }),
+    const answers = await Promise.all(
+      addresses.map((address) => this.#ask(address, { to: nodeId, greeting: "1" })),
     );
-    // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
-    return (await Promise.allSettled(greetings)).some(
-      (result) => result.status === "fulfilled" || isReceipt(result.reason),
+    return answers.includes("GREETED");
+  }
+
+  async challenge(address: string, isServing: boolean): Promise<boolean> {
+    const fields = { greeting: "1", challenge: isServing ? "serving" : "starting" };
+    return (await this.#ask(address, fields)) === "DUPLICATE_CLUSTER";
+  }
+
+  /**
+   * Sends a hello over a new connection, and returns the code of the refusal that answers it. Returns undefined if the
+   * node is unreachable, because the link to a peer reports why.
+   */
+  async #ask(address: string, fields: Hello): Promise<RefusalCode | undefined> {
+    if (this.#context === undefined || this.#isClosing) return undefined;
+    const { network, handlers, versions, linkSettings } = this.#context;
+    const hello = { ...writePeerHello(handlers.hello(), versions), ...fields };
+    const dialled = this.#greetings.run(new AbortScope(), async ({ signal }) => {
+      const { channel } = await network.dial(address, hello, {
+        signal,
+        timeoutMs: linkSettings.dialTimeoutMs,
+      });
+      channel.close("UNUSED", "the greeting is complete");
+    });
+    return dialled.then(
+      () => "GREETED",
+      (error: unknown) => (error instanceof ConnectionRefusedError ? error.refusal.code : undefined),
     );
   }
 
@@ -189,6 +203,7 @@ class Links implements PeerTransport {
       hello: () => handlers.hello(),
       sequence: () => handlers.sequence(),
       reached: (peer) => isOpen() && handlers.reached(peer),
+      challenged: (peer, isServing) => handlers.challenged(peer, isServing),
       admit: (peer) => handlers.admit(peer),
       connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
       received: (from, sequence, messages, hello) =>
@@ -199,10 +214,6 @@ class Links implements PeerTransport {
       refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
     };
   }
-}
-
-function isReceipt(error: unknown): boolean {
-  return error instanceof ConnectionRefusedError && error.refusal.code === "GREETED";
 }
 
 /**
@@ -296,6 +307,10 @@ class IncomingLinks {
     if (agreed.kind === "refuse") return agreed;
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return refuse("HELLO", peer);
+    if (hello.challenge !== undefined) {
+      if (!this.#context.handlers.challenged(peer, hello.challenge === "serving")) return greeted;
+      return refuse("DUPLICATE_CLUSTER", "This node's cluster has the same lineage, and takes precedence.");
+    }
     const { member, clusterId } = this.#context.handlers.hello();
     const self = nodeIdOf(member);
     // If another cluster has a member at this address, `admit` refuses that cluster and reports the conflict.
@@ -304,7 +319,7 @@ class IncomingLinks {
       return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
     }
     this.#context.handlers.reached(peer);
-    if (hello.greeting !== undefined) return refuse("GREETED", "The greeting was received.");
+    if (hello.greeting !== undefined) return greeted;
     const refusal = this.#context.handlers.admit(peer);
     if (refusal !== undefined) return refusal;
     if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {
@@ -352,6 +367,8 @@ class IncomingLinks {
     this.#context.handlers.lost(member, cause);
   }
 }
+
+const greeted = refuse("GREETED", "The greeting was received.");
 
 function refuse(code: RefusalCode, reason: string): Refusal {
   return { kind: "refuse", code, reason };

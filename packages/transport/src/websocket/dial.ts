@@ -131,7 +131,8 @@ function createAgent(
     checkServerIdentity: (host, certificate) => {
       const ids = nodeIdsOf(certificate.subjectaltname);
       const needsId = hello.role === peerRole && (requiresNodeCertificate || ids.length > 0);
-      if (needsId && !ids.includes(hello.to ?? ""))
+      // A challenge is for whichever node has the address.
+      if (needsId && !ids.some((id) => id === hello.to || hello.challenge !== undefined))
         return new Error(`its certificate does not belong to node ${hello.to}`);
       return checkServerIdentity(host, certificate);
     },

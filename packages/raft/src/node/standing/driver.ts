@@ -65,8 +65,14 @@ export class StandingDriver {
 
   start(): void {
     const { log, joins, bootstrap = true, membership } = this.#ports;
-    const { hasSeeds = false, formerMembers } = membership ?? {};
-    const origin = { directory: log.lifecycle, joins, bootstrap, hasSeeds, formerMembers };
+    const { seeds, formerMembers } = membership ?? {};
+    const origin = {
+      directory: log.lifecycle,
+      joins,
+      bootstrap,
+      hasSeeds: seeds !== undefined,
+      formerMembers,
+    };
     this.#run(() => firstStanding(origin, this.#settings));
   }
 

@@ -1,0 +1,89 @@
+/** Combines both stages of crash recovery, and words their result. A start and `quorate doctor` share this verdict. */
+import { duplicateClusterMessage, type NodeId } from "@quorate/raft";
+import {
+  type Circumstances,
+  decideRecovery,
+  newestRecord,
+  type OpenDecision,
+  type RecoveryDecision,
+  type StoredState,
+} from "./decide.ts";
+import { planRecovery, type RecoveryPlan, type Sources } from "./plan.ts";
+
+export interface Start {
+  readonly kind: "start";
+  readonly stored: StoredState;
+  readonly decision: OpenDecision;
+  readonly plan: RecoveryPlan;
+}
+
+export type Verdict =
+  | Start
+  | Extract<RecoveryDecision, { kind: "create" }>
+  /** `found` is set if the refusal comes from the plan. */
+  | (Extract<RecoveryDecision, { kind: "refuse" }> & { readonly found?: Start });
+
+export interface Subject extends Circumstances {
+  readonly nodeId: NodeId;
+  /** The data directory, for the commands in a remedy. */
+  readonly location: string;
+}
+
+/** Writes nothing. */
+export async function judgeStart(sources: Sources, stored: StoredState, subject: Subject): Promise<Verdict> {
+  const { nodeId, location } = subject;
+  const decision = decideRecovery(stored, nodeId, subject);
+  if (decision.kind === "create") return decision;
+  if (decision.kind === "refuse") {
+    if (decision.code !== "DATA_LOST") return decision;
+    const remedy = newestRecord(stored)?.isSoleVoter ? soleVoterRemedy(location) : memberRemedy(location);
+    return { ...decision, reason: `${decision.reason} ${remedy}` };
+  }
+  const plan = await planRecovery(sources, stored, decision);
+  const found: Start = { kind: "start", stored, decision, plan };
+  const { duplicateOf, isSoleVoter } = plan.record;
+  if (duplicateOf !== undefined)
+    return { kind: "refuse", code: "WRONG_DIRECTORY", reason: duplicateClusterMessage(duplicateOf), found };
+  if (!isSoleVoter || plan.outcome === "voter") return found;
+  const losses = plan.findings.filter(({ kind }) => kind === "loss").map(({ text }) => text);
+  const remedy = plan.isStateLost ? backupRemedy : soleVoterRemedy(location);
+  const reason = `This node has lost data: ${losses.join("; ")}. The node cannot start. ${remedy}`;
+  return { kind: "refuse", code: "DATA_LOST", reason, found };
+}
+
+const soleVoter = "It is the only voter of its cluster, so it cannot recover from other members.";
+const backupRemedy = `${soleVoter} Restore a backup into an empty directory. Nothing was changed.`;
+
+function soleVoterRemedy(location: string): string {
+  return `${soleVoter} To keep the data that is intact, run \`quorate rebuild ${location}\`, or else restore a backup. Nothing was changed.`;
+}
+
+function memberRemedy(location: string): string {
+  return (
+    "If the other members form a majority, start the node with an empty directory. " +
+    `Otherwise, run \`quorate rebuild ${location}\` to keep the data that is intact. Nothing was changed.`
+  );
+}
+
+const recoveryAdvice =
+  "No action is needed if the other members form a majority. Otherwise, rebuild the cluster or restore a backup.";
+
+/** Describes how the node starts. */
+export function outcomeMessage({ outcome, recoveryTarget, record }: RecoveryPlan): string {
+  switch (outcome) {
+    case "voter":
+      return "The node starts as a voter with all acknowledged data.";
+    case "uninitialized":
+      return "The node starts uninitialized, because it has not joined a cluster yet.";
+    case "metadataLost":
+      return (
+        `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` +
+        `recovered its bootstrap record and log from its peers. ${recoveryAdvice}`
+      );
+    case "recovering":
+      return (
+        `The node cannot vote until it has recovered its log up to entry ` +
+        `${recoveryTarget?.lastIndex} from the leader. ${recoveryAdvice}`
+      );
+  }
+}
