@@ -12,11 +12,14 @@ import {
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { systemRandom } from "@quorate/base";
+import { openDirectory } from "@quorate/storage";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { lockDataDir, resolveClusterData } from "../../packages/cli/src/cluster/dataDirectory.ts";
 import { expectFreePorts } from "../../packages/cli/src/cluster/freePorts.ts";
 import { nodeDirectories, requireOneNode } from "../../packages/cli/src/commands/maintenance.ts";
 import { CommandFailure, UsageError } from "../../packages/cli/src/errors.ts";
+import { bootstrapRecordOf, nodeA } from "../storage/builders.ts";
 
 let dir: string;
 beforeEach(() => {
@@ -68,6 +71,30 @@ describe("the node count of a data directory", () => {
       writeFileSync(join(dir, "cluster.json"), content);
       await expect(countOf(dir, undefined)).rejects.toThrow(CommandFailure);
       await expect(countOf(dir, undefined)).rejects.toThrow("has an unsupported format");
+    },
+  );
+});
+
+describe("the members in a data directory", () => {
+  async function createNode(name: string, isMember = true): Promise<void> {
+    const log = await openDirectory(join(dir, name), { nodeId: nodeA, random: systemRandom() });
+    if (isMember) await log.initialize(bootstrapRecordOf(log.identity));
+    await log.close();
+  }
+
+  it("are the nodes that belong to a cluster, which may be one restored node", async () => {
+    await createNode("b");
+    expect(await resolveClusterData(dir, undefined)).toEqual({ count: 3, members: ["b"] });
+    await createNode("a", false);
+    expect(await resolveClusterData(dir, undefined)).toEqual({ count: 3, members: ["b"] });
+  });
+
+  it.each([".", "restored", "e"])(
+    "must not leave out a node in %j, beside which they would be empty",
+    async (name) => {
+      await createNode(name);
+      await expect(resolveClusterData(dir, undefined)).rejects.toThrow(/would not use/);
+      expect(existsSync(join(dir, "cluster.json"))).toBe(false);
     },
   );
 });

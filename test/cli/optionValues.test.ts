@@ -140,5 +140,7 @@ describe("a local cluster's options", () => {
         "--peers a=ws://127.0.0.1:7101,b=ws://127.0.0.1:7102,c=ws://127.0.0.1:7103 " +
         "--data-dir /data/b --no-autopilot --log-level warn",
     );
+    const [joining] = nodeSpecs({ count: 3, members: ["b"] }, 7101, "/data", "warn");
+    expect(joining?.args.join(" ")).toContain("--listen ws://127.0.0.1:7101 --seeds ws://127.0.0.1:7102 ");
   });
 });

@@ -1,13 +1,12 @@
-import { execFile, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { ProcessAction, Status } from "../../packages/node/src/dashboard/browser/model.ts";
-import { quorateCommand } from "../harness/real/nodeProcess.ts";
+import { quorate } from "../harness/real/nodeProcess.ts";
 import {
   commandLineOf,
   isAlive,
@@ -25,22 +24,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
-
-interface CommandResult {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-async function quorate(...args: readonly string[]): Promise<CommandResult> {
-  try {
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, [quorateCommand, ...args]);
-    return { code: 0, stdout, stderr };
-  } catch (error) {
-    const { code, stdout, stderr } = error as { code: number; stdout: string; stderr: string };
-    return { code, stdout, stderr };
-  }
-}
 
 function endpointsOf(nodes: readonly SupervisedNode[]): string {
   return nodes.map((node) => node.endpoint).join(",");
@@ -269,5 +252,46 @@ describe("a node that the dashboard isolates", () => {
     await expect.poll(roles, polling).toEqual(["candidate", "candidate", "candidate"]);
     await press(c, "reconnect", b);
     await expect.poll(async () => (await statusAt(a)).leader, polling).toMatch(/b|c/);
+  });
+});
+
+describe("a restore of the local cluster", () => {
+  it("grows to three voters from the restored node, and never starts an empty cluster beside it", async () => {
+    const backup = join(directory, "backup.snapshot");
+    {
+      await using old = (await start("old", "--nodes", "1")).supervisor;
+      const endpoints = ["--endpoints", endpointsOf(await old.ready())];
+      await quorate("put", "greeting", "hello", ...endpoints);
+      await quorate("snapshot", "save", backup, ...endpoints);
+    }
+    const restore = (path: string) =>
+      quorate(
+        "snapshot",
+        "restore",
+        backup,
+        "--data-dir",
+        join(directory, path),
+        "--id",
+        "b",
+        "--listen",
+        "ws://127.0.0.1:1",
+      );
+    await restore("misplaced");
+    await using refused = (await start("misplaced")).supervisor;
+    expect([(await refused.ended()).code, refused.errors]).toEqual([
+      2,
+      expect.stringContaining("would not use"),
+    ]);
+
+    await restore("restored/b");
+    for (const run of ["first", "second"]) {
+      await using restored = (await start("restored")).supervisor;
+      const endpoints = ["--endpoints", endpointsOf(await restored.ready())];
+      expect((await quorate("get", "greeting", ...endpoints)).stdout, run).toContain("hello");
+      await until("all nodes vote", async () => {
+        const { stdout } = await quorate("member", "list", "--json", ...endpoints);
+        return stdout.match(/"role":"voter"/g)?.length === 3;
+      });
+    }
   });
 });

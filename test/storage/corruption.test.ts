@@ -3,13 +3,24 @@
  * refuse to start. `inspectDirectory` must predict the outcome without changing anything.
  */
 
-import { copyFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { QuorateError } from "@quorate/base";
 import type { LogStore, RestoredState } from "@quorate/raft";
 import { inspectDirectory, openDirectory, type StartupOutcome } from "@quorate/storage";
 import { beforeAll, describe, expect, it } from "vitest";
 import { encodeChecked } from "../../packages/storage/src/bytes.ts";
+import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
 import {
   copyOf,
   filesEnding,
@@ -174,10 +185,10 @@ describe("Recovery from database corruption", () => {
     const removeTables = (directory: string): void => {
       for (const path of filesEnding(join(directory, "log"), ".ldb")) rmSync(path);
     };
-    expect(await outcomeAfter(removeTables)).toBe("refused");
+    expect(await outcomeAfter(removeTables)).toBe("metadataLost");
   });
 
-  it("detects a corrupt or deleted CURRENT file or manifest", async () => {
+  it("loses nothing with a corrupt, torn or deleted CURRENT file or manifest", async () => {
     const [manifest = ""] = filesEnding(join(subject.directory, "log"), "").filter((path) =>
       path.includes("MANIFEST"),
     );
@@ -187,15 +198,29 @@ describe("Recovery from database corruption", () => {
       (directory) => rmSync(inCopy(directory)),
       (directory) => flipByte(inCopy(directory), 20),
       (directory) => truncateSync(inCopy(directory), 0),
+      (directory) => rmSync(join(directory, "log", "CURRENT")),
+      // After a power failure, the last record can have its full length, but end in zeros.
+      (directory) => appendFileSync(inCopy(directory), Buffer.concat([Buffer.of(1, 2, 3, 4, 9, 0, 1)], 16)),
     ]);
-    expect(outcomes.get("voter") ?? 0).toBe(0);
+    expect(outcomes).toEqual(new Map([["voter", 6]]));
+  });
+
+  it("keeps a zeroed block of a table from LevelDB, which would abort the process", async () => {
+    const zero = (path: string): void => writeFileSync(path, readFileSync(path).fill(0, 0, 4096));
+    expect(await outcomeAfter((directory) => zero(tableFile(directory)))).toBe("recovering");
+  });
+
+  it("loses nothing if LevelDB has deleted a write-ahead log without reading it", async () => {
+    const directory = copyOf(subject.directory);
+    renameSync(logFile(directory), `${logFile(directory)}.kept`);
+    await (await openLevelBatchStore(join(directory, "log"))).close();
+    for (const start of ["first", "second"]) expect(await outcomeOf(directory), start).toBe("voter");
+    expect(filesEnding(join(directory, "log"), ".kept")).toEqual([]);
   });
 
   it("restores the term and vote from the superblock, and does not vote, if the database is lost", async () => {
     const outcome = await outcomeAfter((directory) => rmSync(join(directory, "log"), { recursive: true }));
     expect(outcome).toBe("metadataLost");
-    const current = await outcomeAfter((directory) => rmSync(join(directory, "log", "CURRENT")));
-    expect(current).toBe("metadataLost");
   });
 });
 
@@ -293,6 +318,26 @@ describe("Opening a data directory", () => {
     expect(fingerprint(subject.directory)).toBe(before);
   });
 
+  it("rejects a new directory directly inside or above a node's directory", async () => {
+    const parent = temporaryDirectory();
+    await (await open(join(parent, "a"))).close();
+    for (const path of [parent, join(parent, "a", "a")])
+      await expect(open(path)).rejects.toThrow(`but ${join(parent, "a")} is the data directory of a node`);
+    await (await open(join(parent, "b"))).close();
+  });
+
+  it("deletes neither the snapshots of a lost log nor a backup among them", async () => {
+    const directory = copyOf(subject.directory);
+    const snapshots = join(directory, "snapshots");
+    mkdirSync(snapshots);
+    writeFileSync(join(snapshots, "backup.snapshot"), "");
+    expect(await outcomeOf(directory)).toBe("voter");
+    writeFileSync(join(snapshots, "0000000000000020-1-00000000.snapshot"), "");
+    for (const name of ["log", "superblock"]) rmSync(join(directory, name), { recursive: true });
+    expect(await outcomeOf(directory)).toBe("refused");
+    expect(readdirSync(snapshots)).toHaveLength(2);
+  });
+
   it("rejects a newer format without changing the directory", async () => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "identity.json");
@@ -303,9 +348,9 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [14, /format 14; this version reads up to format 13/],
+    [15, /format 15; this version reads up to format 14/],
     [1, /written by a pre-release build/],
-    [12, /written by a pre-release build/],
+    [13, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "superblock");
@@ -313,7 +358,7 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      const changed = json.toString("utf8").replace('"format":13', `"format":${format}`);
+      const changed = json.toString("utf8").replace('"format":14', `"format":${format}`);
       superblock.set(encodeChecked([Buffer.from(changed)]), copy);
     }
     writeFileSync(path, superblock);
@@ -332,6 +377,14 @@ describe("Opening a data directory", () => {
 });
 
 describe("An interrupted directory creation", () => {
+  it("can be interrupted again while it removes the files of the first attempt", async () => {
+    const directory = temporaryDirectory();
+    writeFileSync(join(directory, "superblock.1.tmp"), "");
+    const random = { uint32: () => expect.fail("The start is interrupted.") };
+    await expect(openDirectory(directory, { nodeId: nodeA, random })).rejects.toThrow("interrupted");
+    await (await open(directory)).close();
+  });
+
   it("is completed or restarted after any step", async () => {
     const whole = temporaryDirectory();
     const store = await open(whole);

@@ -17,6 +17,8 @@ const leftovers = [
   ".staging/log/000003.log",
   "identity.json.123.tmp",
   "superblock.123.tmp",
+  ".lock-abcdef/LOCK",
+  "before-repair/log/CURRENT",
 ];
 const others = ["before-rejoin-0/superblock", "notes.tmp"];
 
@@ -40,8 +42,8 @@ async function littered(): Promise<{ readonly directory: string; readonly left: 
 describe("Leftover files", () => {
   it("are deleted before the database opens", async () => {
     const { directory, left } = await littered();
-    writeFileSync(join(directory, "log/CURRENT"), "damaged");
-    await expect(open(directory)).rejects.toMatchObject({ code: "DATA_LOST" });
+    mkdirSync(join(directory, "log/000099.log"));
+    await expect(open(directory)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
     expect(left()).toEqual(others);
   });
 

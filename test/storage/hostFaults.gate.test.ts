@@ -126,6 +126,28 @@ describe("the directory lock", () => {
     await create(directory);
   });
 
+  it("includes LevelDB's lock while the data is replaced, although the database stays closed", async () => {
+    const directory = temporaryDirectory();
+    await (await create(directory)).close();
+    const probe = `import(${compiled("storage/dist/directory/levelBatchStore")})
+      .then(({ isLevelLocked }) => isLevelLocked(${JSON.stringify(join(directory, "log"))})).then(console.log)`;
+    await replaceDirectory(directory, { archiveId: "x" }, async () =>
+      expect(await runScript(probe)).toBe("true"),
+    );
+    expect(await runScript(probe)).toBe("false");
+  });
+
+  it("detects a node in another network namespace that ran after recovery had read the files", async () => {
+    const directory = temporaryDirectory();
+    await (await create(directory)).close();
+    const later = copyOf(directory);
+    await (await open(later)).close();
+    beforeCall.mockImplementation((call) => {
+      if (call === "link") cpSync(join(later, "superblock"), join(directory, "superblock"));
+    });
+    await expect(open(directory)).rejects.toMatchObject({ code: "IN_USE" });
+  });
+
   it("is released if opening fails", async () => {
     const directory = temporaryDirectory();
     failIf("ENOSPC", (call) => call === "writeFile");
@@ -231,7 +253,10 @@ describe("file system errors", () => {
 
   it("do not prevent a start on a volume without hard links", async () => {
     failIf("EPERM", (call) => call === "link");
-    await create(temporaryDirectory());
+    const directory = temporaryDirectory();
+    await (await create(directory)).close();
+    await (await open(directory)).close();
+    await replaceDirectory(directory, { archiveId: "x" }, async (staging) => (await create(staging)).close());
   });
 
   it("of unrelated files do not affect reading a backup", async () => {

@@ -34,12 +34,17 @@ describe("inspectDirectory", () => {
       recoveryTarget: undefined,
       log: { firstIndex: 1, lastIndex: 2, verifiedTo: 2, verifiedTerm: 4, fault: undefined },
       snapshots: [],
+      freeBytes: expect.any(Number),
       startupOutcome: "voter",
       verdict: "The node starts as a voter with all acknowledged data.",
       findings: [],
     });
     await store.close();
-    expect(await inspectDirectory(directory)).toEqual({ ...open, pid: undefined });
+    expect(await inspectDirectory(directory)).toEqual({
+      ...open,
+      pid: undefined,
+      freeBytes: expect.any(Number),
+    });
   });
 
   it("includes the entries that are only in the journal, as the log for a backup or rebuild does", async () => {

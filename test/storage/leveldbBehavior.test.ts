@@ -107,7 +107,7 @@ describe("LevelDB", () => {
   it("reports that an open database is locked", async () => {
     const path = await written(1);
     const store = await openLevelBatchStore(path);
-    await expect(openLevelBatchStore(path)).rejects.toMatchObject({ failure: "locked" });
+    await expect(openLevelBatchStore(path)).rejects.toMatchObject({ isLocked: true });
     await store.close();
   });
 });

@@ -154,16 +154,22 @@ describe("Snapshot selection at startup", () => {
     expect([lastIncluded, snapshot, lastIndex, recoveryTarget]).toEqual([at(0, 0), undefined, 9, undefined]);
   });
 
-  it("restarts the log at an intact snapshot if an earlier entry is missing", async () => {
-    const disk = await twoSnapshots();
-    const batches = new MemoryBatchStore(disk.contents);
-    await batches.write([{ kind: "delete", key: entryKey(asIndex(5)) }]);
-    const { store, batches: left } = await openOn({ ...disk, contents: batches.contents() });
-    const { lastIncluded, snapshot, lastIndex, recoveryTarget } = restoredOf(store);
-    expect([lastIncluded, snapshot?.lastIncluded, lastIndex]).toEqual([at(6), at(6), 6]);
-    expect(recoveryTarget).toEqual({ lastIndex: 9, lastTerm: 1 });
-    expect(await stored(left)).toEqual([]);
-  });
+  it.each([
+    { missing: [5], kept: [7, 8, 9], target: undefined },
+    { missing: [5, 8], kept: [7], target: { lastIndex: 9, lastTerm: 1 } },
+  ])(
+    "restarts the log at an intact snapshot without the entries $missing",
+    async ({ missing, kept, target }) => {
+      const disk = await twoSnapshots();
+      const batches = new MemoryBatchStore(disk.contents);
+      await batches.write(missing.map((index) => ({ kind: "delete", key: entryKey(asIndex(index)) })));
+      const { store, batches: left } = await openOn({ ...disk, contents: batches.contents() });
+      const { lastIncluded, snapshot, lastIndex, recoveryTarget } = restoredOf(store);
+      expect([lastIncluded, snapshot?.lastIncluded, lastIndex]).toEqual([at(6), at(6), kept.at(-1)]);
+      expect(recoveryTarget).toEqual(target);
+      expect(await stored(left)).toEqual(kept);
+    },
+  );
 
   it("ignores a snapshot from another cluster", async () => {
     const other = await openOn(blank);
@@ -224,8 +230,8 @@ describe("Compaction", () => {
       Buffer.from((await batches.get(Buffer.from("m/record")))!).toString();
     await snapshotOf(store, at(2), "older");
     await snapshotOf(store, at(3), "newer");
-    expect(await record()).toContain('{"format":13,');
+    expect(await record()).toContain('{"format":14,');
     await store.compact(asIndex(2));
-    expect(await record()).toContain('{"format":13,');
+    expect(await record()).toContain('{"format":14,');
   });
 });

@@ -1,5 +1,6 @@
 import { systemRandom } from "@quorate/base";
 import type { Slot } from "@quorate/raft";
+import { encodeConfiguration } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { bootstrapRecordOf, entry, nodeA, persist } from "./builders.ts";
@@ -81,7 +82,8 @@ describe("A write", () => {
       store.held.pop()?.();
     }
     await Promise.all([first, ...rest]);
-    for (const serial of [entry(3, 1, `${largest}x`), entry(4, 1, "", "configuration")]) {
+    const data = encodeConfiguration(bootstrapRecordOf(log.identity).configuration);
+    for (const serial of [entry(3, 1, `${largest}x`), { ...entry(4, 1, "", "configuration"), data }]) {
       const write = log.write(persist({ term: 1, entries: [serial] }));
       await settle();
       expect(slots.held, "a large write or a configuration waits for its batch").toHaveLength(0);

@@ -1,5 +1,5 @@
 /** Runs `quorate node` as a child process. Nodes that are still running are killed when the test process exits. */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { join } from "node:path";
 import { diagnostics, within } from "./waiting.ts";
 
@@ -7,6 +7,21 @@ const root = join(import.meta.dirname, "..", "..", "..");
 
 /** The built command, as an installed package would run it. */
 export const quorateCommand: string = join(root, "packages", "cli", "bin", "quorate.js");
+
+export interface CommandResult {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/** Runs a command to its end. */
+export function quorate(...args: readonly string[]): Promise<CommandResult> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [quorateCommand, ...args], (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : Number(error.code ?? Number.NaN), stdout, stderr }),
+    );
+  });
+}
 
 export interface Exit {
   readonly code: number | null;

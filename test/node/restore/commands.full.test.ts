@@ -1,28 +1,11 @@
 /** Tests backup, restore and the rebuild after a lost majority with the CLI and real nodes. */
-import { execFile } from "node:child_process";
-import { readdir, readFile, writeFile } from "node:fs/promises";
+import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { connect } from "@quorate/client";
 import { describe, expect, it } from "vitest";
-import { quorateCommand } from "../../harness/real/nodeProcess.ts";
+import { quorate } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import { until } from "../../harness/real/waiting.ts";
-
-interface Result {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-function quorate(...args: readonly string[]): Promise<Result> {
-  return new Promise((resolve) => {
-    const done = (error: unknown, stdout: string, stderr: string): void => {
-      const code = error === null ? 0 : Number((error as { code: number }).code);
-      resolve({ code, stdout, stderr });
-    };
-    execFile(process.execPath, [quorateCommand, ...args], done);
-  });
-}
 
 /** Writes `count` keys, each `key/N` with the text `value N`. */
 async function fill(endpoint: string, count: number): Promise<void> {
@@ -109,6 +92,41 @@ describe("quorate snapshot", () => {
     await z.stop();
     z.start({ peers });
     expect(await keysOf(y.spec.listen)).toEqual(filled);
+  });
+
+  it("lets only one node serve if a backup is restored on each, until the others are emptied", async () => {
+    await using cluster = await RealCluster.start({ size: 3 });
+    await fill(cluster.endpoints[0]!, 20);
+    const file = join(cluster.directory, "backup.snapshot");
+    await quorate("snapshot", "save", file, "--endpoints", cluster.endpoints.join());
+    for (const { spec } of cluster.nodes) {
+      await cluster.node(spec.id).kill();
+      await rm(spec.dataDir, { recursive: true });
+      const target = ["--data-dir", spec.dataDir, "--id", spec.id, "--listen", spec.listen];
+      expect((await quorate("snapshot", "restore", file, ...target)).stdout).toContain("on this node only");
+    }
+    const [a, b, c] = [cluster.node("a"), cluster.node("b"), cluster.node("c")];
+    const moreArguments = ["--no-bootstrap"];
+    b.start({ moreArguments });
+    expect(await keysOf(b.spec.listen)).toEqual(filled);
+    for (const [node, changes] of [
+      [a, { moreArguments }],
+      [c, { join: [b.spec.listen] }],
+    ] as const) {
+      node.start(changes);
+      expect([(await node.ended()).code, node.log]).toEqual([
+        1,
+        expect.stringContaining("with an empty directory"),
+      ]);
+      expect(await quorate("doctor", node.spec.dataDir)).toMatchObject({
+        code: 1,
+        stdout: expect.stringContaining("one node only"),
+      });
+      await rm(node.spec.dataDir, { recursive: true });
+      node.start(changes);
+    }
+    await cluster.healthy();
+    expect(await keysOf(a.spec.listen)).toEqual(filled);
   });
 
   it("shows progress on standard error", async () => {

@@ -1,5 +1,5 @@
 /** Backups and rebuilds of a store whose last writes are only in the journal. */
-import { readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
 import { getPair } from "@quorate/kv/machine";
@@ -61,4 +61,23 @@ it.each<[string, (path: string) => void, string]>([
   await expect(save(directory)).rejects.toMatchObject({ code: "DATA_LOST" });
   expect(formatRebuildRisks(await readDirectoryStore(directory)).join()).toContain(risk);
   expect(await keysAfterRebuild(directory)).toEqual(["a", "b"]);
+});
+
+it.each<[string, (path: string) => void, string[]]>([
+  ["an unknown old vote", (path) => writeFileSync(path, readFileSync(path).fill(0, 0, 2 * 4096)), keys],
+  ["no superblock", (path) => rmSync(path), ["a"]],
+])("rebuilds a directory with %s, and lists the risk", async (_, damage, left) => {
+  const directory = await crashedDirectory();
+  damage(join(directory, "superblock"));
+  expect(formatRebuildRisks(await readDirectoryStore(directory)).join()).toContain(
+    "may have lost later entries",
+  );
+  expect(await keysAfterRebuild(directory)).toEqual(left);
+});
+
+it.each([[["log"]], [["log", "superblock"]]])("rebuilds from the snapshot alone without %j", async (lost) => {
+  const directory = await crashedDirectory();
+  await keysAfterRebuild(directory);
+  for (const name of lost) rmSync(join(directory, name), { recursive: true });
+  expect(await keysAfterRebuild(directory)).toEqual(keys);
 });

@@ -230,13 +230,14 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
+ * Creates the identity file, the superblock and the folder of the database. An interrupted attempt may have left an identity
  * file. Overwriting that file is safe, because no peer saw the old incarnation.
  */
 async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
   await writeIdentity(layout.identity, identity);
   const slots = initialSlots(identity.nodeId, identity.incarnation, ownership);
   await createSlotFile(layout.superblock, slots);
+  await createDirectory(layout.log);
 }
 
 function monitored(slots: SlotFile, monitor: DirectoryMonitor): SlotFile {

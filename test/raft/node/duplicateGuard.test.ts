@@ -1,0 +1,165 @@
+/** Clusters that were restored from one backup, and that meet. They run in virtual time. */
+import { type Network, successorId } from "@quorate/base";
+import { type LogStore, memberId, type NodeId, type RaftNode, startNode, votersOnly } from "@quorate/raft";
+import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
+import { createTransport, memoryNetwork } from "@quorate/transport/links";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { virtualClock } from "../../harness/virtualClock.ts";
+import { countingRandom } from "../../storage/recordedDisk.ts";
+
+const addressOf = (id: string): string => `ws://${id}:7101`;
+const peers = Object.fromEntries([..."abcd"].map((id) => [id, addressOf(id)]));
+const origin = "0".repeat(32);
+const restoredId = (digit: string): string => successorId(digit.repeat(32), origin);
+
+class Hosts {
+  readonly clock = virtualClock();
+  /** The nodes that have ever led, and the error of each node that has stopped. */
+  readonly leaders = new Set<string>();
+  readonly errors = new Map<string, unknown>();
+  isReachable = (_from: string, _to: string): boolean => true;
+  readonly #network = memoryNetwork();
+  readonly #random = countingRandom();
+  readonly #disks = new Map<string, { batches: MemoryBatchStore; slots: MemorySlotFile }>();
+  readonly #nodes = new Map<string, RaftNode<void>>();
+
+  open(id: string): Promise<LogStore> {
+    const old = this.#disks.get(id);
+    const disk = {
+      batches: new MemoryBatchStore(old?.batches.contents()),
+      slots: new MemorySlotFile(old?.slots.contents()),
+    };
+    this.#disks.set(id, disk);
+    return openLog({
+      ...disk,
+      snapshots: new MemorySnapshotFiles(),
+      nodeId: id as NodeId,
+      random: this.#random,
+    });
+  }
+
+  /** Gives each of the nodes the data of a cluster that consists of them. */
+  async create(ids: string, clusterId: string): Promise<void> {
+    const logs = await Promise.all([...ids].map((id) => this.open(id)));
+    const voters = logs.map(({ identity: { nodeId, incarnation } }) => ({
+      id: memberId(nodeId, incarnation),
+      address: addressOf(nodeId),
+    }));
+    for (const log of logs)
+      await log.initialize({ clusterId, configuration: votersOnly(voters) }).then(() => log.close());
+  }
+
+  async start(ids: string): Promise<void> {
+    for (const id of ids) {
+      const network: Network = {
+        listen: (at, accept) => this.#network.listen(at, accept),
+        dial: (to, ...more) =>
+          this.#network.dial(this.isReachable(id, to) ? to : addressOf("nowhere"), ...more),
+      };
+      const ports = { network, clock: this.clock, random: this.#random };
+      const transport = createTransport(ports);
+      const listener = await network.listen(addressOf(id), (hello) => transport.accept(hello));
+      const log = await this.open(id);
+      const node = startNode({
+        ...ports,
+        nodeId: id,
+        peers,
+        address: addressOf(id),
+        log,
+        transport,
+        machine: { apply() {} },
+      });
+      node.observe(
+        (event) => event.kind === "roleChanged" && event.role === "leader" && this.leaders.add(id),
+      );
+      void node.closed.catch((error: unknown) => this.errors.set(id, error)).then(() => listener.close());
+      this.#nodes.set(id, node);
+    }
+    await this.clock.pass(2_000);
+  }
+
+  get ready(): string {
+    return [...this.#nodes.keys()]
+      .filter((id) => this.#nodes.get(id)!.status().notReadyReason === undefined)
+      .join("");
+  }
+
+  async close(): Promise<void> {
+    const closed = Promise.all(Array.from(this.#nodes.values(), (node) => node.close()));
+    await this.clock.pass(3_000);
+    await closed;
+  }
+}
+
+async function restoredOn(ids: string): Promise<Hosts> {
+  const hosts = new Hosts();
+  onTestFinished(() => hosts.close());
+  for (const id of ids) await hosts.create(id, restoredId(id));
+  return hosts;
+}
+
+const advice = { code: "WRONG_DIRECTORY", message: expect.stringMatching(/one node only.*empty directory/) };
+
+describe("Of several nodes that were restored from one backup", () => {
+  it("only the one that started first ever leads, and the others say what to do", async () => {
+    const hosts = await restoredOn("abc");
+    await hosts.start("b");
+    await hosts.start("ac");
+    expect([hosts.ready, ...hosts.leaders]).toEqual(["b", "b"]);
+    expect(Object.fromEntries(hosts.errors)).toMatchObject({ a: advice, c: advice });
+  });
+
+  it("only one ever leads if they start at once", async () => {
+    const hosts = await restoredOn("abc");
+    await hosts.start("cba");
+    expect([hosts.ready.length, hosts.leaders.size, hosts.errors.size]).toEqual([1, 1, 2]);
+  });
+
+  it.each<[string, Hosts["isReachable"]]>([
+    ["in both directions", () => true],
+    ["only from a", (from) => from === "a"],
+    ["only to a", (_, to) => to === addressOf("a")],
+  ])("only the lowest id continues once a partition heals %s", async (_, isReachable) => {
+    const hosts = await restoredOn("abc");
+    hosts.isReachable = () => false;
+    await hosts.start("abc");
+    expect(hosts.ready).toBe("abc");
+    hosts.isReachable = isReachable;
+    await hosts.clock.pass(1_100);
+    expect(hosts.ready).toBe("a");
+  });
+
+  it("one that has stopped does not start again, even if the other is down", async () => {
+    const hosts = await restoredOn("ab");
+    await hosts.start("a");
+    await hosts.start("b");
+    await hosts.close();
+    await expect(hosts.open("b")).rejects.toMatchObject(advice);
+  });
+});
+
+describe("A restored node", () => {
+  it("stops if a cluster of its lineage has a leader, and leaves that cluster ready", async () => {
+    const hosts = await restoredOn("a");
+    await hosts.create("bcd", origin);
+    await hosts.start("bcd");
+    await hosts.start("a");
+    expect([hosts.ready, hosts.errors.get("a")]).toMatchObject(["bcd", advice]);
+  });
+
+  it("serves beside a survivor of its lineage that has no quorum", async () => {
+    const hosts = await restoredOn("d");
+    await hosts.create("abc", origin);
+    await hosts.start("a");
+    await hosts.start("d");
+    expect(hosts.ready).toBe("d");
+  });
+
+  it("is not stopped by an unrelated cluster", async () => {
+    const hosts = await restoredOn("b");
+    await hosts.create("a", "f".repeat(32));
+    await hosts.start("a");
+    await hosts.start("b");
+    expect(hosts.ready).toBe("ab");
+  });
+});

@@ -1,0 +1,32 @@
+/**
+ * Opens a data directory, initializes it if it is new, and closes it. Prints `initialized` once that is durable,
+ * `last <index>` for the end of a log that it found, and `failed <code> <message>`.
+ *
+ * Usage: node startProcess.mjs DIRECTORY
+ */
+import fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { votersOnly } from "@quorate/raft";
+import { openDirectory } from "@quorate/storage";
+
+// strace selects calls by their paths, so temporary files must have the same names in every run.
+Object.defineProperty(process, "pid", { value: 1 });
+fs.promises.mkdtemp = (prefix) => fs.promises.mkdir(`${prefix}0`).then(() => `${prefix}0`);
+syncBuiltinESMExports();
+
+const print = (line) => fs.writeSync(1, `${line}\n`);
+const random = { uint32: () => Math.floor(Math.random() * 2 ** 32) };
+try {
+  const store = await openDirectory(process.argv[2], { nodeId: "a", random });
+  try {
+    if (store.lifecycle.kind === "uninitialized") {
+      const voters = [{ id: `a.${store.identity.incarnation}`, address: "ws://127.0.0.1:7101" }];
+      await store.initialize({ clusterId: "c".repeat(32), configuration: votersOnly(voters) });
+      print("initialized");
+    } else print(`last ${store.lifecycle.restored?.lastIndex}`);
+  } finally {
+    await store.close();
+  }
+} catch (error) {
+  print(`failed ${error.code} ${error.message}`);
+}
