@@ -28,20 +28,25 @@ const operation = fc.oneof(
 );
 const batch = fc.array(operation, { minLength: 1, maxLength: 40 });
 
-async function contentOf(store: Pick<BatchStore, "range" | "close">): Promise<readonly string[]> {
-  const pairs = await store.range(firstKey, lastKey, 10_000).finally(() => store.close());
+async function contentOf(
+  store: Pick<BatchStore, "range">,
+  owner: Pick<BatchStore, "close">,
+): Promise<readonly string[]> {
+  const pairs = await store.range(firstKey, lastKey, 10_000).finally(() => owner.close());
   return pairs.map((pair) => pair.map((part) => Buffer.from(part).toString("latin1")).join("="));
 }
 
 async function read(path: string): Promise<{ faults: readonly string[]; content: readonly string[] }> {
-  const database = await readDatabase(path, new OpenFiles());
-  return { faults: database.faults, content: await contentOf(database) };
+  const files = new OpenFiles();
+  const database = await readDatabase(path, files);
+  return { faults: database.faults, content: await contentOf(database, files) };
 }
 
 async function expectSameAsLevel(path: string): Promise<void> {
   const { faults, content } = await read(path);
   expect(faults).toEqual([]);
-  expect(content.join() === (await contentOf(await openLevelBatchStore(path))).join()).toBe(true);
+  const level = await openLevelBatchStore(path);
+  expect(content.join() === (await contentOf(level, level)).join()).toBe(true);
 }
 
 async function written(

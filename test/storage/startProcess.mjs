@@ -1,32 +1,37 @@
 /**
- * Opens a data directory, initializes it if it is new, and closes it. Prints `initialized` once that is durable,
- * `last <index>` for the end of a log that it found, and `failed <code> <message>`.
+ * For each line of input, opens a data directory, initializes it if it is new, and closes it. Then prints one line with
+ * `initialized` if it did that, `last <index>` for the end of a log that it found, and `failed <code> <message>`.
  *
  * Usage: node startProcess.mjs DIRECTORY
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
+import { createInterface } from "node:readline";
 import { votersOnly } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 
-// strace selects calls by their paths, so temporary files must have the same names in every run.
+// strace selects calls by their paths, so temporary files must have the same names in every process.
 Object.defineProperty(process, "pid", { value: 1 });
 fs.promises.mkdtemp = (prefix) => fs.promises.mkdir(`${prefix}0`).then(() => `${prefix}0`);
 syncBuiltinESMExports();
 
-const print = (line) => fs.writeSync(1, `${line}\n`);
 const random = { uint32: () => Math.floor(Math.random() * 2 ** 32) };
-try {
+
+async function start(results) {
   const store = await openDirectory(process.argv[2], { nodeId: "a", random });
   try {
     if (store.lifecycle.kind === "uninitialized") {
       const voters = [{ id: `a.${store.identity.incarnation}`, address: "ws://127.0.0.1:7101" }];
       await store.initialize({ clusterId: "c".repeat(32), configuration: votersOnly(voters) });
-      print("initialized");
-    } else print(`last ${store.lifecycle.restored?.lastIndex}`);
+      results.push("initialized");
+    } else results.push(`last ${store.lifecycle.restored?.lastIndex}`);
   } finally {
-    await store.close();
+    await store.close().catch(() => results.push("not closed cleanly"));
   }
-} catch (error) {
-  print(`failed ${error.code} ${error.message}`);
+}
+
+for await (const _ of createInterface({ input: process.stdin })) {
+  const results = [];
+  await start(results).catch((error) => results.push(`failed ${error.code} ${error.message}`));
+  console.log(JSON.stringify(results));
 }

@@ -168,8 +168,11 @@ describe("The offline tools", { timeout: 900_000 }, () => {
   it("read a block that stays unreadable as they read a zeroed one, and name its file", async () => {
     const directory = await crashedDirectory(20);
     const lastEntry = (path: string) => readDirectoryStore(path).then(({ lastIncluded }) => lastIncluded);
-    // The tools do not read LevelDB's diagnostic log.
-    for (const { name, offset } of blocksOf(directory, true).filter(({ name }) => !name.includes("LOG"))) {
+    // The tools do not read LevelDB's diagnostic log, and a few slots of the journal stand for all.
+    const blocks = blocksOf(directory, true).filter(
+      ({ name, offset }) => !name.includes("LOG") && (name !== "superblock" || offset < 6 * blockBytes),
+    );
+    for (const { name, offset } of blocks) {
       const zeroed = copyOf(directory);
       zero(joinPath(zeroed, name), offset);
       await makeUnreadable(joinPath(directory, name), offset);

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import type { Logger } from "@quorate/base";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import { equalBytes } from "../bytes.ts";
-import { keptSuffix, type StoredDatabase } from "../leveldb/database.ts";
+import { keptSuffix, readDatabase, type StoredDatabase } from "../leveldb/database.ts";
 import { firstKey, lastKey } from "../log/records.ts";
 import { type Finding, loss, note } from "../recovery/plan.ts";
 import {
@@ -22,6 +22,7 @@ import {
 import { type Layout, layoutOf } from "./layout.ts";
 import { type LevelBatchStore, openLevelBatchStore } from "./levelBatchStore.ts";
 import { openOrInUse } from "./lock.ts";
+import type { OpenFiles } from "./openFiles.ts";
 import { archivePath, repairId, replaceData } from "./staging.ts";
 
 /** A repair holds this many records in memory, which is 1 MiB unless single entries are larger than a record. */
@@ -29,6 +30,8 @@ const recordsPerCopy = 32;
 
 export interface Handover {
   readonly layout: Layout;
+  /** The source of `stored`. The caller closes it. */
+  readonly files: OpenFiles;
   readonly stored: StoredDatabase;
   readonly logger: Logger;
   /** Rejects if another node has run since `stored` was read. It is called under LevelDB's lock. */
@@ -36,17 +39,17 @@ export interface Handover {
 }
 
 export async function openDatabase(handover: Handover): Promise<BatchStore> {
-  const { layout, stored } = handover;
-  if (stored.faults.length > 0) await repair(handover);
-  else for (const name of stored.logs) await keepLog(join(layout.log, name));
+  const { layout } = handover;
+  const stored = handover.stored.faults.length > 0 ? await repair(handover) : handover.stored;
+  for (const name of stored.logs) await keepLog(join(layout.log, name));
   // LevelDB would take any failure to find CURRENT for a new database, and then delete the tables.
   const level = await openOrInUse(layout, layout.log, !stored.exists);
-  await closeOnError(level, completeReplay(level, handover));
+  await closeOnError(level, completeReplay(level, { ...handover, stored }));
   return level;
 }
 
-/** Replaces the files with a new database, which has every record that matches its checksum. */
-async function repair({ layout, stored, assertUnchanged }: Handover): Promise<void> {
+/** Replaces the files with a new database, which has every record that matches its checksum. Returns that database. */
+async function repair({ layout, files, stored, assertUnchanged }: Handover): Promise<StoredDatabase> {
   await replaceData(layout, repairId, async (staging) => {
     await assertUnchanged();
     const { log } = layoutOf(staging);
@@ -55,9 +58,10 @@ async function repair({ layout, stored, assertUnchanged }: Handover): Promise<vo
     await copyRecords(stored, copy).finally(() => copy.close());
     await syncDirectory(log);
     // Windows cannot move a folder that contains an open file.
-    await stored.close();
+    await files.close();
   });
   await rm(archivePath(layout.directory, repairId), { recursive: true });
+  return readDatabase(layout.log, files);
 }
 
 async function copyRecords(source: StoredDatabase, target: BatchStore): Promise<void> {

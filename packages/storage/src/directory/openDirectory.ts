@@ -204,7 +204,7 @@ async function recoverLog(layout: Layout, unlock: Unlock, options: DirectoryOpti
       location,
     );
     const monitor = new DirectoryMonitor(layout);
-    const level = await openDatabase({ layout, stored: database, logger, assertUnchanged });
+    const level = await openDatabase({ layout, files, stored: database, logger, assertUnchanged });
     const batches = locked(layout, level, monitor, unlock);
     await closeOnError(
       batches,

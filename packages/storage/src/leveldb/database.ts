@@ -24,11 +24,9 @@ export interface FileSource {
   /** Returns undefined if the file does not exist. */
   open(path: string): Promise<ReadableFile | undefined>;
   readIfPresent(path: string): Promise<Buffer | undefined>;
-  /** Closes all files. Idempotent. */
-  close(): Promise<void>;
 }
 
-export interface StoredDatabase extends Pick<BatchStore, "get" | "range" | "close"> {
+export interface StoredDatabase extends Pick<BatchStore, "get" | "range"> {
   /** False if LevelDB has yet to create the database. */
   readonly exists: boolean;
   /** Why LevelDB must not open these files, such as "000005.ldb is corrupt". Empty if it may. */
@@ -92,7 +90,6 @@ export async function readDatabase(folder: string, source: FileSource): Promise<
     files.reduce((sum, { kind, file }) => sum + (kind === wanted ? file.bytes : 0), 0);
   return {
     ...readerOf(latest),
-    close: () => source.close(),
     exists,
     faults,
     logs: files.filter(({ kind }) => kind === "log").map(({ name }) => name),
