@@ -19,6 +19,14 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     ],
     options: { workload: ["set"], nemesis: ["power-loss"], time: 1 },
   },
+  "no-journal-sync": {
+    patches: [
+      ["storage/dist/directory/files.js", " | constants.O_DSYNC", ""],
+      // The first two slots hold the state record, and are still synced.
+      ["storage/dist/directory/files.js", "if (!writesAreSynced)", "if (first < 2)"],
+    ],
+    options: { workload: ["set"], nemesis: ["power-loss"], time: 1 },
+  },
   "no-read-quorum": {
     patches: [["raft/dist/core/reads.js", "!hasQuorum(configurationOf(state.log), hasEchoed)", "false"]],
     // A deposed leader serves stale reads until its election timeout expires, so a long timeout exposes more of them.
