@@ -8,8 +8,8 @@ const long = { QUORATE_TEST_NIGHTLY: "1" };
 
 /** The programs that each part needs, its command and its variables. */
 const parts = {
-  // Includes every nightly file that the next two parts do not.
-  soak: ["ps", `${nightlyFiles} --exclude 'test/{deploy,docs,etcd,packaging}/**'`, long],
+  // Includes every nightly file that the next three parts do not.
+  soak: ["ps", `${nightlyFiles} --exclude 'test/{deploy,docs,etcd,packaging,power}/**'`, long],
   integrations: [
     "curl etcd ip kubernetes patroni postgresql python3-etcd",
     `${nightlyFiles} test/deploy test/etcd`,
@@ -20,6 +20,7 @@ const parts = {
     `${nightlyFiles} test/docs test/packaging`,
     long,
   ],
+  "power-cuts": ["btrfs-progs e2fsprogs mount util-linux xfsprogs", `${nightlyFiles} test/power`, long],
   jepsen: ["cc etcd libfaketime", `${vitest} test/jepsen/runs`, long],
   repetitions: ["", `${vitest} leases/processes processes/failover mutants/shrink`, long],
   volume: ["", `${vitest} processes/slowLinks recipes/queueLoad recipes/schedule client/cron`, long],
