@@ -23,7 +23,11 @@ const parts = {
   "power-cuts": ["btrfs-progs e2fsprogs mount util-linux xfsprogs", `${nightlyFiles} test/power`, long],
   jepsen: ["cc etcd libfaketime", `${vitest} test/jepsen/runs`, long],
   repetitions: ["", `${vitest} leases/processes processes/failover mutants/shrink`, long],
-  volume: ["", `${vitest} processes/slowLinks recipes/queueLoad recipes/schedule client/cron`, long],
+  volume: [
+    "strace",
+    `${vitest} storage/failedCalls processes/slowLinks recipes/queueLoad recipes/schedule client/cron`,
+    long,
+  ],
   explorer: ["", `${vitest} test/explorer`, long],
   mutants: ["", "node test/mutants/mutants.js"],
   search: ["", "node test/search/search.js 75"],

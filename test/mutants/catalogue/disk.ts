@@ -6,6 +6,8 @@ const journal = "test/storage/journal.test.ts";
 const recovery = "test/storage/recovery.full.test.ts";
 
 const writeOrder = "test/storage/writeOrder.test.ts";
+const corruption = "test/storage/corruption.test.ts";
+const realFiles = unsearched("the simulator has no LevelDB files");
 
 const raft = { kind: "seeds", layer: "raft", nodes: 3, durationMs: 4_000 } as const;
 const lost: Search["as"] = ["durability", "no false refusal", "no unexpected stop", "terms only rise"];
@@ -182,5 +184,35 @@ export const disk: readonly Mutant[] = [
     replace: "",
     killedBy: "test/storage/writeOrder.test.ts",
     search: unsearched("recovery deletes entries after the recorded end of the log"),
+  },
+  {
+    id: "skipped-log-not-rewritten",
+    name: "a write-ahead log that LevelDB has skipped is not written again",
+    source: "an earlier version of this project",
+    file: "packages/storage/src/directory/openDatabase.ts",
+    find: "await level.write(skipped);",
+    replace: "",
+    killedBy: corruption,
+    search: realFiles,
+  },
+  {
+    id: "corrupt-table-opened",
+    name: "LevelDB opens a table with a corrupt block",
+    source: "an earlier version of this project",
+    file: "packages/storage/src/leveldb/table.ts",
+    find: "!isWhole || blocks.includes(undefined)",
+    replace: "!isWhole",
+    killedBy: "test/storage/leveldbReader.gate.test.ts",
+    search: realFiles,
+  },
+  {
+    id: "sole-voter-starts-after-loss",
+    name: "a sole voter that has lost entries starts, and waits for a leader",
+    source: "an earlier version of this project",
+    file: "packages/storage/src/recovery/verdict.ts",
+    find: '!isSoleVoter || plan.outcome === "voter"',
+    replace: "true",
+    killedBy: "test/storage/soleVoter.test.ts",
+    search: unsearched("the simulator damages no disk that the quorum needs"),
   },
 ];

@@ -1,7 +1,9 @@
 /** Bugs that let one cluster honour the identifiers of another. */
-import type { Mutant } from "../mutant.ts";
+import { type Mutant, unsearched } from "../mutant.ts";
 
 const run = { kind: "seeds", layer: "store", nodes: 3, durationMs: 100, profile: "restores" } as const;
+const duplicates = "test/raft/node/duplicateGuard.test.ts";
+const oneRestore = unsearched("the simulator restores a backup on one node");
 
 export const restore: readonly Mutant[] = [
   {
@@ -26,5 +28,25 @@ export const restore: readonly Mutant[] = [
     replace: "Math.max(store.revision + 2 ** 40, minRevision)",
     killedBy: "test/node/restore/newCluster.test.ts",
     search: { ...run, as: ["lease terms rise"] },
+  },
+  {
+    id: "duplicate-serves-first",
+    name: "a restored node serves before it has challenged its peers",
+    source: "an earlier version of this project",
+    file: "packages/raft/src/node/node.ts",
+    find: "this.#peers.duplicates.beforeServing(() => this.#restore());",
+    replace: "this.#restore();",
+    killedBy: duplicates,
+    search: oneRestore,
+  },
+  {
+    id: "duplicate-forgotten",
+    name: "a node that has stopped for another cluster starts again",
+    source: "only one cluster of a lineage serves",
+    file: "packages/raft/src/node/duplicateGuard.ts",
+    find: "log.markDuplicate(address)",
+    replace: "Promise.resolve()",
+    killedBy: duplicates,
+    search: oneRestore,
   },
 ];

@@ -18,7 +18,11 @@ export class LevelOpenError extends Error {
     const cause = isError(error) && isError(error.cause) ? error.cause : error;
     super(`LevelDB failed to open ${path}: ${errorText(cause)}`, { cause: error });
     this.name = "LevelOpenError";
-    this.isLocked = errorCode(cause) === "LEVEL_LOCKED";
+    // LevelDB uses this code for any failure of fcntl(2), which reports a held lock only as EAGAIN or EACCES.
+    const isHeld = /(already held by process|temporarily unavailable|Permission denied)$/.test(
+      errorText(cause),
+    );
+    this.isLocked = errorCode(cause) === "LEVEL_LOCKED" && (isHeld || process.platform === "win32");
   }
 }
 
