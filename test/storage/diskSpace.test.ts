@@ -17,7 +17,7 @@ const leftovers = [
   ".staging/log/000003.log",
   "identity.json.123.tmp",
   "superblock.123.tmp",
-  ".lock-abcdef/LOCK",
+  ".level-lock-abcdef/LOCK",
   "before-repair/log/CURRENT",
 ];
 const others = ["before-rejoin-0/superblock", "notes.tmp"];

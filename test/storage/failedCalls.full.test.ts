@@ -23,7 +23,7 @@ const program = fileURLToPath(new URL("startProcess.mjs", import.meta.url));
 const open = (directory: string): Promise<LogStore> =>
   openDirectory(directory, { nodeId: nodeA, random: systemRandom() });
 
-/** Runs starts in a child process. strace attaches for each start, because a new process would take ten times as long. */
+/** Runs starts in a child process. strace attaches for each start, because a new process would take much longer. */
 class TracedStart {
   readonly directory: string;
   readonly #trace: string;

@@ -75,7 +75,9 @@ describe("a full disk", () => {
       rmSync(ballast);
       execFileSync("mount", ["-o", "remount,ro", directory]);
       expect(await doctor()).toMatchObject({ code: 1, stdout: expect.stringContaining("for writing") });
-      execFileSync("mount", ["-o", "remount,rw", directory]);
+      execFileSync("mount", ["-o", "remount,rw,nr_inodes=24", directory]);
+      expect(await doctor()).toMatchObject({ code: 1, stdout: expect.stringContaining("free inodes") });
+      execFileSync("mount", ["-o", "remount,nr_inodes=1000", directory]);
       expect(await doctor()).toMatchObject({ code: 0, stdout: expect.stringContaining("starts as a voter") });
       victim.start();
       await cluster.healthy();

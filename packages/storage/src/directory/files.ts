@@ -297,10 +297,11 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 }
 
-export async function spaceOf(path: string): Promise<VolumeSpace> {
+/** Some file systems have no limit on the number of files. */
+export async function spaceOf(path: string): Promise<VolumeSpace & { readonly freeFiles: number }> {
   // Not every runtime has `statfs` in node:fs/promises, and a missing named import would fail to load.
-  const { bavail, blocks, bsize } = await promisify(fs.statfs)(path);
-  return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+  const { bavail, blocks, bsize, files, ffree } = await promisify(fs.statfs)(path);
+  return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize, freeFiles: files === 0 ? Infinity : ffree };
 }
 
 export async function readAt(handle: FileHandle, offset: number, maxBytes: number): Promise<Buffer> {

@@ -12,12 +12,12 @@ import { isIntact } from "../snapshots/format.ts";
 import { filesIn, spaceOf } from "./files.ts";
 import { assertCurrentLayout, isNew, type Layout, layoutOf, readIdentity } from "./layout.ts";
 import { holderOf } from "./lock.ts";
-import { accessObstacle, readObstacle, spaceObstacle, startBytes } from "./obstacles.ts";
+import { readObstacle, writeObstacle } from "./obstacles.ts";
 import { damageOf } from "./openDatabase.ts";
 import { SalvagedFiles } from "./openFiles.ts";
 import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
 
-/** The state in which a node would start. `refused` means that the node would not start. */
+/** The state in which a node would start. `refused` means that the start would fail, or may lack space. */
 export type StartupOutcome =
   | "voter"
   | "recovering"
@@ -168,14 +168,12 @@ async function inspect(
   const sources = { batches: database, snapshots, damage: damageOf(database) };
   const nodeId = nameOf(identity, stored);
   const verdict = await judgeStart(sources, stored, { nodeId, location: directory, ...circumstances });
-  const start = verdict.kind === "refuse" ? verdict.found : verdict.kind === "start" ? verdict : undefined;
-  const { freeBytes } = await spaceOf(directory);
+  const { start } = verdict;
   // So far, this function has read exactly what a start reads.
-  const obstacle =
+  const refusal =
     readObstacle(directory, [...files.unreadable]) ??
-    (verdict.kind === "refuse" ? verdict.reason : undefined) ??
-    (await accessObstacle(layout)) ??
-    spaceObstacle(freeBytes, startBytes(database));
+    (verdict.kind === "refuse" ? verdict.reason : undefined);
+  const obstacle = refusal ? `The node would not start. ${refusal}` : await writeObstacle(layout, database);
   const pid = await holderOf(layout, files.readIfPresent);
   const kept = start === undefined ? [] : await snapshotReports(sources, start.plan);
   const unreadable = Array.from(files.unreadable, (path) => loss(`a block of ${path} cannot be read`));
@@ -186,7 +184,7 @@ async function inspect(
     identity,
     ...contentOf(stored, start),
     snapshots: kept,
-    freeBytes,
+    freeBytes: (await spaceOf(directory)).freeBytes,
     ...outcomeOf(obstacle, start?.plan),
     findings: findings.map(formatFinding),
   };
@@ -229,8 +227,7 @@ function outcomeOf(
   obstacle: string | undefined,
   plan: RecoveryPlan | undefined,
 ): Pick<Report, "startupOutcome" | "verdict"> {
-  if (obstacle !== undefined)
-    return { startupOutcome: "refused", verdict: `The node would not start. ${obstacle}` };
+  if (obstacle !== undefined) return { startupOutcome: "refused", verdict: obstacle };
   if (plan === undefined) {
     const verdict = "The directory has no data. The node starts as a new node that belongs to no cluster.";
     return { startupOutcome: "new", verdict };

@@ -106,7 +106,7 @@ export function openOrInUse(
 }
 
 /** The name prefix of the empty database that `withLevelLock` opens. */
-export const lockHolderPrefix = ".lock-";
+export const lockHolderPrefix = ".level-lock-";
 
 /**
  * Holds LevelDB's lock without opening the node's database, which may be damaged. An empty database takes the lock

@@ -71,7 +71,7 @@ export function withDirectoryLog<Result>(
   return withInspection(directory, supportedVersion, async (inspection) => use(await logOf(inspection)));
 }
 
-/** Returns true for a directory of `quorate/raft`, and false for one of the store. Rejects as `withDirectoryLog` does. */
+/** Returns true for a directory of `quorate/raft`, and false for the store's. Rejects as `withDirectoryLog` does. */
 export async function isApplicationDirectory(directory: string): Promise<boolean> {
   const files = new SalvagedFiles();
   const [record] = await recordsIn(directory, files.readIfPresent).finally(() => files.close());

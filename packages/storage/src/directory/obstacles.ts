@@ -4,45 +4,42 @@ import { join } from "node:path";
 import { errorCode, errorText } from "@quorate/base";
 import type { StoredDatabase } from "../leveldb/database.ts";
 import { slotBytes, slotCount } from "../log/slots.ts";
-import { ignoreMissing } from "./files.ts";
+import { ignoreMissing, spaceOf } from "./files.ts";
 import type { Layout } from "./layout.ts";
 
 const MiB = 1_048_576;
 /** LevelDB needs about this much space to merge its files. */
 const mergeBytes = 30 * MiB;
+/** A start creates fewer files than this, apart from tables. */
+const startFiles = 16;
+const tableBytes = 2 * MiB;
 
-/** Returns an upper estimate of the space that a start needs. */
-export function startBytes({ faults, bytes: { tables, logs } }: StoredDatabase): number {
-  // A repair copies the database. Otherwise, LevelDB copies its write-ahead logs to tables.
-  const copied = faults.length > 0 ? tables + logs : logs;
-  // The size of the superblock file also covers its journal, and the small files that a start writes.
-  return copied + Math.min(tables + logs, mergeBytes) + slotCount * slotBytes;
-}
-
-export function spaceObstacle(freeBytes: number, neededBytes: number): string | undefined {
-  if (freeBytes >= neededBytes) return undefined;
-  return (
-    `The disk is full: it has ${freeBytes} free bytes, and a start can need ${neededBytes}. ` +
-    "Free space or enlarge the volume."
-  );
-}
-
-/** Finds a read-only volume, or files that belong to another user than the one who runs this function. */
-export async function accessObstacle({
-  directory,
-  superblock,
-  log,
-  snapshots,
-}: Layout): Promise<string | undefined> {
+/** Finds a read-only or full volume, or files that belong to another user than the one who runs this function. */
+export async function writeObstacle(layout: Layout, database: StoredDatabase): Promise<string | undefined> {
+  const { directory, superblock, log, snapshots } = layout;
   try {
     for (const path of [directory, superblock, log, snapshots, join(log, "LOCK")])
       await access(path, constants.W_OK).catch(ignoreMissing);
-    return undefined;
   } catch (error) {
     const remedy =
       errorCode(error) === "EROFS" ? "Mount the volume for writing" : "Run the node as their owner";
-    return `This user cannot write the files (${errorText(error)}). ${remedy}.`;
+    return `The node would not start, because this user cannot write its files (${errorText(error)}). ${remedy}.`;
   }
+  const [{ freeBytes, freeFiles }, neededBytes] = [await spaceOf(directory), startBytes(database)];
+  const full = "The node may fail to start. The disk is full:";
+  if (freeBytes < neededBytes)
+    return `${full} it has ${freeBytes} free bytes, and a start can need ${neededBytes}. Free space or enlarge the volume.`;
+  if (freeFiles < startFiles + neededBytes / tableBytes)
+    return `${full} it has ${freeFiles} free inodes. Delete other files or enlarge the volume.`;
+  return undefined;
+}
+
+/** Returns an upper estimate of the space that a start needs. */
+function startBytes({ faults, bytes: { tables, logs } }: StoredDatabase): number {
+  // A repair copies the database. Then LevelDB copies its write-ahead logs to tables.
+  const copied = logs + (faults.length > 0 ? tables + logs : 0);
+  // The size of the superblock file also covers its journal, and the small files that a start writes.
+  return copied + Math.min(tables + logs, mergeBytes) + slotCount * slotBytes;
 }
 
 export function readObstacle(directory: string, unreadable: readonly string[]): string | undefined {

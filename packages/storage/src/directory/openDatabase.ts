@@ -79,8 +79,8 @@ async function keepLog(path: string): Promise<void> {
 }
 
 /**
- * If LevelDB cannot list, open or read a write-ahead log, it reports no error and deletes the file. This function writes
- * what LevelDB has skipped, and then removes the second names of those files.
+ * If LevelDB cannot list, open or read a write-ahead log, it reports no error and deletes the file. This function
+ * writes what LevelDB has skipped, and then removes the second names of those files.
  */
 async function completeReplay(
   level: LevelBatchStore,

@@ -230,8 +230,8 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Creates the identity file, the superblock and the folder of the database. An interrupted attempt may have left an identity
- * file. Overwriting that file is safe, because no peer saw the old incarnation.
+ * Creates the identity file, the superblock and the folder of the database. An interrupted attempt may have left an
+ * identity file. Overwriting that file is safe, because no peer saw the old incarnation.
  */
 async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
   await writeIdentity(layout.identity, identity);

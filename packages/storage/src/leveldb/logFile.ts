@@ -1,4 +1,4 @@
-/** Decodes LevelDB's write-ahead log and its manifest, which both have the format in doc/log_format.md of its source. */
+/** Decodes LevelDB's write-ahead log and its manifest, which have the format in doc/log_format.md of its source. */
 import { Cursor, hasChecksum, type KeyVersion, valueType } from "./encoding.ts";
 
 const blockBytes = 32_768;
@@ -61,7 +61,7 @@ export function decodeWriteAheadLog(file: Buffer): { versions: readonly KeyVersi
 
 /** The files that make up a database. */
 export interface Manifest {
-  /** The number of the oldest write-ahead log that is not in a table yet. It is 0 until the database has been opened. */
+  /** The number of the oldest write-ahead log that is not in a table yet, or 0 if the database was never opened. */
   readonly logNumber: number;
   /** The size of each table, by its number. */
   readonly tables: ReadonlyMap<number, number>;

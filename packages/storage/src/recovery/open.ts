@@ -87,7 +87,7 @@ export function openLog(options: LogOptions): Promise<LogStore> {
 export function startOf(verdict: Verdict, location: string): Start {
   if (verdict.kind === "refuse") throw new QuorateError(verdict.code, `${location}: ${verdict.reason}`);
   invariant(verdict.kind === "start", "a log that was created can be opened");
-  return verdict;
+  return verdict.start;
 }
 
 /** Carries out the plan that `judge` returns. Takes ownership of the stores as `openLog` does. */

@@ -11,17 +11,15 @@ import {
 import { planRecovery, type RecoveryPlan, type Sources } from "./plan.ts";
 
 export interface Start {
-  readonly kind: "start";
   readonly stored: StoredState;
   readonly decision: OpenDecision;
   readonly plan: RecoveryPlan;
 }
 
+/** A refusal has a `start` if the state records can be trusted, and only the plan rules the start out. */
 export type Verdict =
-  | Start
-  | Extract<RecoveryDecision, { kind: "create" }>
-  /** `found` is set if the refusal comes from the plan. */
-  | (Extract<RecoveryDecision, { kind: "refuse" }> & { readonly found?: Start });
+  | { readonly kind: "start"; readonly start: Start }
+  | (Exclude<RecoveryDecision, OpenDecision> & { readonly start?: Start });
 
 export interface Subject extends Circumstances {
   readonly nodeId: NodeId;
@@ -40,15 +38,15 @@ export async function judgeStart(sources: Sources, stored: StoredState, subject:
     return { ...decision, reason: `${decision.reason} ${remedy}` };
   }
   const plan = await planRecovery(sources, stored, decision);
-  const found: Start = { kind: "start", stored, decision, plan };
+  const start: Start = { stored, decision, plan };
   const { duplicateOf, isSoleVoter } = plan.record;
   if (duplicateOf !== undefined)
-    return { kind: "refuse", code: "WRONG_DIRECTORY", reason: duplicateClusterMessage(duplicateOf), found };
-  if (!isSoleVoter || plan.outcome === "voter") return found;
+    return { kind: "refuse", code: "WRONG_DIRECTORY", reason: duplicateClusterMessage(duplicateOf), start };
+  if (!isSoleVoter || plan.outcome === "voter") return { kind: "start", start };
   const losses = plan.findings.filter(({ kind }) => kind === "loss").map(({ text }) => text);
   const remedy = plan.isStateLost ? backupRemedy : soleVoterRemedy(location);
   const reason = `This node has lost data: ${losses.join("; ")}. The node cannot start. ${remedy}`;
-  return { kind: "refuse", code: "DATA_LOST", reason, found };
+  return { kind: "refuse", code: "DATA_LOST", reason, start };
 }
 
 const soleVoter = "It is the only voter of its cluster, so it cannot recover from other members.";
