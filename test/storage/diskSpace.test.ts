@@ -17,7 +17,6 @@ const leftovers = [
   ".staging/log/000003.log",
   "identity.json.123.tmp",
   "superblock.123.tmp",
-  ".level-lock-abcdef/LOCK",
   "before-repair/log/CURRENT",
 ];
 const others = ["before-rejoin-0/superblock", "notes.tmp"];
@@ -47,10 +46,10 @@ describe("Leftover files", () => {
     expect(left()).toEqual(others);
   });
 
-  it("are kept if the directory belongs to another node, or if only LevelDB's lock is held", async () => {
+  it("are kept if the directory belongs to another node, or if only the second lock is held", async () => {
     const { directory, left } = await littered();
     await expect(open(directory, nodeB)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
-    const database = await openLevelBatchStore(join(directory, "log"));
+    const database = await openLevelBatchStore(join(directory, ".quorate-lock"));
     await expect(open(directory)).rejects.toMatchObject({ code: "IN_USE" });
     await database.close();
     expect(left()).toEqual([...leftovers, ...others]);

@@ -112,7 +112,7 @@ describe("the directory lock", () => {
     await create(directory);
     await expect(open(alias)).rejects.toThrow(/This process already has/);
     expect((await openInWorker(directory)).result).toBe("IN_USE");
-    readFileSync(join(directory, "log", "LOCK"));
+    for (const folder of ["log", ".quorate-lock"]) readFileSync(join(directory, folder, "LOCK"));
     expect(await runScript(`${openingScript(directory)}.then(console.log)`)).toBe("IN_USE");
     expect((await inspectDirectory(alias)).pid).toBe(process.pid);
   });
@@ -126,26 +126,28 @@ describe("the directory lock", () => {
     await create(directory);
   });
 
-  it("includes LevelDB's lock while the data is replaced, although the database stays closed", async () => {
+  it("excludes other network namespaces from before a repair reads the files until they are replaced", async () => {
     const directory = temporaryDirectory();
     await (await create(directory)).close();
-    const probe = `import(${compiled("storage/dist/directory/levelBatchStore")})
-      .then(({ isLevelLocked }) => isLevelLocked(${JSON.stringify(join(directory, "log"))})).then(console.log)`;
-    await replaceDirectory(directory, { archiveId: "x" }, async () =>
-      expect(await runScript(probe)).toBe("true"),
-    );
-    expect(await runScript(probe)).toBe("false");
+    rmSync(join(directory, "log", "CURRENT"));
+    // Such a process does not see the first lock.
+    const probe = `import(${compiled("storage/dist/directory/lock")})
+      .then((lock) => lock.lockAcrossNamespaces(${JSON.stringify({ directory, lock: join(directory, "lock") })}))
+      .then(() => "locked", (error) => error.code).then(console.log)`;
+    const results: string[] = [];
+    beforeCall.mockImplementation(async (call, path) => {
+      if (call === "rmdir" || (results.length === 0 && path === join(directory, "log", "CURRENT")))
+        results.push(await runScript(probe));
+    });
+    await (await open(directory)).close();
+    expect([...results, await runScript(probe)]).toEqual(["IN_USE", "IN_USE", "locked"]);
   });
 
-  it("detects a node in another network namespace that ran after recovery had read the files", async () => {
+  it("is taken although its database is corrupt", async () => {
     const directory = temporaryDirectory();
     await (await create(directory)).close();
-    const later = copyOf(directory);
-    await (await open(later)).close();
-    beforeCall.mockImplementation((call) => {
-      if (call === "link") cpSync(join(later, "superblock"), join(directory, "superblock"));
-    });
-    await expect(open(directory)).rejects.toMatchObject({ code: "IN_USE" });
+    writeFileSync(join(directory, ".quorate-lock", "CURRENT"), "damaged");
+    await (await open(directory)).close();
   });
 
   it("is released if opening fails", async () => {
@@ -278,9 +280,9 @@ it("creates files and directories that only their owner can access", async () =>
   await fileTermStore(join(root, "term")).write(1);
   // The files of LevelDB are protected by their directory.
   const paths = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(
-    (path) => !path.includes("/log/"),
+    (path) => !/\/(log|\.quorate-lock)\//.test(path),
   );
-  expect(paths).toHaveLength(9);
+  expect(paths).toHaveLength(10);
   expect(paths.filter((path) => statSync(join(root, path)).mode & 0o077)).toEqual([]);
 });
 

@@ -36,7 +36,7 @@ describe("inspectDirectory", () => {
       snapshots: [],
       freeBytes: expect.any(Number),
       startupOutcome: "voter",
-      verdict: "The node starts as a voter with all acknowledged data.",
+      verdict: "The node starts as a member with all acknowledged data.",
       findings: [],
     });
     await store.close();

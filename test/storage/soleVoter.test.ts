@@ -58,7 +58,7 @@ describe("A sole voter", () => {
     store.snapshots.dropOlder();
     await store.compact(asIndex(2));
     await expect(openOn({ ...disk(), snapshots: new Map() })).rejects.toMatchObject(
-      refusal(/members\. Restore a backup/),
+      refusal(/Otherwise, restore a backup/),
     );
   });
 

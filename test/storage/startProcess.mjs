@@ -4,16 +4,12 @@
  *
  * Usage: node startProcess.mjs DIRECTORY
  */
-import fs from "node:fs";
-import { syncBuiltinESMExports } from "node:module";
 import { createInterface } from "node:readline";
 import { votersOnly } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 
 // strace selects calls by their paths, so temporary files must have the same names in every process.
 Object.defineProperty(process, "pid", { value: 1 });
-fs.promises.mkdtemp = (prefix) => fs.promises.mkdir(`${prefix}0`).then(() => `${prefix}0`);
-syncBuiltinESMExports();
 
 const random = { uint32: () => Math.floor(Math.random() * 2 ** 32) };
 

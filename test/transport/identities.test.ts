@@ -112,7 +112,7 @@ describe("a listener with mutual TLS", () => {
       const b = { tls: pemOf("node-b"), ...options };
       expect(await attempt(b, asPeer("c"))).toMatch(/belongs to node b, not to node c/);
       expect(await attempt(b, asPeer("b", "c"))).toMatch(/does not belong to node c/);
-      const challenge = { role: "peer", node: "b", challenge: "starting" };
+      const challenge = { role: "peer", node: "b", challenge: "1" };
       expect(await attempt(b, challenge), "a challenge names no node").toMatchObject({ kind: "peer" });
     },
   );

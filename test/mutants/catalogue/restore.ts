@@ -34,7 +34,7 @@ export const restore: readonly Mutant[] = [
     name: "a restored node serves before it has challenged its peers",
     source: "an earlier version of this project",
     file: "packages/raft/src/node/node.ts",
-    find: "this.#peers.duplicates.beforeServing(() => this.#restore());",
+    find: "this.#peers.duplicates.challengeAll(() => this.#restore());",
     replace: "this.#restore();",
     killedBy: duplicates,
     search: oneRestore,

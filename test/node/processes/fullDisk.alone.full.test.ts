@@ -78,7 +78,10 @@ describe("a full disk", () => {
       execFileSync("mount", ["-o", "remount,rw,nr_inodes=24", directory]);
       expect(await doctor()).toMatchObject({ code: 1, stdout: expect.stringContaining("free inodes") });
       execFileSync("mount", ["-o", "remount,nr_inodes=1000", directory]);
-      expect(await doctor()).toMatchObject({ code: 0, stdout: expect.stringContaining("starts as a voter") });
+      expect(await doctor()).toMatchObject({
+        code: 0,
+        stdout: expect.stringContaining("starts as a member"),
+      });
       victim.start();
       await cluster.healthy();
       await load.progress(50);

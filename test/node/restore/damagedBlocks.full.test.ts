@@ -74,9 +74,8 @@ function zero(path: string, offset: number): void {
   writeFileSync(path, content.fill(0, offset, Math.min(offset + blockBytes, content.length)));
 }
 
-/** Testing LevelDB's lock replaces its diagnostic log. */
 function dataOf(directory: string): string {
-  return fingerprint(directory).replace(/^\S*\/LOG(\.old)? .*\n/gm, "");
+  return fingerprint(directory).replace(/^\S*\/\.quorate-lock\/.*\n/gm, "");
 }
 
 type Outcome = "started" | "rebuilt whole" | "rebuilt in part" | "restored";
@@ -93,7 +92,7 @@ async function recover(directory: string, backup: string): Promise<Outcome> {
   expect(dataOf(directory) === before, "a refusal changes nothing").toBe(true);
   const advised = /`quorate (rebuild \S+)`/.exec(result.message)?.[1];
   if (advised === undefined) {
-    expect(result.message).toContain("Restore a backup into an empty directory");
+    expect(result.message).toContain("restore a backup into an empty directory");
     rmSync(directory, { recursive: true });
     await quorate("snapshot", "restore", backup, "--data-dir", directory, "--id", "a", "--listen", address);
     expect(await countKeys(await start(directory))).toBe(keyCount);
@@ -168,9 +167,10 @@ describe("The offline tools", { timeout: 900_000 }, () => {
   it("read a block that stays unreadable as they read a zeroed one, and name its file", async () => {
     const directory = await crashedDirectory(20);
     const lastEntry = (path: string) => readDirectoryStore(path).then(({ lastIncluded }) => lastIncluded);
-    // The tools do not read LevelDB's diagnostic log, and a few slots of the journal stand for all.
+    // The tools read neither LevelDB's diagnostic log nor the lock's database. A few journal slots stand for all.
     const blocks = blocksOf(directory, true).filter(
-      ({ name, offset }) => !name.includes("LOG") && (name !== "superblock" || offset < 6 * blockBytes),
+      ({ name, offset }) =>
+        !/LOG|quorate-lock/.test(name) && (name !== "superblock" || offset < 6 * blockBytes),
     );
     for (const { name, offset } of blocks) {
       const zeroed = copyOf(directory);

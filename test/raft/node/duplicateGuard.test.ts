@@ -78,6 +78,10 @@ class Hosts {
     await this.clock.pass(2_000);
   }
 
+  async write(id: string, count: number): Promise<void> {
+    for (let at = 0; at < count; at += 1) await this.#nodes.get(id)!.propose(Uint8Array.of(at));
+  }
+
   get ready(): string {
     return [...this.#nodes.keys()]
       .filter((id) => this.#nodes.get(id)!.status().notReadyReason === undefined)
@@ -119,7 +123,7 @@ describe("Of several nodes that were restored from one backup", () => {
     ["in both directions", () => true],
     ["only from a", (from) => from === "a"],
     ["only to a", (_, to) => to === addressOf("a")],
-  ])("only the lowest id continues once a partition heals %s", async (_, isReachable) => {
+  ])("only one continues once a partition heals %s", async (_, isReachable) => {
     const hosts = await restoredOn("abc");
     hosts.isReachable = () => false;
     await hosts.start("abc");
@@ -127,6 +131,15 @@ describe("Of several nodes that were restored from one backup", () => {
     hosts.isReachable = isReachable;
     await hosts.clock.pass(1_100);
     expect(hosts.ready).toBe("a");
+  });
+
+  it.each(["ab", "ba"])("one that was used continues after a restart in the order %s", async (order) => {
+    const hosts = await restoredOn("ab");
+    await hosts.start("b");
+    await hosts.write("b", 10);
+    await hosts.close();
+    for (const id of order) await hosts.start(id);
+    expect(hosts.ready).toBe("b");
   });
 
   it("one that has stopped does not start again, even if the other is down", async () => {

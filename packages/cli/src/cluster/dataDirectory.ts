@@ -105,12 +105,13 @@ function parseRecord(content: string): { formatVersion?: unknown; nodes?: unknow
 }
 
 /**
- * Counts the node directories, which gives the node count if `cluster.json` was lost. One directory does not count,
- * because a restore creates only one.
+ * Derives the node count from the node directories, if `cluster.json` was lost. One directory says nothing, because a
+ * restore creates only one.
  */
 function countNodeDirectories(dataDir: string): number | undefined {
-  const count = nodeNames.filter((name) => existsSync(join(dataDir, name))).length;
-  return count <= 1 ? undefined : count;
+  const found = nodeNames.filter((name) => existsSync(join(dataDir, name)));
+  if (found.length <= 1) return undefined;
+  return nodeNames.indexOf(found.at(-1)!) < 3 ? 3 : 5;
 }
 
 function writeRecord(dataDir: string, nodes: NodeCount): void {

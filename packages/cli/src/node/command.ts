@@ -110,7 +110,7 @@ function faultOf(cluster: NodeCluster): Promise<StopReason> {
 }
 
 /**
- * Starts reporting to the supervisor, if there is one. The returned promise resolves only if the node closes before it
+ * Starts reporting to the supervisor, if there is one. The returned promise resolves only if the node fails before it
  * is ready.
  */
 function serve(cluster: NodeCluster, link: SupervisorLink | undefined): readonly Promise<StopReason>[] {
@@ -126,7 +126,7 @@ async function reportReady(
 ): Promise<StopReason> {
   for (;;) {
     const { notReadyReason, standing } = cluster.node.status();
-    if (standing === "closed") return { kind: "stop", why: "closed", withinMs: 0 };
+    if (standing === "closed") return faultOf(cluster);
     if (notReadyReason === undefined) break;
     await sleep(clock, readyPollMs);
   }

@@ -162,6 +162,9 @@ export function formatRebuildRisks({
     ...damage,
     `Its log ends at entry ${lastIncluded.index} (term ${lastIncluded.term}). Any later writes are permanently lost.`,
     ...doubts,
+    ...(members.length > 1
+      ? ["If another member has survived, use `quorate doctor` to see whose log is longer."]
+      : []),
     "Its last entries are kept, even if they were never committed.",
     ...(store === undefined
       ? []

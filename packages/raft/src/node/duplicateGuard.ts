@@ -3,7 +3,7 @@
  * node. A restore or rebuild creates a cluster with one member, which would never contact another node by itself.
  *
  * The only member of a cluster therefore challenges the other nodes that it is configured with: before it serves, and
- * then periodically. It stops for good if one of them belongs to another cluster of its lineage, and takes precedence.
+ * then periodically. If one of them belongs to another cluster of its lineage, one of the two stops for good.
  * A cluster with several members never stops, and an unrelated cluster stops no node.
  */
 
@@ -17,7 +17,7 @@ interface GuardPorts {
   readonly self: MemberId;
   /** The other nodes in the `peers` or `seeds` option. */
   readonly addresses: readonly string[];
-  readonly log: Pick<LogStore, "lifecycle" | "markDuplicate">;
+  readonly log: Pick<LogStore, "lifecycle" | "sequence" | "markDuplicate">;
   readonly transport: Pick<Transport, "challenge">;
   readonly clock: Clock;
   /** Undefined until the core runs. */
@@ -27,7 +27,6 @@ interface GuardPorts {
 
 export class DuplicateGuard {
   readonly #ports: GuardPorts;
-  #isServing = false;
   #isStopped = false;
   #cancelTimer: Cancel | undefined;
 
@@ -35,19 +34,27 @@ export class DuplicateGuard {
     this.#ports = ports;
   }
 
-  /** Calls `start` once the node may serve. That is at once, unless the node has to challenge others first. */
-  beforeServing(start: () => void): void {
-    this.#challengeAll(() => {
-      this.#isServing = true;
-      start();
+  /** Calls `next` unless the node stops. The call comes at once if there is nobody to challenge. */
+  challengeAll(next: () => void): void {
+    const { addresses, transport, failed } = this.#ports;
+    if (this.#isStopped) return;
+    if (!this.#mustChallenge) {
+      next();
+      return;
+    }
+    const challenges = addresses.map(async (address) => {
+      if (await transport.challenge(address)) this.#yieldTo(address);
     });
+    Promise.all(challenges)
+      .then(() => this.#isStopped || next())
+      .catch(failed);
   }
 
   /** The node may have become the only member. */
   membershipChanged(): void {
     if (this.#cancelTimer !== undefined || !this.#mustChallenge) return;
     this.#cancelTimer = this.#ports.clock.after(intervalMs, () =>
-      this.#challengeAll(() => {
+      this.challengeAll(() => {
         this.#cancelTimer = undefined;
         this.membershipChanged();
       }),
@@ -55,19 +62,18 @@ export class DuplicateGuard {
   }
 
   /**
-   * Returns true if the challenger must stop. A cluster that serves precedes one that does not, because it may have
-   * acknowledged writes. Between equals, the lower member id decides.
+   * Returns true if the challenger must stop. Of two only members, the one that has made more writes to its directory
+   * continues, because a restore that was never used has made almost none. Between equals, the lower member id does.
    */
-  challenged({ member, clusterId, address }: PeerHello, isServing: boolean): boolean {
-    const { self, log, addresses } = this.#ports;
+  challenged({ member, clusterId, address, sequence }: PeerHello): boolean {
+    const { self, log } = this.#ports;
     const own = log.lifecycle.kind === "initialized" ? log.lifecycle.bootstrap.clusterId : undefined;
     if (own === undefined || clusterId === undefined || this.#isStopped) return false;
     if (own === clusterId || !isSameLineage(own, clusterId)) return false;
     // A survivor of a cluster that has lost its majority must not stop the rebuilt cluster.
     if (!this.#isOnlyMember) return this.#ports.state()?.leader !== undefined;
-    const precedes = this.#isServing === isServing ? self < member : this.#isServing;
-    // The challenger is about to serve, and this node's own challenge may have come too early to reach it.
-    if (!precedes && addresses.includes(address)) this.#yieldTo(address);
+    const precedes = log.sequence === sequence ? self < member : log.sequence > sequence;
+    if (!precedes) this.#yieldTo(address);
     return precedes;
   }
 
@@ -92,24 +98,9 @@ export class DuplicateGuard {
     return !this.#isStopped && this.#ports.addresses.length > 0 && this.#isOnlyMember;
   }
 
-  /** Calls `next` unless the node stops. */
-  #challengeAll(next: () => void): void {
-    const { addresses, transport, failed } = this.#ports;
-    if (!this.#mustChallenge) {
-      next();
-      return;
-    }
-    const challenges = addresses.map(async (address) => {
-      if (await transport.challenge(address, this.#isServing)) this.#yieldTo(address);
-    });
-    Promise.all(challenges)
-      .then(() => this.#isStopped || next())
-      .catch(failed);
-  }
-
   /** The record prevents a later start from serving while the other cluster happens to be down. */
   #yieldTo(address: string): void {
-    if (!this.#mustChallenge) return;
+    if (this.#isStopped || !this.#isOnlyMember) return;
     const { log, failed } = this.#ports;
     this.stop();
     const error = new QuorateError("WRONG_DIRECTORY", duplicateClusterMessage(address));

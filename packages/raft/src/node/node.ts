@@ -266,7 +266,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #run(): void {
-    this.#peers.duplicates.beforeServing(() => this.#restore());
+    this.#peers.duplicates.challengeAll(() => this.#restore());
   }
 
   /** Restores the snapshot, if the state machine needs it, and then starts the core. */

@@ -164,7 +164,7 @@ export class PeerTraffic<Result> {
       },
       sequence: () => this.#options.log.sequence,
       reached: (peer) => this.#guard(() => this.#reached(peer)),
-      challenged: (peer, isServing) => this.duplicates.challenged(peer, isServing),
+      challenged: (peer) => this.duplicates.challenged(peer),
       admit: (peer) => this.#admit(peer),
       connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
       received: (from, sequence, messages, hello) => this.#received(from, sequence, messages, hello),

@@ -123,8 +123,9 @@ export function duplicateClusterMessage(address: string): string {
   return (
     `This node is the only member of its cluster, and the node at ${address} belongs to another cluster with the same ` +
     "origin. Both could grant the same lock, so this node does not run. A backup must be restored on one node only. " +
-    "To join the other cluster, start this node with an empty directory. To keep this node's data instead, stop the " +
-    "other cluster for good, and run `quorate rebuild` on this node's directory."
+    "If clients have written to this node, the other cluster lacks those writes, so keep this directory. " +
+    "To join the other cluster, start this node with an empty directory. To use this node's data instead, stop the " +
+    "other cluster for good, and run `quorate rebuild` on this directory."
   );
 }
 

@@ -78,7 +78,7 @@ export interface TransportHandlers {
   /** Called for each incoming hello that names this node, before `admit`. A greeting causes only this call. */
   reached(peer: PeerHello): void;
   /** Answers another node's `Transport.challenge`. No other handler is called for that connection. */
-  challenged(peer: PeerHello, isServing: boolean): boolean;
+  challenged(peer: PeerHello): boolean;
   /** Validates a peer before any of its frames is decoded. Called for both incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
   /**
@@ -115,10 +115,10 @@ export interface Transport {
    */
   greet(target: PeerTarget): Promise<boolean>;
   /**
-   * Tells the node at `address` that this node is the only member of its cluster, and whether it serves yet. Resolves
-   * with true if that node answers that this one must stop. Never rejects. See `DuplicateGuard`.
+   * Tells the node at `address` that this node is the only member of its cluster. Resolves with true if that node
+   * answers that this one must stop. Never rejects. See `DuplicateGuard`.
    */
-  challenge(address: string, isServing: boolean): Promise<boolean>;
+  challenge(address: string): Promise<boolean>;
   brokenLinks(): readonly BrokenLink[];
   /**
    * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft

@@ -178,7 +178,7 @@ export class Checks {
       start: (handlers) => inner.start(handlers),
       setPeers: (peers) => inner.setPeers(peers),
       greet: (target) => inner.greet(target),
-      challenge: (address, isServing) => inner.challenge(address, isServing),
+      challenge: (address) => inner.challenge(address),
       brokenLinks: () => inner.brokenLinks(),
       send: (to, messages) => {
         for (const message of messages) this.sending(member, to, message);

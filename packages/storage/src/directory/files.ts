@@ -107,7 +107,7 @@ async function createDurably(path: string, chunks: readonly Uint8Array[]): Promi
   await syncDirectory(dirname(path));
 }
 
-export function readWhole(path: string): Promise<Buffer> {
+function readWhole(path: string): Promise<Buffer> {
   return naming(
     path,
     retryTransient(() => readFile(path)),

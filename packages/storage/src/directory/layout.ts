@@ -5,6 +5,7 @@
  *   superblock      two slots with copies of the latest state records, followed by the journal
  *   log/            LevelDB
  *   snapshots/      the last two snapshots; created with the first snapshot
+ *   .quorate-lock/  an empty LevelDB database, whose lock excludes other containers
  *   lock            the id of the owning process, used only in messages
  */
 

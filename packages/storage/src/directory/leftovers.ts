@@ -8,12 +8,11 @@ import type { Logger } from "@quorate/base";
 import { partialNames } from "../snapshots/snapshotStore.ts";
 import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";
-import { lockHolderPrefix } from "./lock.ts";
 import { archivePrefix, repairId, stagingName } from "./staging.ts";
 
 const temporaryName = /^(identity\.json|superblock)\.\d+\.tmp$/;
 
-/** The caller must hold the directory lock, and must have checked that no other node uses or owns the directory. */
+/** The caller must hold the directory lock, and must have checked that the directory belongs to this node. */
 export async function removeLeftovers({ directory, snapshots }: Layout, logger: Logger): Promise<void> {
   const paths = [
     ...(await pathsIn(directory, isLeftover)),
@@ -26,8 +25,7 @@ export async function removeLeftovers({ directory, snapshots }: Layout, logger: 
 }
 
 function isLeftover(name: string): boolean {
-  if (name === stagingName || name === archivePrefix + repairId) return true;
-  return name.startsWith(lockHolderPrefix) || temporaryName.test(name);
+  return name === stagingName || name === archivePrefix + repairId || temporaryName.test(name);
 }
 
 async function pathsIn(folder: string, matches: (name: string) => boolean): Promise<readonly string[]> {

@@ -74,18 +74,6 @@ export async function openLevelBatchStore(
   return new LevelBatchStore(database);
 }
 
-/** Returns true if another process has the database open. Changes no data, and needs no free space. */
-export async function isLevelLocked(path: string): Promise<boolean> {
-  const { Level } = await loadLevel();
-  // With these options, opening always fails right after LevelDB has taken its lock. Any other problem is reported when
-  // the database is opened for use.
-  const database = new Level(path, { createIfMissing: false, errorIfExists: true });
-  return database.open().then(
-    () => database.close().then(() => false),
-    (error: unknown) => new LevelOpenError(path, error).isLocked,
-  );
-}
-
 export class LevelBatchStore implements BatchStore {
   private readonly database: Database;
   /** Bytes written since the last `reclaim`. `approximateSize` does not count the write-ahead log. */

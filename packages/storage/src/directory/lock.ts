@@ -1,48 +1,36 @@
 /**
- * The lock on a data directory. The kernel releases the lock when the owning process dies, so a crashed node never
+ * The two locks on a data directory. The kernel releases both when the owning process dies, so a crashed node never
  * leaves a stale lock that prevents a restart.
  *
- * LevelDB's lock is not sufficient. It is a POSIX record lock, which belongs to the whole process and is
- * released when the process closes any descriptor of the file (fcntl(2)). If the same process tries to open the
- * database a second time, the failed attempt closes such a descriptor and so releases LevelDB's lock. The directory
- * lock belongs to one descriptor, so it also prevents a worker thread or another copy of this module from opening the
- * directory.
+ * Node.js has no flock(2). On Linux the first lock is an abstract Unix socket that is named after the directory's
+ * inode. On Windows it is a named pipe. On macOS and BSD the directory is opened with `O_EXLOCK`.
  *
- * Node.js has no flock(2). On Linux the directory lock is an abstract Unix socket that is named after the directory's
- * inode. On Windows it is a named pipe. On macOS and BSD the directory is opened with `O_EXLOCK`. An abstract socket is
- * visible in only one network namespace, so only LevelDB's lock prevents a process in another namespace from opening
- * the database.
+ * An abstract socket is visible in only one network namespace, so it does not exclude another container. The second
+ * lock is therefore that of an empty LevelDB database. The node's own database cannot serve, because a start must
+ * verify its files before they are opened, and may replace them.
+ *
+ * The second lock alone is not sufficient. It is a POSIX record lock, which belongs to the whole process and is
+ * released when the process closes any descriptor of the file (fcntl(2)). If the same process tries to open the
+ * database a second time, the failed attempt closes such a descriptor. The first lock belongs to one descriptor, so it
+ * also prevents a worker thread or another copy of this module from opening the directory.
  *
  * The file `lock` contains the owner's process id, which is used only in messages.
  */
 import { once } from "node:events";
 import { constants } from "node:fs";
-import {
-  type FileHandle,
-  mkdtemp,
-  open,
-  readdir,
-  readlink,
-  realpath,
-  rm,
-  unlink,
-  writeFile,
-} from "node:fs/promises";
+import { type FileHandle, open, readdir, readlink, realpath, rm, unlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { errorCode, QuorateError } from "@quorate/base";
-import { createDirectory, ignoreMissing, linkIfSupported, naming, openFile, readIfPresent } from "./files.ts";
+import { errorCode, errorText, QuorateError } from "@quorate/base";
+import { createDirectory, filesIn, ignoreMissing, naming, openFile, readIfPresent } from "./files.ts";
 import type { Layout } from "./layout.ts";
-import {
-  isLevelLocked,
-  type LevelBatchStore,
-  LevelOpenError,
-  openLevelBatchStore,
-} from "./levelBatchStore.ts";
+import { type LevelBatchStore, LevelOpenError, openLevelBatchStore } from "./levelBatchStore.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 /** Releases a lock. Further calls do nothing. */
 export type Unlock = () => Promise<void>;
+
+export const lockFolderName = ".quorate-lock";
 
 /** `O_EXLOCK`, which `fs.constants` does not have. */
 const exclusiveLockFlag = 0x20;
@@ -52,7 +40,7 @@ const exclusiveLockFlag = 0x20;
  */
 const socketNameLength = 108;
 
-/** Locks an existing directory without changing it. Rejects with `IN_USE` if it is locked already. */
+/** Takes the first lock of an existing directory without changing it. Rejects with `IN_USE` if it is held. */
 export async function lockDirectory(layout: Layout): Promise<Unlock> {
   let handle: FileHandle | undefined;
   try {
@@ -87,41 +75,28 @@ async function bindSocket(directory: FileHandle): Promise<Unlock> {
   };
 }
 
-/** Rejects with `IN_USE` if a process in another network namespace has the database open. */
-export async function assertLevelUnlocked(layout: Layout): Promise<void> {
-  // LevelDB has no option for file modes. The mode of the `log` directory keeps the database files private.
-  await createDirectory(layout.log);
-  if (await isLevelLocked(layout.log)) throw await inUse(layout);
-}
-
-/** Opens a database whose lock stands for the whole directory. */
-export function openOrInUse(
-  layout: Layout,
-  path: string,
-  createIfMissing: boolean,
-): Promise<LevelBatchStore> {
-  return openLevelBatchStore(path, createIfMissing).catch(async (error: unknown) => {
-    throw error instanceof LevelOpenError && error.isLocked ? await inUse(layout) : error;
-  });
-}
-
-/** The name prefix of the empty database that `withLevelLock` opens. */
-export const lockHolderPrefix = ".level-lock-";
-
 /**
- * Holds LevelDB's lock without opening the node's database, which may be damaged. An empty database takes the lock
- * through a hard link. On a volume without hard links, the lock is only tested.
+ * Takes the second lock. The caller must hold the first. LevelDB writes a few small files when it opens, so this
+ * function calls `freeSpace` if the disk is full. No other process held the lock a moment before that call.
  */
-export async function withLevelLock<Result>(layout: Layout, use: () => Promise<Result>): Promise<Result> {
-  await assertLevelUnlocked(layout);
-  const folder = await mkdtemp(join(layout.directory, lockHolderPrefix));
-  try {
-    await linkIfSupported(join(layout.log, "LOCK"), join(folder, "LOCK"));
-    const holder = await openOrInUse(layout, folder, true);
-    return await use().finally(() => holder.close());
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+export async function lockAcrossNamespaces(layout: Layout, freeSpace: () => Promise<void>): Promise<Unlock> {
+  const folder = join(layout.directory, lockFolderName);
+  const acquire = async (isRetry: boolean): Promise<LevelBatchStore> => {
+    try {
+      await createDirectory(folder);
+      return await openLevelBatchStore(folder);
+    } catch (error) {
+      if (error instanceof LevelOpenError && error.isLocked) throw await inUse(layout);
+      if (isRetry) throw error;
+      if (/no space left|quota exceeded/i.test(errorText(error))) await freeSpace();
+      // The database may be corrupt. It has no data, and only its LOCK file must stay the same.
+      for (const name of await filesIn(folder))
+        if (name !== "LOCK") await rm(join(folder, name), { force: true });
+      return acquire(true);
+    }
+  };
+  const database = await acquire(false);
+  return () => database.close();
 }
 
 /** Returns the `IN_USE` error, which includes the owner's process id if that id is known. */

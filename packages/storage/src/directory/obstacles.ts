@@ -6,6 +6,7 @@ import type { StoredDatabase } from "../leveldb/database.ts";
 import { slotBytes, slotCount } from "../log/slots.ts";
 import { ignoreMissing, spaceOf } from "./files.ts";
 import type { Layout } from "./layout.ts";
+import { lockFolderName } from "./lock.ts";
 
 const MiB = 1_048_576;
 /** LevelDB needs about this much space to merge its files. */
@@ -17,8 +18,10 @@ const tableBytes = 2 * MiB;
 /** Finds a read-only or full volume, or files that belong to another user than the one who runs this function. */
 export async function writeObstacle(layout: Layout, database: StoredDatabase): Promise<string | undefined> {
   const { directory, superblock, log, snapshots } = layout;
+  const lockFolder = join(directory, lockFolderName);
+  const locks = [lockFolder, join(lockFolder, "LOCK"), join(log, "LOCK")];
   try {
-    for (const path of [directory, superblock, log, snapshots, join(log, "LOCK")])
+    for (const path of [directory, superblock, log, snapshots, ...locks])
       await access(path, constants.W_OK).catch(ignoreMissing);
   } catch (error) {
     const remedy =

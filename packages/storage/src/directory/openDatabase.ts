@@ -21,7 +21,6 @@ import {
 } from "./files.ts";
 import { type Layout, layoutOf } from "./layout.ts";
 import { type LevelBatchStore, openLevelBatchStore } from "./levelBatchStore.ts";
-import { openOrInUse } from "./lock.ts";
 import type { OpenFiles } from "./openFiles.ts";
 import { archivePath, repairId, replaceData } from "./staging.ts";
 
@@ -34,24 +33,23 @@ export interface Handover {
   readonly files: OpenFiles;
   readonly stored: StoredDatabase;
   readonly logger: Logger;
-  /** Rejects if another node has run since `stored` was read. It is called under LevelDB's lock. */
-  assertUnchanged(): Promise<void>;
 }
 
 export async function openDatabase(handover: Handover): Promise<BatchStore> {
   const { layout } = handover;
+  // LevelDB has no option for file modes. The mode of the `log` directory keeps the database files private.
+  await createDirectory(layout.log);
   const stored = handover.stored.faults.length > 0 ? await repair(handover) : handover.stored;
   for (const name of stored.logs) await keepLog(join(layout.log, name));
   // LevelDB would take any failure to find CURRENT for a new database, and then delete the tables.
-  const level = await openOrInUse(layout, layout.log, !stored.exists);
+  const level = await openLevelBatchStore(layout.log, !stored.exists);
   await closeOnError(level, completeReplay(level, { ...handover, stored }));
   return level;
 }
 
 /** Replaces the files with a new database, which has every record that matches its checksum. Returns that database. */
-async function repair({ layout, files, stored, assertUnchanged }: Handover): Promise<StoredDatabase> {
+async function repair({ layout, files, stored }: Handover): Promise<StoredDatabase> {
   await replaceData(layout, repairId, async (staging) => {
-    await assertUnchanged();
     const { log } = layoutOf(staging);
     await createDirectory(log);
     const copy = await openLevelBatchStore(log);
@@ -84,9 +82,8 @@ async function keepLog(path: string): Promise<void> {
  */
 async function completeReplay(
   level: LevelBatchStore,
-  { layout: { directory, log }, stored: { logged }, logger, assertUnchanged }: Handover,
+  { layout: { directory, log }, stored: { logged }, logger }: Handover,
 ): Promise<void> {
-  await assertUnchanged();
   const found = await level.getMany(logged.map(({ key }) => key));
   const skipped = logged.filter((operation, at) => !isResultOf(operation, found[at]));
   if (skipped.length > 0) {

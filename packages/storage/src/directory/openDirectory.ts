@@ -7,8 +7,9 @@
  */
 
 import { realpath } from "node:fs/promises";
-import { resolve } from "node:path";
+import { basename, resolve } from "node:path";
 import {
+  errorCode,
   guardLogger,
   invalidArgument,
   isError,
@@ -34,7 +35,6 @@ import {
   DiskSnapshotFiles,
   filesIn,
   readIfPresent,
-  readWhole,
 } from "./files.ts";
 import {
   assertCurrentLayout,
@@ -48,19 +48,21 @@ import {
 } from "./layout.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { LevelOpenError } from "./levelBatchStore.ts";
-import {
-  assertLevelUnlocked,
-  inUse,
-  lockDirectory,
-  removeLockFile,
-  type Unlock,
-  writeLockFile,
-} from "./lock.ts";
+import { lockAcrossNamespaces, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./lock.ts";
 import { DirectoryMonitor } from "./monitor.ts";
 import { damageOf, openDatabase } from "./openDatabase.ts";
 import { OpenFiles } from "./openFiles.ts";
 import { assertNotNested, assertOwner } from "./owner.ts";
-import { archivePath, assertNoPartialRestore, installStaged, isData, replaceData } from "./staging.ts";
+import {
+  archivePath,
+  assertNoPartialRestore,
+  emptyStaging,
+  hasStagedData,
+  installStaged,
+  isData,
+  replaceData,
+  stagingName,
+} from "./staging.ts";
 
 /** How long `close()` waits for a disk that does not respond. */
 const closeTimeoutMs = 10_000;
@@ -87,7 +89,11 @@ export interface DirectoryOptions extends Pick<LogOptions, "storedIndex"> {
  * - `STORAGE_FAILED` if the disk fails.
  */
 export async function openDirectory(directory: string, options: DirectoryOptions): Promise<LogStore> {
-  return lockAndRun(directory, (layout, unlock) => openLocked(layout, unlock, options));
+  return lockAndRun(directory, {
+    check: (layout) => assertUsable(layout, options),
+    freeSpace: (layout) => removeLeftovers(layout, guardLogger(options.logger)),
+    use: (layout, unlock) => openLocked(layout, unlock, options),
+  });
 }
 
 /** Opens `directory`, or a new log in memory if it is undefined. */
@@ -118,12 +124,13 @@ export async function replaceDirectory<Result>(
   { archiveId, isApplication }: { readonly archiveId?: string; readonly isApplication?: boolean },
   build: (staging: string) => Promise<Result>,
 ): Promise<Result> {
-  return lockAndRun(directory, async (layout, unlock) => {
-    if (archiveId !== undefined) await assertEmpty(archivePath(layout.directory, archiveId));
-    else await assertEmpty(layout.directory, isApplication ? isNodeFile : isData);
-    const result = await replaceData(layout, archiveId, build);
-    await unlock();
-    return result;
+  return lockAndRun(directory, {
+    check: (layout) =>
+      archiveId === undefined
+        ? assertEmpty(layout.directory, isApplication ? isNodeFile : isData)
+        : assertEmpty(archivePath(layout.directory, archiveId)),
+    freeSpace: emptyStaging,
+    use: (layout, unlock) => replaceData(layout, archiveId, build).finally(unlock),
   });
 }
 
@@ -133,39 +140,60 @@ async function assertEmpty(directory: string, counts = isData): Promise<void> {
   throw invalidArgument(`${directory} is not empty (it contains ${found}). It must be empty or not exist.`);
 }
 
+interface Operation<Result> {
+  /** Rejects if the operation must leave the directory alone. Changes nothing. */
+  check(layout: Layout): Promise<void>;
+  /** Deletes the partial data of interrupted operations. */
+  freeSpace(layout: Layout): Promise<void>;
+  use(layout: Layout, unlock: Unlock): Promise<Result>;
+}
+
 /**
- * Creates and locks the directory, and completes an interrupted replacement. Then calls `use`. Releases the lock if
- * `use` rejects.
+ * Creates and locks the directory, and completes an interrupted replacement. Then runs the operation. Releases the
+ * locks if it rejects.
  */
 async function lockAndRun<Result>(
   directory: string,
-  use: (layout: Layout, unlock: Unlock) => Promise<Result>,
+  { check, freeSpace, use }: Operation<Result>,
 ): Promise<Result> {
-  let unlock: Unlock | undefined;
+  let unlockFirst: Unlock | undefined;
+  let unlockSecond: Unlock | undefined;
+  const unlock = async (): Promise<void> => Promise.resolve(unlockSecond?.()).finally(unlockFirst);
   try {
     await createDirectory(resolve(directory));
     const layout = layoutOf(await realpath(resolve(directory)));
-    unlock = await lockDirectory(layout);
-    await installStaged(layout);
+    unlockFirst = await lockDirectory(layout);
+    // The locks of its parent cover a staging directory.
+    if (basename(layout.directory) !== stagingName) {
+      // The second lock creates files, so check first. Another process may change the result until then.
+      if (!hasStagedData(await filesIn(layout.directory))) await check(layout);
+      unlockSecond = await lockAcrossNamespaces(layout, () => freeSpace(layout));
+      await installStaged(layout);
+      await check(layout);
+    }
+    await freeSpace(layout);
     return await use(layout, unlock);
   } catch (error) {
-    await unlock?.();
-    const isDiskError = error instanceof LevelOpenError || (isError(error) && "syscall" in error);
-    throw isDiskError ? failedToOpen(error, directory) : error;
+    await unlock();
+    throw isDiskError(error) ? failedToOpen(error, directory) : error;
   }
 }
 
-async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOptions): Promise<LogStore> {
-  const { nodeId, random, logger } = options;
+function isDiskError(error: unknown): boolean {
+  if (error instanceof LevelOpenError) return true;
+  return isError(error) && ("syscall" in error || String(errorCode(error)).startsWith("LEVEL_"));
+}
+
+async function assertUsable(layout: Layout, options: DirectoryOptions): Promise<void> {
   await assertNoPartialRestore(layout);
   await assertCurrentLayout(layout);
-  const identity = await readIdentity(layout.identity, options.supportedVersion);
-  await assertOwner(layout, identity, options);
-  const isFirstStart = await isNew(layout);
-  if (isFirstStart) await assertNotNested(layout, options);
-  else await assertLevelUnlocked(layout);
-  await removeLeftovers(layout, guardLogger(logger));
-  if (isFirstStart)
+  await assertOwner(layout, await readIdentity(layout.identity, options.supportedVersion), options);
+  if (await isNew(layout)) await assertNotNested(layout, options);
+}
+
+async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOptions): Promise<LogStore> {
+  const { nodeId, random } = options;
+  if (await isNew(layout))
     await create(layout, { nodeId, incarnation: randomHex(random, 16) }, ownershipOf(options));
   const store = await recoverLog(layout, unlock, options);
   await closeOnError(store, repairIdentity(layout, store.identity));
@@ -189,10 +217,6 @@ async function recoverLog(layout: Layout, unlock: Unlock, options: DirectoryOpti
   const { nodeId, storedIndex } = options;
   const [location, logger] = [layout.directory, guardLogger(options.logger)];
   const superblock = await readIfPresent(layout.superblock);
-  // Every start changes the superblock.
-  const assertUnchanged = async (): Promise<void> => {
-    if (!superblock?.equals(await readWhole(layout.superblock))) throw await inUse(layout);
-  };
   const files = new OpenFiles();
   try {
     const database = await readDatabase(layout.log, files);
@@ -204,7 +228,7 @@ async function recoverLog(layout: Layout, unlock: Unlock, options: DirectoryOpti
       location,
     );
     const monitor = new DirectoryMonitor(layout);
-    const level = await openDatabase({ layout, files, stored: database, logger, assertUnchanged });
+    const level = await openDatabase({ layout, files, stored: database, logger });
     const batches = locked(layout, level, monitor, unlock);
     await closeOnError(
       batches,
@@ -230,14 +254,13 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Creates the identity file, the superblock and the folder of the database. An interrupted attempt may have left an
- * identity file. Overwriting that file is safe, because no peer saw the old incarnation.
+ * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
+ * file. Overwriting that file is safe, because no peer saw the old incarnation.
  */
 async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
   await writeIdentity(layout.identity, identity);
   const slots = initialSlots(identity.nodeId, identity.incarnation, ownership);
   await createSlotFile(layout.superblock, slots);
-  await createDirectory(layout.log);
 }
 
 function monitored(slots: SlotFile, monitor: DirectoryMonitor): SlotFile {

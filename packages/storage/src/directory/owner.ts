@@ -1,5 +1,5 @@
 /** Checks that a directory is the one that the node is meant to use. None of these functions changes anything. */
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { errorCode, QuorateError } from "@quorate/base";
 import type { Identity, NodeId } from "@quorate/raft";
 import { slotsOf } from "../log/slots.ts";
@@ -7,7 +7,7 @@ import { decodeSlots } from "../log/superblock.ts";
 import type { StateRecord } from "../stateRecord.ts";
 import { filesIn, readIfPresent } from "./files.ts";
 import { isNodeFile, type Layout, layoutOf } from "./layout.ts";
-import { archivePrefix, isData, stagingName } from "./staging.ts";
+import { archivePrefix, isData } from "./staging.ts";
 
 interface Owner {
   readonly nodeId: NodeId;
@@ -66,7 +66,6 @@ export async function assertNotNested(
   { directory }: Layout,
   { isApplication = false }: Owner,
 ): Promise<void> {
-  if (basename(directory) === stagingName) return;
   const names = (await filesIn(directory)).filter((name) => isData(name) && !name.startsWith(archivePrefix));
   for (const other of [dirname(directory), ...names.map((name) => join(directory, name))]) {
     if (!(await holdsNode(other, isApplication).catch(ignoreInaccessible))) continue;

@@ -16,7 +16,6 @@ import { basename, join, resolve } from "node:path";
 import { QuorateError } from "@quorate/base";
 import { createDirectory, filesIn, ignoreMissing, syncDirectory } from "./files.ts";
 import { isNodeFile, type Layout } from "./layout.ts";
-import { withLevelLock } from "./lock.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 export const stagingName = ".staging";
@@ -36,7 +35,7 @@ export function archivePath(directory: string, archiveId: string): string {
 
 /**
  * Replaces the files that `build` writes at `staging`. If `archiveId` is set, the old ones move to that archive.
- * Otherwise there must be none. The caller must hold the directory lock.
+ * Otherwise there must be none. The caller must hold both locks, and must have emptied the staging directory.
  */
 export async function replaceData<Result>(
   layout: Layout,
@@ -44,29 +43,25 @@ export async function replaceData<Result>(
   build: (staging: string) => Promise<Result>,
 ): Promise<Result> {
   const staging = join(layout.directory, stagingName);
-  const stage = async (): Promise<Result> => {
-    try {
-      await createDirectory(staging);
-      await removeContents(staging);
-      const result = await build(staging);
-      if (archiveId !== undefined) await createDirectory(archivePath(staging, archiveId));
-      await commitStaging(layout);
-      return result;
-    } catch (error) {
-      // Delete the partial data, because the disk may be full. The empty staging directory marks the restore as
-      // unfinished.
-      await removeContents(staging);
-      throw error;
-    }
-  };
-  // The directory lock alone does not stop processes in other network namespaces.
-  const result = await (archiveId === undefined ? stage() : withLevelLock(layout, stage));
+  let result: Result;
+  try {
+    await createDirectory(staging);
+    result = await build(staging);
+    if (archiveId !== undefined) await createDirectory(archivePath(staging, archiveId));
+    await commitStaging(layout);
+  } catch (error) {
+    // The disk may be full.
+    await emptyStaging(layout);
+    throw error;
+  }
   await installStaged(layout);
   return result;
 }
 
-async function removeContents(directory: string): Promise<void> {
-  for (const name of await filesIn(directory)) await rm(join(directory, name), { recursive: true });
+/** Deletes partial data. The empty staging directory still marks a restore as unfinished. */
+export async function emptyStaging({ directory }: Layout): Promise<void> {
+  const staging = join(directory, stagingName);
+  for (const name of await filesIn(staging)) await rm(join(staging, name), { recursive: true });
 }
 
 /** Commits the data in `.staging`. From here on, `installStaged` completes the replacement. */

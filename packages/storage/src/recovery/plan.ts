@@ -160,7 +160,9 @@ function batchFindings(
     );
   } else if (isSuperblockBehind) {
     findings.push(
-      note(`the node stopped before write ${record.sequence} reached the superblock; the write is kept`),
+      note(
+        `write ${record.sequence} has not reached the superblock, as is normal while a node runs or after a crash`,
+      ),
     );
   }
   if (lostBatches > 0 && stored.database === undefined) {

@@ -49,11 +49,14 @@ export async function judgeStart(sources: Sources, stored: StoredState, subject:
   return { kind: "refuse", code: "DATA_LOST", reason, start };
 }
 
-const soleVoter = "It is the only voter of its cluster, so it cannot recover from other members.";
-const backupRemedy = `${soleVoter} Restore a backup into an empty directory. Nothing was changed.`;
+const soleVoter =
+  "It is the only voter of its cluster, so it cannot recover by itself. If the cluster has a learner, rebuild the " +
+  "cluster from that node, which has a copy of the data.";
+const backupRemedy = `${soleVoter} Otherwise, restore a backup into an empty directory. Nothing was changed.`;
 
 function soleVoterRemedy(location: string): string {
-  return `${soleVoter} To keep the data that is intact, run \`quorate rebuild ${location}\`, or else restore a backup. Nothing was changed.`;
+  const rebuild = `run \`quorate rebuild ${location}\` to keep the data that is intact`;
+  return `${soleVoter} Otherwise, ${rebuild}, or restore a backup. Nothing was changed.`;
 }
 
 function memberRemedy(location: string): string {
@@ -70,7 +73,7 @@ const recoveryAdvice =
 export function outcomeMessage({ outcome, recoveryTarget, record }: RecoveryPlan): string {
   switch (outcome) {
     case "voter":
-      return "The node starts as a voter with all acknowledged data.";
+      return "The node starts as a member with all acknowledged data.";
     case "uninitialized":
       return "The node starts uninitialized, because it has not joined a cluster yet.";
     case "metadataLost":

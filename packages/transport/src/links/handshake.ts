@@ -6,7 +6,7 @@
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
- * A challenge is a greeting without `to`, and with `challenge=starting` or `challenge=serving`.
+ * A challenge is a greeting without `to`, and with `challenge=1`.
  * `cluster-version` is the latest cluster version that the node supports. It and `priority` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */

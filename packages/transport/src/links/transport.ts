@@ -141,9 +141,8 @@ class Links implements PeerTransport {
     return answers.includes("GREETED");
   }
 
-  async challenge(address: string, isServing: boolean): Promise<boolean> {
-    const fields = { greeting: "1", challenge: isServing ? "serving" : "starting" };
-    return (await this.#ask(address, fields)) === "DUPLICATE_CLUSTER";
+  async challenge(address: string): Promise<boolean> {
+    return (await this.#ask(address, { greeting: "1", challenge: "1" })) === "DUPLICATE_CLUSTER";
   }
 
   /**
@@ -203,7 +202,7 @@ class Links implements PeerTransport {
       hello: () => handlers.hello(),
       sequence: () => handlers.sequence(),
       reached: (peer) => isOpen() && handlers.reached(peer),
-      challenged: (peer, isServing) => handlers.challenged(peer, isServing),
+      challenged: (peer) => handlers.challenged(peer),
       admit: (peer) => handlers.admit(peer),
       connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
       received: (from, sequence, messages, hello) =>
@@ -308,7 +307,7 @@ class IncomingLinks {
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return refuse("HELLO", peer);
     if (hello.challenge !== undefined) {
-      if (!this.#context.handlers.challenged(peer, hello.challenge === "serving")) return greeted;
+      if (!this.#context.handlers.challenged(peer)) return greeted;
       return refuse("DUPLICATE_CLUSTER", "This node's cluster has the same lineage, and takes precedence.");
     }
     const { member, clusterId } = this.#context.handlers.hello();
