@@ -74,9 +74,9 @@ describe("the node count of a data directory", () => {
 });
 
 describe("the members in a data directory", () => {
-  async function createNode(name: string, isMember = true): Promise<void> {
+  async function createNode(name: string, isMember = true, clusterDigit = "c"): Promise<void> {
     const log = await openDirectory(join(dir, name), { nodeId: nodeA, random: systemRandom() });
-    if (isMember) await log.initialize(bootstrapRecordOf(log.identity));
+    if (isMember) await log.initialize(bootstrapRecordOf(log.identity, clusterDigit));
     await log.close();
   }
 
@@ -85,6 +85,17 @@ describe("the members in a data directory", () => {
     expect(await resolveClusterData(dir, undefined)).toEqual({ count: 3, members: ["b"] });
     await createNode("a", false);
     expect(await resolveClusterData(dir, undefined)).toEqual({ count: 3, members: ["b"] });
+  });
+
+  it("must belong to one cluster", async () => {
+    await createNode("a", true, "d");
+    await createNode("b");
+    await expect(resolveClusterData(dir, undefined)).rejects.toThrow(/different clusters/);
+  });
+
+  it("must not be empty beside a backup", async () => {
+    writeFileSync(join(dir, "dump.rdb"), "quorate snapshot and its content");
+    await expect(resolveClusterData(dir, undefined)).rejects.toThrow(/dump\.rdb is a backup/);
   });
 
   it.each([".", "restored", "e"])(

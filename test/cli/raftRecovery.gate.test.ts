@@ -83,7 +83,7 @@ it.each([true, false])("rebuilds a survivor, and keeps its machine (snapshot: %s
   await old.node.close();
   const before = fingerprint(old.dataDir);
   const risks = await runRebuild([old.dataDir], {}).catch(String);
-  expect(risks).toContain("one of 2 members (a, b)");
+  expect(risks).toContain("whose members are a, b");
   expect(risks).not.toMatch(storeWords);
   await expect(rebuild(old.dataDir, { "skip-grace-period": true })).rejects.toThrow("does not apply");
   expect(fingerprint(old.dataDir) === before).toBe(true);

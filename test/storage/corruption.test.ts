@@ -326,6 +326,20 @@ describe("Opening a data directory", () => {
     await (await open(join(parent, "b"))).close();
   });
 
+  it.each([".", "snapshots"])("rejects a new directory that has a backup in %j", async (folder) => {
+    const directory = temporaryDirectory();
+    mkdirSync(join(directory, folder), { recursive: true });
+    writeFileSync(join(directory, folder, "dump.rdb"), "quorate snapshot and its content");
+    await expect(open(directory)).rejects.toThrow(/dump\.rdb is a backup.*quorate snapshot restore/);
+  });
+
+  it("refuses a directory of which only the identity file is left", async () => {
+    const removeData = (directory: string): void => {
+      for (const name of ["log", "superblock"]) rmSync(join(directory, name), { recursive: true });
+    };
+    expect(await outcomeAfter(removeData)).toBe("refused");
+  });
+
   it("deletes neither the snapshots of a lost log nor a backup among them", async () => {
     const directory = copyOf(subject.directory);
     const snapshots = join(directory, "snapshots");
@@ -333,7 +347,8 @@ describe("Opening a data directory", () => {
     writeFileSync(join(snapshots, "backup.snapshot"), "");
     expect(await outcomeOf(directory)).toBe("voter");
     writeFileSync(join(snapshots, "0000000000000020-1-00000000.snapshot"), "");
-    for (const name of ["log", "superblock"]) rmSync(join(directory, name), { recursive: true });
+    for (const name of ["log", "superblock", "identity.json"])
+      rmSync(join(directory, name), { recursive: true });
     expect(await outcomeOf(directory)).toBe("refused");
     expect(readdirSync(snapshots)).toHaveLength(2);
   });
@@ -389,11 +404,7 @@ describe("An interrupted directory creation", () => {
     const whole = temporaryDirectory();
     const store = await open(whole);
     await store.close();
-    const leftovers: readonly (readonly string[])[] = [
-      [],
-      ["identity.json"],
-      ["identity.json", "superblock"],
-    ];
+    const leftovers: readonly (readonly string[])[] = [[], ["superblock"]];
     for (const names of leftovers) {
       const directory = temporaryDirectory();
       for (const name of names) copyFileSync(join(whole, name), join(directory, name));

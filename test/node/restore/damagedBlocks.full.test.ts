@@ -126,7 +126,7 @@ async function zeroEachBlock(original: string, skipsRepeats: boolean): Promise<r
 describe("A zeroed block loses nothing in silence", { timeout: 900_000 }, () => {
   it("in a directory without a snapshot", async () => {
     const outcomes = await zeroEachBlock(await crashedDirectory(), false);
-    expect(outcomes).toEqual(["rebuilt in part", "rebuilt whole", "started"]);
+    expect(outcomes).toEqual(["rebuilt in part", "rebuilt whole", "restored", "started"]);
   });
 
   it("in a directory with two snapshots", async () => {

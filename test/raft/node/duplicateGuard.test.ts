@@ -8,7 +8,7 @@ import { virtualClock } from "../../harness/virtualClock.ts";
 import { countingRandom } from "../../storage/recordedDisk.ts";
 
 const addressOf = (id: string): string => `ws://${id}:7101`;
-const peers = Object.fromEntries([..."abcd"].map((id) => [id, addressOf(id)]));
+const allPeers = Object.fromEntries([..."abcd"].map((id) => [id, addressOf(id)]));
 const origin = "0".repeat(32);
 const restoredId = (digit: string): string => successorId(digit.repeat(32), origin);
 
@@ -40,6 +40,7 @@ class Hosts {
 
   /** Gives each of the nodes the data of a cluster that consists of them. */
   async create(ids: string, clusterId: string): Promise<void> {
+    for (const id of ids) this.#disks.delete(id);
     const logs = await Promise.all([...ids].map((id) => this.open(id)));
     const voters = logs.map(({ identity: { nodeId, incarnation } }) => ({
       id: memberId(nodeId, incarnation),
@@ -49,7 +50,7 @@ class Hosts {
       await log.initialize({ clusterId, configuration: votersOnly(voters) }).then(() => log.close());
   }
 
-  async start(ids: string): Promise<void> {
+  async start(ids: string, peers = allPeers): Promise<void> {
     for (const id of ids) {
       const network: Network = {
         listen: (at, accept) => this.#network.listen(at, accept),
@@ -142,6 +143,14 @@ describe("Of several nodes that were restored from one backup", () => {
     expect(hosts.ready).toBe("b");
   });
 
+  it("only one continues if only that one lists the other", async () => {
+    const hosts = await restoredOn("ab");
+    await hosts.start("a");
+    await hosts.write("a", 10);
+    await hosts.start("b", { b: addressOf("b") });
+    expect(hosts.ready).toBe("a");
+  });
+
   it("one that has stopped does not start again, even if the other is down", async () => {
     const hosts = await restoredOn("ab");
     await hosts.start("a");
@@ -158,6 +167,15 @@ describe("A restored node", () => {
     await hosts.start("bcd");
     await hosts.start("a");
     expect([hosts.ready, hosts.errors.get("a")]).toMatchObject(["bcd", advice]);
+  });
+
+  it("stops if its old cluster dials it, although it lists no other node", async () => {
+    const hosts = await restoredOn("");
+    await hosts.create("abc", origin);
+    await hosts.start("bc");
+    await hosts.create("a", restoredId("a"));
+    await hosts.start("a", { a: addressOf("a") });
+    expect([hosts.ready, hosts.errors.get("a")]).toMatchObject(["bc", advice]);
   });
 
   it("serves beside a survivor of its lineage that has no quorum", async () => {

@@ -33,16 +33,7 @@ export async function resolveClusterData(
   mkdirSync(dataDir, { recursive: true });
   const recorded = readRecord(dataDir);
   const count = nodeCount(dataDir, recorded ?? countNodeDirectories(dataDir), requested);
-  const ids = nodeNames.slice(0, count);
-  const found = await clusterMembersIn(dataDir);
-  const members = ids.filter((id) => found.includes(id));
-  if (found.includes(".") || (found.length > 0 && members.length === 0)) {
-    throw new UsageError(
-      `${join(dataDir, found[0]!)} holds the data of a node, which this cluster would not use. Its nodes are ` +
-        `${ids.join(", ")}, and each has a subdirectory. Use a different --data-dir, or move that data away. To restore a ` +
-        `backup, use --id a and --data-dir ${join(dataDir, "a")}.`,
-    );
-  }
+  const members = await membersIn(dataDir, nodeNames.slice(0, count));
   if (recorded === undefined) writeRecord(dataDir, count);
   return { count, members };
 }
@@ -63,16 +54,34 @@ function nodeCount(
   throw new UsageError(`${dataDir} holds the data of ${count} nodes; quorate cluster runs 1, 3 or 5.`);
 }
 
-/** Returns the names of the subdirectories that hold a cluster's data, and "." if `dataDir` itself does. */
-async function clusterMembersIn(dataDir: string): Promise<readonly string[]> {
-  const found: string[] = [];
-  for (const name of [".", ...readdirSync(dataDir).sort()]) {
-    if (!existsSync(join(dataDir, name, "superblock"))) continue;
-    const { isUninitialized } = await import("@quorate/storage/internal");
+/** Returns those of `ids` that belong to a cluster. Throws unless the nodes would serve the data that is there. */
+async function membersIn(dataDir: string, ids: readonly string[]): Promise<readonly string[]> {
+  const names = readdirSync(dataDir).sort();
+  if (names.length === 0) return [];
+  const { assertNoBackupIn, clusterIdIn } = await import("@quorate/storage/internal");
+  const found = new Map<string, string | undefined>();
+  for (const name of [".", ...names].filter((one) => existsSync(join(dataDir, one, "superblock")))) {
     // The node itself reports a directory that cannot be read.
-    if (!(await isUninitialized(join(dataDir, name)).catch(() => false))) found.push(name);
+    const clusterId = await clusterIdIn(join(dataDir, name)).catch(() => undefined);
+    if (clusterId !== null) found.set(name, clusterId);
   }
-  return found;
+  const members = ids.filter((id) => found.has(id));
+  const restoring = `To restore a backup, move ${dataDir} away, and use --id a and --data-dir ${join(dataDir, "a")}.`;
+  const [unused] = found.keys();
+  if (unused === "." || (unused !== undefined && members.length === 0)) {
+    throw new UsageError(
+      `${join(dataDir, unused)} holds the data of a node, which this cluster would not use. Its nodes are ` +
+        `${ids.join(", ")}, and each has a subdirectory. ${restoring}`,
+    );
+  }
+  if (new Set(members.flatMap((id) => found.get(id) ?? [])).size > 1) {
+    throw new UsageError(
+      `The nodes in ${dataDir} belong to different clusters. After a restore or rebuild, keep the subdirectory of that ` +
+        "one node, and move the others away.",
+    );
+  }
+  if (members.length === 0) await assertNoBackupIn(dataDir);
+  return members;
 }
 
 /** Returns the node count in `cluster.json`, or undefined if the file does not exist. */

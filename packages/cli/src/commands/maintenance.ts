@@ -22,7 +22,8 @@ const connectionOptionNames: readonly OptionName[] = [
   "tls-key",
 ];
 
-const oneNodeAdvice = "Restore the backup on this node only. The other nodes copy the data from it.";
+const oneNodeAdvice =
+  "Stop all nodes of the old cluster first. Restore the backup on this node only, because the others copy the data from it.";
 const addNodesAdvice =
   "Start each other node with an empty directory, an empty state machine and the new cluster's id as joins. " +
   "Then add it with changeMembers().";
@@ -194,9 +195,10 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
     : readDirectoryStore(directory));
   const { nodeId } = found.identity;
   const confirmed = textOption(given, "confirm");
-  if (confirmed !== nodeId) {
-    const given = confirmed === undefined ? "" : `, not "${confirmed}"`;
-    const listening = address ?? (storedAddress(found) === undefined ? "ADDRESS" : undefined);
+  const lacksAddress = (address ?? storedAddress(found)) === undefined;
+  if (confirmed !== nodeId || lacksAddress) {
+    const given = confirmed === undefined || confirmed === nodeId ? "" : `, not "${confirmed}"`;
+    const listening = lacksAddress ? "ADDRESS" : address;
     throw new UsageError(
       [
         `${directory} holds the data of node ${nodeId}${given}. Nothing was changed.`,
@@ -321,9 +323,8 @@ export function reportLines(report: Report): readonly string[] {
   if (pid !== undefined) lines.push(`open in process ${pid}`);
   if (log) {
     const { firstIndex, lastIndex, verifiedTo, verifiedTerm } = log;
-    lines.push(
-      `log: entries ${firstIndex} to ${lastIndex}, verified to ${verifiedTo} (term ${verifiedTerm})`,
-    );
+    const entries = firstIndex > lastIndex ? "no entries" : `entries ${firstIndex} to ${lastIndex}`;
+    lines.push(`log: ${entries}, verified to ${verifiedTo} (term ${verifiedTerm})`);
   }
   for (const { index, bytes, intact } of report.snapshots) {
     lines.push(`snapshot: entry ${index}, ${bytes} bytes, ${intact ? "intact" : "DAMAGED"}`);

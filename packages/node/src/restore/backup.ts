@@ -67,7 +67,7 @@ export async function saveDirectory(
     throw new QuorateError(
       "IN_USE",
       `A running node (pid ${found.report.pid}) has ${directory} open, and may lack the latest writes. ` +
-        "To back up a running cluster, use --endpoints instead of --data-dir.",
+        "To back up a running cluster, use --endpoints instead of --data-dir. If it has no quorum, stop the node first.",
     );
   }
   assertWholeLog(found);

@@ -145,6 +145,12 @@ function addressOf(old: DirectoryFacts): string {
   );
 }
 
+const otherMemberRisks = [
+  "If another member has survived, use `quorate doctor` to see whose log is longer.",
+  "The other members cannot rejoin with their old data directories. If a majority of them is restarted, two separate " +
+    "clusters will accept writes.",
+];
+
 /** Describes the possible data loss, for the operator to read before confirming. */
 export function formatRebuildRisks({
   damage,
@@ -156,23 +162,18 @@ export function formatRebuildRisks({
 }: DirectoryFacts & Partial<DirectoryStore>): readonly string[] {
   const members = membersOf(configuration).map(({ id }) => nodeIdOf(id));
   return [
-    members.length === 0
-      ? `The node was a member of cluster ${clusterId}.`
-      : `The node was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
+    `The node belongs to cluster ${clusterId}${members.length === 0 ? "" : `, whose members are ${members.join(", ")}`}.`,
     ...damage,
     `Its log ends at entry ${lastIncluded.index} (term ${lastIncluded.term}). Any later writes are permanently lost.`,
     ...doubts,
-    ...(members.length > 1
-      ? ["If another member has survived, use `quorate doctor` to see whose log is longer."]
-      : []),
     "Its last entries are kept, even if they were never committed.",
     ...(store === undefined
       ? []
       : [
+          `The new cluster has ${store.pairs.size} keys, less those that are attached to sessions.`,
           `All sessions and leases end. No lease is granted until ${requiredGraceMs(store) / 1_000} s after the new ` +
             "cluster elects a leader. If no old lease is still in use, you can skip this grace period.",
         ]),
-    "The other members cannot rejoin with their old data directories. If a majority " +
-      "of them is restarted, two separate clusters will accept writes.",
+    ...(members.length === 1 ? [] : otherMemberRisks),
   ];
 }

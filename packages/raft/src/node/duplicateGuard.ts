@@ -36,16 +36,13 @@ export class DuplicateGuard {
 
   /** Calls `next` unless the node stops. The call comes at once if there is nobody to challenge. */
   challengeAll(next: () => void): void {
-    const { addresses, transport, failed } = this.#ports;
+    const { addresses, failed } = this.#ports;
     if (this.#isStopped) return;
     if (!this.#mustChallenge) {
       next();
       return;
     }
-    const challenges = addresses.map(async (address) => {
-      if (await transport.challenge(address)) this.#yieldTo(address);
-    });
-    Promise.all(challenges)
+    Promise.all(addresses.map((address) => this.#challenge(address)))
       .then(() => this.#isStopped || next())
       .catch(failed);
   }
@@ -77,6 +74,11 @@ export class DuplicateGuard {
     return precedes;
   }
 
+  /** A node of another cluster has dialled this one, which may not be configured with it. */
+  metOtherCluster({ address }: PeerHello): void {
+    if (this.#isOnlyMember) this.#challenge(address).catch(this.#ports.failed);
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer?.();
@@ -96,6 +98,10 @@ export class DuplicateGuard {
 
   get #mustChallenge(): boolean {
     return !this.#isStopped && this.#ports.addresses.length > 0 && this.#isOnlyMember;
+  }
+
+  async #challenge(address: string): Promise<void> {
+    if (await this.#ports.transport.challenge(address)) this.#yieldTo(address);
   }
 
   /** The record prevents a later start from serving while the other cluster happens to be down. */

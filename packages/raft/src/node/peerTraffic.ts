@@ -203,7 +203,10 @@ export class PeerTraffic<Result> {
     const refusal = this.registry.validate(peer);
     if (refusal !== undefined && this.#precedesJoin(refusal)) return refusal;
     if (refusal !== undefined) {
-      if (refusal.code === "OTHER_CLUSTER") this.#ports.warnings.metOtherCluster(refusal);
+      if (refusal.code === "OTHER_CLUSTER") {
+        this.#ports.warnings.metOtherCluster(refusal);
+        this.duplicates.metOtherCluster(peer);
+      }
       this.#options.logger.warn(
         { peer: peer.member, code: refusal.code },
         `Refused a peer: ${refusal.reason}`,

@@ -121,11 +121,11 @@ export interface LogStore {
 /** Why a node stops, and does not start again, after `LogStore.markDuplicate`. */
 export function duplicateClusterMessage(address: string): string {
   return (
-    `This node is the only member of its cluster, and the node at ${address} belongs to another cluster with the same ` +
-    "origin. Both could grant the same lock, so this node does not run. A backup must be restored on one node only. " +
-    "If clients have written to this node, the other cluster lacks those writes, so keep this directory. " +
-    "To join the other cluster, start this node with an empty directory. To use this node's data instead, stop the " +
-    "other cluster for good, and run `quorate rebuild` on this directory."
+    `This node has stopped for good, because it found another cluster with the same origin at ${address}, and both ` +
+    "could grant the same lock. Either the old cluster was still running after a restore or rebuild, or a backup " +
+    "was restored on several nodes instead of on one node only. To use this node's data, stop the other cluster for " +
+    "good, and then run `quorate rebuild` on this directory or restore again. To join the other cluster instead, " +
+    "start this node with an empty directory. That cluster lacks any writes that clients have made here."
   );
 }
 

@@ -34,7 +34,7 @@ export function naming<Result>(path: string, call: Promise<Result>): Promise<Res
 }
 
 /** Opens a file for `use`, and closes it afterwards. */
-async function withFile<Result>(
+export async function withFile<Result>(
   path: string,
   flags: string,
   use: (handle: FileHandle) => Promise<Result>,

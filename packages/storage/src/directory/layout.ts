@@ -41,12 +41,10 @@ export function isNodeFile(name: string): boolean {
   return Object.values(layoutOf("")).includes(name);
 }
 
-/**
- * Returns true if no node has run in the directory. A node creates its superblock before the database and the
- * snapshots, and acknowledges nothing until then.
- */
+/** Returns true if no node has run in the directory. A node creates its superblock before all its other data. */
 export async function isNew({ directory, log, snapshots }: Layout): Promise<boolean> {
-  if ((await filesIn(directory)).includes("superblock")) return false;
+  if ((await filesIn(directory)).some((name) => name === "superblock" || name === "identity.json"))
+    return false;
   return (await filesIn(log)).length === 0 && !(await filesIn(snapshots)).some(isSnapshotName);
 }
 

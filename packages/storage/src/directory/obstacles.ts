@@ -25,7 +25,9 @@ export async function writeObstacle(layout: Layout, database: StoredDatabase): P
       await access(path, constants.W_OK).catch(ignoreMissing);
   } catch (error) {
     const remedy =
-      errorCode(error) === "EROFS" ? "Mount the volume for writing" : "Run the node as their owner";
+      errorCode(error) === "EROFS"
+        ? "Mount the volume for writing"
+        : "Correct the owner and the mode of that file";
     return `The node would not start, because this user cannot write its files (${errorText(error)}). ${remedy}.`;
   }
   const [{ freeBytes, freeFiles }, neededBytes] = [await spaceOf(directory), startBytes(database)];

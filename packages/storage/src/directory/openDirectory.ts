@@ -2,12 +2,12 @@
  * Opens a node's data directory. The directory is locked and validated before anything is written, so a
  * rejected directory is left unchanged.
  *
- * To create a new directory, the node writes the identity file, writes the superblock, syncs the directory, and then
- * creates the LevelDB database. With this order, the node can recover from a crash at any point.
+ * To create a new directory, the node atomically writes the superblock, and only then the database and the
+ * identity file. With this order, the node can recover from a crash at any point.
  */
 
 import { realpath } from "node:fs/promises";
-import { basename, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import {
   errorCode,
   guardLogger,
@@ -26,7 +26,8 @@ import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "../memory
 import { readStoredState } from "../recovery/decide.ts";
 import { failedToOpen, initialSlots, type LogOptions, openLog, startLog, startOf } from "../recovery/open.ts";
 import { judgeStart } from "../recovery/verdict.ts";
-import { type Ownership, ownershipOf } from "../stateRecord.ts";
+import { ownershipOf } from "../stateRecord.ts";
+import { keepingFileOwner } from "./fileOwner.ts";
 import {
   closeOnError,
   createDirectory,
@@ -48,11 +49,18 @@ import {
 } from "./layout.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { LevelOpenError } from "./levelBatchStore.ts";
-import { lockAcrossNamespaces, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./lock.ts";
+import {
+  lockAcrossNamespaces,
+  lockDirectory,
+  lockFolderName,
+  removeLockFile,
+  type Unlock,
+  writeLockFile,
+} from "./lock.ts";
 import { DirectoryMonitor } from "./monitor.ts";
 import { damageOf, openDatabase } from "./openDatabase.ts";
 import { OpenFiles } from "./openFiles.ts";
-import { assertNotNested, assertOwner } from "./owner.ts";
+import { assertNoDataNearby, assertOwner } from "./owner.ts";
 import {
   archivePath,
   assertNoPartialRestore,
@@ -124,14 +132,15 @@ export async function replaceDirectory<Result>(
   { archiveId, isApplication }: { readonly archiveId?: string; readonly isApplication?: boolean },
   build: (staging: string) => Promise<Result>,
 ): Promise<Result> {
-  return lockAndRun(directory, {
+  const operation: Operation<Result> = {
     check: (layout) =>
       archiveId === undefined
         ? assertEmpty(layout.directory, isApplication ? isNodeFile : isData)
         : assertEmpty(archivePath(layout.directory, archiveId)),
     freeSpace: emptyStaging,
     use: (layout, unlock) => replaceData(layout, archiveId, build).finally(unlock),
-  });
+  };
+  return keepingFileOwner(directory, () => lockAndRun(directory, operation));
 }
 
 async function assertEmpty(directory: string, counts = isData): Promise<void> {
@@ -163,8 +172,7 @@ async function lockAndRun<Result>(
     await createDirectory(resolve(directory));
     const layout = layoutOf(await realpath(resolve(directory)));
     unlockFirst = await lockDirectory(layout);
-    // The locks of its parent cover a staging directory.
-    if (basename(layout.directory) !== stagingName) {
+    if (!(await isStaging(layout))) {
       // The second lock creates files, so check first. Another process may change the result until then.
       if (!hasStagedData(await filesIn(layout.directory))) await check(layout);
       unlockSecond = await lockAcrossNamespaces(layout, () => freeSpace(layout));
@@ -179,6 +187,11 @@ async function lockAndRun<Result>(
   }
 }
 
+/** The locks of its parent cover a staging directory, whose content is about to move there. */
+async function isStaging({ directory }: Layout): Promise<boolean> {
+  return basename(directory) === stagingName && (await filesIn(dirname(directory))).includes(lockFolderName);
+}
+
 function isDiskError(error: unknown): boolean {
   if (error instanceof LevelOpenError) return true;
   return isError(error) && ("syscall" in error || String(errorCode(error)).startsWith("LEVEL_"));
@@ -188,13 +201,16 @@ async function assertUsable(layout: Layout, options: DirectoryOptions): Promise<
   await assertNoPartialRestore(layout);
   await assertCurrentLayout(layout);
   await assertOwner(layout, await readIdentity(layout.identity, options.supportedVersion), options);
-  if (await isNew(layout)) await assertNotNested(layout, options);
+  if (await isNew(layout)) await assertNoDataNearby(layout, options);
 }
 
 async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOptions): Promise<LogStore> {
   const { nodeId, random } = options;
   if (await isNew(layout))
-    await create(layout, { nodeId, incarnation: randomHex(random, 16) }, ownershipOf(options));
+    await createSlotFile(
+      layout.superblock,
+      initialSlots(nodeId, randomHex(random, 16), ownershipOf(options)),
+    );
   const store = await recoverLog(layout, unlock, options);
   await closeOnError(store, repairIdentity(layout, store.identity));
   const close = store.close.bind(store);
@@ -251,16 +267,6 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
     const timer = setTimeout(() => reject(new QuorateError("STORAGE_FAILED", message)), closeTimeoutMs);
     closing.finally(() => clearTimeout(timer)).then(resolve, reject);
   });
-}
-
-/**
- * Writes the identity file and the superblock of a new directory. An interrupted attempt may have left an identity
- * file. Overwriting that file is safe, because no peer saw the old incarnation.
- */
-async function create(layout: Layout, identity: Identity, ownership: Ownership): Promise<void> {
-  await writeIdentity(layout.identity, identity);
-  const slots = initialSlots(identity.nodeId, identity.incarnation, ownership);
-  await createSlotFile(layout.superblock, slots);
 }
 
 function monitored(slots: SlotFile, monitor: DirectoryMonitor): SlotFile {

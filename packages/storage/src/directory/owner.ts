@@ -1,11 +1,14 @@
 /** Checks that a directory is the one that the node is meant to use. None of these functions changes anything. */
+import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { errorCode, QuorateError } from "@quorate/base";
 import type { Identity, NodeId } from "@quorate/raft";
+import { equalBytes } from "../bytes.ts";
 import { slotsOf } from "../log/slots.ts";
 import { decodeSlots } from "../log/superblock.ts";
+import { preamble } from "../snapshots/format.ts";
 import type { StateRecord } from "../stateRecord.ts";
-import { filesIn, readIfPresent } from "./files.ts";
+import { filesIn, readAt, readIfPresent, withFile } from "./files.ts";
 import { isNodeFile, type Layout, layoutOf } from "./layout.ts";
 import { archivePrefix, isData } from "./staging.ts";
 
@@ -23,10 +26,11 @@ export async function recordsIn(
   return decodeSlots(content && slotsOf(content))?.filter((record) => record !== undefined) ?? [];
 }
 
-/** Returns true if the superblock shows that the node belongs to no cluster yet. */
-export async function isUninitialized(directory: string): Promise<boolean> {
+/** Returns null if the node belongs to no cluster yet, and undefined if its superblock is missing or corrupt. */
+export async function clusterIdIn(directory: string): Promise<string | null | undefined> {
   const records = await recordsIn(directory);
-  return records.length > 0 && records.every(({ membership }) => membership === undefined);
+  if (records.length === 0) return undefined;
+  return records.find(({ membership }) => membership)?.membership?.clusterId ?? null;
 }
 
 /**
@@ -59,15 +63,15 @@ export async function assertOwner(
 }
 
 /**
- * Rejects if the parent or a subdirectory of a new directory holds a node of the same kind. The path is then probably
- * off by one level, as after a restore, and the node would serve an empty cluster beside the real data.
+ * Rejects if a new node would serve an empty cluster beside the data that it is probably meant to have: a backup in its
+ * directory, or a node of the same kind in the parent or a subdirectory, so that the path is off by one level.
  */
-export async function assertNotNested(
-  { directory }: Layout,
+export async function assertNoDataNearby(
+  { directory, snapshots }: Layout,
   { isApplication = false }: Owner,
 ): Promise<void> {
-  const names = (await filesIn(directory)).filter((name) => isData(name) && !name.startsWith(archivePrefix));
-  for (const other of [dirname(directory), ...names.map((name) => join(directory, name))]) {
+  for (const folder of [directory, snapshots]) await assertNoBackupIn(folder);
+  for (const other of [dirname(directory), ...(await pathsIn(directory))]) {
     if (!(await holdsNode(other, isApplication).catch(ignoreInaccessible))) continue;
     throw refusal(
       `${directory} has no data of its own, but ${other} is the data directory of a node. Use that directory. ` +
@@ -76,13 +80,35 @@ export async function assertNotNested(
   }
 }
 
+export async function assertNoBackupIn(folder: string): Promise<void> {
+  for (const path of await pathsIn(folder)) {
+    if (!(await isSnapshotFile(path).catch(ignoreInaccessible))) continue;
+    throw refusal(
+      `${path} is a backup, and a node does not load it from there. Move it elsewhere. To use its data, then run ` +
+        "`quorate snapshot restore` for one node.",
+    );
+  }
+}
+
+async function isSnapshotFile(path: string): Promise<boolean> {
+  // Opening a named pipe would block.
+  if (!(await stat(path)).isFile()) return false;
+  return equalBytes(await withFile(path, "r", (handle) => readAt(handle, 0, preamble.length)), preamble);
+}
+
+async function pathsIn(folder: string): Promise<readonly string[]> {
+  const names = (await filesIn(folder)).filter((name) => isData(name) && !name.startsWith(archivePrefix));
+  return names.map((name) => join(folder, name));
+}
+
 async function holdsNode(directory: string, isApplication: boolean): Promise<boolean> {
   return (await recordsIn(directory)).some((record) => (record.isApplication ?? false) === isApplication);
 }
 
-/** A rejection handler for a neighbour that is a plain file, or that belongs to another user. */
+/** A rejection handler for a neighbour that is not of the expected type, or that belongs to another user. */
 function ignoreInaccessible(error: unknown): false {
-  if (["ENOTDIR", "EISDIR", "ELOOP", "EACCES", "EPERM"].includes(String(errorCode(error)))) return false;
+  if (["ENOENT", "ENOTDIR", "EISDIR", "ELOOP", "EACCES", "EPERM"].includes(String(errorCode(error))))
+    return false;
   throw error;
 }
 

@@ -40,8 +40,6 @@ export interface RecoveryPlan {
   /** The index of the last entry to keep. Later entries are removed. */
   readonly keepTo: Index;
   readonly recoveryTarget: RecoveryTarget | undefined;
-  /** See `LogBase.isStateLost`. */
-  readonly isStateLost: boolean;
   /** True if the store contains data that is not part of the retained log. */
   readonly cleanUp: boolean;
   /** The snapshots to keep: at most two, newest first. */
@@ -110,7 +108,6 @@ export async function planRecovery(
     scan: base.scan,
     keepTo: base.keepTo,
     recoveryTarget,
-    isStateLost: base.isStateLost,
     cleanUp: faulty || base.scan.surplus || (!initialized && stored.bootstrap !== undefined),
     snapshots: base.kept,
     leftovers: found.names.filter((name) => isOwnFile(name) && !kept.has(name)),

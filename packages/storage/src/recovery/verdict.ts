@@ -44,7 +44,7 @@ export async function judgeStart(sources: Sources, stored: StoredState, subject:
     return { kind: "refuse", code: "WRONG_DIRECTORY", reason: duplicateClusterMessage(duplicateOf), start };
   if (!isSoleVoter || plan.outcome === "voter") return { kind: "start", start };
   const losses = plan.findings.filter(({ kind }) => kind === "loss").map(({ text }) => text);
-  const remedy = plan.isStateLost ? backupRemedy : soleVoterRemedy(location);
+  const remedy = plan.scan.tail.last.index === 0 ? backupRemedy : soleVoterRemedy(location);
   const reason = `This node has lost data: ${losses.join("; ")}. The node cannot start. ${remedy}`;
   return { kind: "refuse", code: "DATA_LOST", reason, start };
 }
