@@ -134,7 +134,7 @@ export function nodeSide(hello: () => PeerHello, admit: (peer: PeerHello) => Ref
     handlers: {
       hello,
       sequence: () => hello().sequence,
-      challenged: () => false,
+      challenged: () => undefined,
       reached: () => undefined,
       admit,
       connected: (peer) => void events.connected.push(peer.member),

@@ -1,5 +1,5 @@
 /** Clusters that were restored from one backup, and that meet. They run in virtual time. */
-import { type Network, successorId } from "@quorate/base";
+import { type Network, sleep, successorId } from "@quorate/base";
 import { type LogStore, memberId, type NodeId, type RaftNode, startNode, votersOnly } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { createTransport, memoryNetwork } from "@quorate/transport/links";
@@ -18,6 +18,7 @@ class Hosts {
   readonly leaders = new Set<string>();
   readonly errors = new Map<string, unknown>();
   isReachable = (_from: string, _to: string): boolean => true;
+  dialMs = 0;
   readonly #network = memoryNetwork();
   readonly #random = countingRandom();
   readonly #disks = new Map<string, { batches: MemoryBatchStore; slots: MemorySlotFile }>();
@@ -54,8 +55,10 @@ class Hosts {
     for (const id of ids) {
       const network: Network = {
         listen: (at, accept) => this.#network.listen(at, accept),
-        dial: (to, ...more) =>
-          this.#network.dial(this.isReachable(id, to) ? to : addressOf("nowhere"), ...more),
+        dial: async (to, ...more) => {
+          if (this.dialMs > 0) await sleep(this.clock, this.dialMs);
+          return this.#network.dial(this.isReachable(id, to) ? to : addressOf("nowhere"), ...more);
+        },
       };
       const ports = { network, clock: this.clock, random: this.#random };
       const transport = createTransport(ports);
@@ -149,6 +152,20 @@ describe("Of several nodes that were restored from one backup", () => {
     await hosts.write("a", 10);
     await hosts.start("b", { b: addressOf("b") });
     expect(hosts.ready).toBe("a");
+  });
+
+  it("one continues even if each has made more writes than the other knows of", async () => {
+    const hosts = await restoredOn("ab");
+    hosts.isReachable = () => false;
+    await hosts.start("ab");
+    hosts.isReachable = () => true;
+    hosts.dialMs = 900;
+    for (let round = 0; round < 30 && hosts.ready === "ab"; round += 1) {
+      await Promise.all([hosts.write("a", 2), hosts.write("b", 2)]);
+      await hosts.clock.pass(100);
+    }
+    await hosts.clock.pass(3_000);
+    expect(hosts.ready).toHaveLength(1);
   });
 
   it("one that has stopped does not start again, even if the other is down", async () => {

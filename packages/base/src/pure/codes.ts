@@ -84,7 +84,6 @@ export const refusalCodes = [
   "NOT_MEMBER",
   "OTHER_INCARNATION",
   "ROLLED_BACK",
-  "DUPLICATE_CLUSTER",
 ] as const;
 
 export const closeCodes = [

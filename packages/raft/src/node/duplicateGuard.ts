@@ -2,9 +2,12 @@
  * Prevents two clusters of one lineage from serving side by side, as they would if one backup were restored on each
  * node. A restore or rebuild creates a cluster with one member, which would never contact another node by itself.
  *
- * The only member of a cluster therefore challenges the other nodes that it is configured with: before it serves, and
- * then periodically. If one of them belongs to another cluster of its lineage, one of the two stops for good.
- * A cluster with several members never stops, and an unrelated cluster stops no node.
+ * The only member of a cluster therefore exchanges hellos with the other nodes that it is configured with: before it
+ * serves, and then periodically. It stops for good if any hello comes from another cluster of its lineage, and has a
+ * higher precedence than its own. A cluster with several members never stops, and an unrelated cluster stops no node.
+ *
+ * Two nodes cannot both stop, because a precedence only rises, and each node compares its current value with an earlier
+ * value of the other.
  */
 
 import { type Cancel, type Clock, isSameLineage, QuorateError } from "@quorate/base";
@@ -34,17 +37,24 @@ export class DuplicateGuard {
     this.#ports = ports;
   }
 
+  /**
+   * For an only member, the number of writes to its directory, because a restore that was never used has made almost
+   * none. A survivor of a cluster that has lost its majority has no precedence, so it cannot stop the rebuilt cluster.
+   */
+  get precedence(): number | undefined {
+    if (this.#isStopped) return undefined;
+    if (this.#isOnlyMember) return this.#ports.log.sequence;
+    return this.#ports.state()?.leader === undefined ? undefined : Number.MAX_SAFE_INTEGER;
+  }
+
   /** Calls `next` unless the node stops. The call comes at once if there is nobody to challenge. */
   challengeAll(next: () => void): void {
-    const { addresses, failed } = this.#ports;
-    if (this.#isStopped) return;
-    if (!this.#mustChallenge) {
-      next();
-      return;
-    }
-    Promise.all(addresses.map((address) => this.#challenge(address)))
-      .then(() => this.#isStopped || next())
-      .catch(failed);
+    const { addresses, transport, failed } = this.#ports;
+    if (this.#mustChallenge) {
+      Promise.all(addresses.map((address) => transport.challenge(address)))
+        .then(() => this.#isStopped || next())
+        .catch(failed);
+    } else if (!this.#isStopped) next();
   }
 
   /** The node may have become the only member. */
@@ -58,25 +68,17 @@ export class DuplicateGuard {
     );
   }
 
-  /**
-   * Returns true if the challenger must stop. Of two only members, the one that has made more writes to its directory
-   * continues, because a restore that was never used has made almost none. Between equals, the lower member id does.
-   */
-  challenged({ member, clusterId, address, sequence }: PeerHello): boolean {
-    const { self, log } = this.#ports;
-    const own = log.lifecycle.kind === "initialized" ? log.lifecycle.bootstrap.clusterId : undefined;
-    if (own === undefined || clusterId === undefined || this.#isStopped) return false;
-    if (own === clusterId || !isSameLineage(own, clusterId)) return false;
-    // A survivor of a cluster that has lost its majority must not stop the rebuilt cluster.
-    if (!this.#isOnlyMember) return this.#ports.state()?.leader !== undefined;
-    const precedes = log.sequence === sequence ? self < member : log.sequence > sequence;
-    if (!precedes) this.#yieldTo(address);
-    return precedes;
-  }
-
-  /** A node of another cluster has dialled this one, which may not be configured with it. */
-  metOtherCluster({ address }: PeerHello): void {
-    if (this.#isOnlyMember) this.#challenge(address).catch(this.#ports.failed);
+  /** Stops this node if the sender takes precedence. Between equals, the lower member id does. */
+  met({ member, clusterId, address, precedence }: PeerHello): void {
+    const { self, log, failed } = this.#ports;
+    if (log.lifecycle.kind !== "initialized" || clusterId === undefined || precedence === undefined) return;
+    const own = log.lifecycle.bootstrap.clusterId;
+    if (own === clusterId || !isSameLineage(own, clusterId) || this.#isStopped || !this.#isOnlyMember) return;
+    if (precedence === log.sequence ? self < member : precedence < log.sequence) return;
+    this.stop();
+    const error = new QuorateError("WRONG_DIRECTORY", duplicateClusterMessage(address));
+    // The record prevents a later start from serving while the other cluster happens to be down.
+    log.markDuplicate(address).then(() => failed(error), failed);
   }
 
   stop(): void {
@@ -98,18 +100,5 @@ export class DuplicateGuard {
 
   get #mustChallenge(): boolean {
     return !this.#isStopped && this.#ports.addresses.length > 0 && this.#isOnlyMember;
-  }
-
-  async #challenge(address: string): Promise<void> {
-    if (await this.#ports.transport.challenge(address)) this.#yieldTo(address);
-  }
-
-  /** The record prevents a later start from serving while the other cluster happens to be down. */
-  #yieldTo(address: string): void {
-    if (this.#isStopped || !this.#isOnlyMember) return;
-    const { log, failed } = this.#ports;
-    this.stop();
-    const error = new QuorateError("WRONG_DIRECTORY", duplicateClusterMessage(address));
-    log.markDuplicate(address).then(() => failed(error), failed);
   }
 }

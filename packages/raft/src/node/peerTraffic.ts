@@ -160,11 +160,12 @@ export class PeerTraffic<Result> {
         const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
         const features = this.#options.features?.offered();
         const counters = this.rollback.counters();
-        return { member, clusterId, ...counters, address, priority, supportedVersion, features, isVolatile };
+        const fixed = { member, address, priority, supportedVersion, isVolatile };
+        return { ...fixed, clusterId, ...counters, features, precedence: this.duplicates.precedence };
       },
       sequence: () => this.#options.log.sequence,
       reached: (peer) => this.#guard(() => this.#reached(peer)),
-      challenged: (peer) => this.duplicates.challenged(peer),
+      challenged: (peer) => this.#guard(() => this.duplicates.met(peer)),
       admit: (peer) => this.#admit(peer),
       connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
       received: (from, sequence, messages, hello) => this.#received(from, sequence, messages, hello),
@@ -194,6 +195,7 @@ export class PeerTraffic<Result> {
   }
 
   #reached(peer: PeerHello): void {
+    this.duplicates.met(peer);
     if (peer.clusterId !== undefined) this.#contactedBy(peer);
     else this.#ports.standing.observe({ kind: "reached" });
   }
@@ -203,10 +205,7 @@ export class PeerTraffic<Result> {
     const refusal = this.registry.validate(peer);
     if (refusal !== undefined && this.#precedesJoin(refusal)) return refusal;
     if (refusal !== undefined) {
-      if (refusal.code === "OTHER_CLUSTER") {
-        this.#ports.warnings.metOtherCluster(refusal);
-        this.duplicates.metOtherCluster(peer);
-      }
+      if (refusal.code === "OTHER_CLUSTER") this.#ports.warnings.metOtherCluster(refusal);
       this.#options.logger.warn(
         { peer: peer.member, code: refusal.code },
         `Refused a peer: ${refusal.reason}`,

@@ -43,6 +43,8 @@ export interface PeerHello {
   readonly isVolatile?: boolean | undefined;
   /** See `Features.offered`. Default: none. */
   readonly features?: FeatureVersions | undefined;
+  /** See `DuplicateGuard`. */
+  readonly precedence?: number | undefined;
 }
 
 /** A version for each feature name. See `Features`. */
@@ -77,8 +79,8 @@ export interface TransportHandlers {
   sequence(): number;
   /** Called for each incoming hello that names this node, before `admit`. A greeting causes only this call. */
   reached(peer: PeerHello): void;
-  /** Answers another node's `Transport.challenge`. No other handler is called for that connection. */
-  challenged(peer: PeerHello): boolean;
+  /** Called on both sides of a `Transport.challenge`. No other handler is called for that connection. */
+  challenged(peer: PeerHello): void;
   /** Validates a peer before any of its frames is decoded. Called for both incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
   /**
@@ -114,11 +116,8 @@ export interface Transport {
    * hello and responded. Never rejects.
    */
   greet(target: PeerTarget): Promise<boolean>;
-  /**
-   * Tells the node at `address` that this node is the only member of its cluster. Resolves with true if that node
-   * answers that this one must stop. Never rejects. See `DuplicateGuard`.
-   */
-  challenge(address: string): Promise<boolean>;
+  /** Exchanges hellos with whichever node is at `address`. Resolves even if there is none. See `DuplicateGuard`. */
+  challenge(address: string): Promise<void>;
   brokenLinks(): readonly BrokenLink[];
   /**
    * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft

@@ -6,7 +6,7 @@
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
- * A challenge is a greeting without `to`, and with `challenge=1`.
+ * A challenge has `challenge=1` instead of `to`. `precedence` is optional.
  * `cluster-version` is the latest cluster version that the node supports. It and `priority` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
@@ -40,6 +40,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     "cluster-version": String(peer.supportedVersion),
     ...(peer.features?.size ? { features: formatFeatures(peer.features) } : {}),
     ...(peer.isVolatile && { volatile: "1" }),
+    ...(peer.precedence === undefined ? {} : { precedence: String(peer.precedence) }),
     ...(to === undefined ? {} : { to }),
   };
 }
@@ -66,6 +67,9 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     return fault("cluster-version", hello["cluster-version"]);
   const features = hello.features === undefined ? undefined : parseFeatures(hello.features);
   if (hello.features !== undefined && features === undefined) return fault("features", hello.features);
+  const precedence = readCount(hello.precedence);
+  if (hello.precedence !== undefined && precedence === undefined)
+    return fault("precedence", hello.precedence);
   return {
     member: memberId(node, incarnation),
     clusterId: cluster,
@@ -76,6 +80,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     priority,
     supportedVersion,
     ...(features && { features }),
+    ...(precedence === undefined ? {} : { precedence }),
     ...(hello.volatile === "1" && { isVolatile: true }),
   };
 }

@@ -135,35 +135,41 @@ class Links implements PeerTransport {
   }
 
   async greet({ nodeId, addresses }: PeerTarget): Promise<boolean> {
-    const answers = await Promise.all(
-      addresses.map((address) => this.#ask(address, { to: nodeId, greeting: "1" })),
+    if (this.#context === undefined || this.#isClosing) return false;
+    const context = this.#context;
+    const greetings = addresses.map((address) =>
+      this.#dialOnce(context, address, { to: nodeId, greeting: "1" }),
     );
-    return answers.includes("GREETED");
+    // Even a successful greeting ends with a refusal. The link to the peer reports why the peer is unreachable.
+    return (await Promise.allSettled(greetings)).some(
+      (result) => result.status === "fulfilled" || isReceipt(result.reason),
+    );
   }
 
-  async challenge(address: string): Promise<boolean> {
-    return (await this.#ask(address, { greeting: "1", challenge: "1" })) === "DUPLICATE_CLUSTER";
+  async challenge(address: string): Promise<void> {
+    if (this.#context === undefined || this.#isClosing) return;
+    const { handlers } = this.#context;
+    // The other node is often absent or not yet started. Once it is a member, the link to it reports why.
+    const answer = await this.#dialOnce(this.#context, address, { challenge: "1" }).catch(() => undefined);
+    const peer = answer && readPeerHello(answer);
+    if (typeof peer === "object") handlers.challenged(peer);
   }
 
-  /**
-   * Sends a hello over a new connection, and returns the code of the refusal that answers it. Returns undefined if the
-   * node is unreachable, because the link to a peer reports why.
-   */
-  async #ask(address: string, fields: Hello): Promise<RefusalCode | undefined> {
-    if (this.#context === undefined || this.#isClosing) return undefined;
-    const { network, handlers, versions, linkSettings } = this.#context;
-    const hello = { ...writePeerHello(handlers.hello(), versions), ...fields };
-    const dialled = this.#greetings.run(new AbortScope(), async ({ signal }) => {
-      const { channel } = await network.dial(address, hello, {
+  /** Exchanges hellos over a new connection, and closes it. */
+  #dialOnce(
+    { network, handlers, versions, linkSettings }: LinkContext,
+    address: string,
+    fields: Hello,
+  ): Promise<Hello> {
+    const own = { ...writePeerHello(handlers.hello(), versions), ...fields };
+    return this.#greetings.run(new AbortScope(), async ({ signal }) => {
+      const { channel, hello } = await network.dial(address, own, {
         signal,
         timeoutMs: linkSettings.dialTimeoutMs,
       });
       channel.close("UNUSED", "the greeting is complete");
+      return hello;
     });
-    return dialled.then(
-      () => "GREETED",
-      (error: unknown) => (error instanceof ConnectionRefusedError ? error.refusal.code : undefined),
-    );
   }
 
   brokenLinks(): readonly BrokenLink[] {
@@ -202,7 +208,7 @@ class Links implements PeerTransport {
       hello: () => handlers.hello(),
       sequence: () => handlers.sequence(),
       reached: (peer) => isOpen() && handlers.reached(peer),
-      challenged: (peer) => handlers.challenged(peer),
+      challenged: (peer) => isOpen() && handlers.challenged(peer),
       admit: (peer) => handlers.admit(peer),
       connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
       received: (from, sequence, messages, hello) =>
@@ -213,6 +219,10 @@ class Links implements PeerTransport {
       refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
     };
   }
+}
+
+function isReceipt(error: unknown): boolean {
+  return error instanceof ConnectionRefusedError && error.refusal.code === "GREETED";
 }
 
 /**
@@ -276,7 +286,7 @@ class IncomingLinks {
   accept(hello: Hello): HandshakeResult {
     const peer = this.#validate(hello);
     if ("kind" in peer) {
-      if (hello.greeting === undefined)
+      if (hello.greeting === undefined && hello.challenge === undefined)
         this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
       return peer;
     }
@@ -285,7 +295,10 @@ class IncomingLinks {
     return {
       kind: "accept",
       hello: writePeerHello(this.#context.handlers.hello(), this.#context.versions),
-      opened: (channel) => this.#opened(channel, peer, order),
+      opened: (channel) =>
+        hello.challenge === undefined
+          ? this.#opened(channel, peer, order)
+          : channel.close("UNUSED", "the challenge is answered"),
     };
   }
 
@@ -307,8 +320,8 @@ class IncomingLinks {
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return refuse("HELLO", peer);
     if (hello.challenge !== undefined) {
-      if (!this.#context.handlers.challenged(peer)) return greeted;
-      return refuse("DUPLICATE_CLUSTER", "This node's cluster has the same lineage, and takes precedence.");
+      this.#context.handlers.challenged(peer);
+      return peer;
     }
     const { member, clusterId } = this.#context.handlers.hello();
     const self = nodeIdOf(member);
@@ -318,7 +331,7 @@ class IncomingLinks {
       return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
     }
     this.#context.handlers.reached(peer);
-    if (hello.greeting !== undefined) return greeted;
+    if (hello.greeting !== undefined) return refuse("GREETED", "The greeting was received.");
     const refusal = this.#context.handlers.admit(peer);
     if (refusal !== undefined) return refusal;
     if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {
@@ -366,8 +379,6 @@ class IncomingLinks {
     this.#context.handlers.lost(member, cause);
   }
 }
-
-const greeted = refuse("GREETED", "The greeting was received.");
 
 function refuse(code: RefusalCode, reason: string): Refusal {
   return { kind: "refuse", code, reason };
