@@ -118,6 +118,21 @@ it.each([true, false])("restores the backup of a running node (snapshot: %s)", a
   await expect.poll((await addTo(a, await freeAddress())).letters, patiently).toBe("abcdef");
 });
 
+it("refuses to start a second node that was restored from the same backup", async () => {
+  const old = await startAlone(false);
+  const file = `${temporaryDirectory()}/backup`;
+  await save(file, old.dataDir);
+  await old.node.close();
+  const peers = { ...old.peers, b: await freeAddress() };
+  const [first, second] = [temporaryDirectory(), temporaryDirectory()];
+  await restore(file, first, old);
+  await restore(file, second, old, { id: "b", listen: peers.b });
+  const a = await start("a", first, peers);
+  await a.propose("f");
+  await expect(start("b", second, peers)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
+  await a.propose("g");
+});
+
 it("refuses a machine from another restore of the same backup", full, async () => {
   const old = await startAlone(true);
   await old.node.close();

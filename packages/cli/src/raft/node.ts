@@ -110,6 +110,9 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
  * Starts a Raft node that replicates `machine`. Resolves once the node listens, even if its peers do not. Rejects with
  * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `DATA_LOST`, `STORAGE_FAILED`, `ABORTED` or
  * `STATE_MACHINE_FAILED`.
+ *
+ * The only member of a cluster first contacts its other `peers` once, which can take 2 s, in case a backup was restored
+ * on several nodes.
  */
 export async function startNode<Result>(options: RaftNodeOptions<Result>): Promise<RaftNode<Result>> {
   const parsed = parseOptions(nodeOptions, options, "startNode()") as RaftNodeOptions<Result>;
@@ -160,6 +163,7 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     await adapter.open(log, parsed.signal);
     const ports = { log, transport, machine: adapter.port, clock, random, logger };
     node = startOnPorts({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });
+    await Promise.race([node.admitted, node.closed]);
     // With a logger, the node has already logged its failure.
     if (parsed.logger === undefined)
       node.closed.catch((error) => warn(`${errorText(error)} The node stopped.`));

@@ -105,6 +105,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #standing: StandingDriver;
   #closing: Promise<void> | undefined;
   readonly #closed = deferred();
+  readonly #admitted = deferred();
+  readonly admitted: Promise<void> = this.#admitted.promise;
 
   constructor(options: RunningOptions<Result>) {
     this.#options = options;
@@ -160,6 +162,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (lifecycle.kind === "metadataLost") this.#warnings.add("RECOVERING", dataLossWarning(lifecycle));
     this.#standing.start();
     if (lifecycle.kind === "initialized") this.#run();
+    else this.#admitted.resolve();
     this.#peers.startGreeting();
     logger.info(
       { member: this.member, standing: this.#standing.state.kind, bootCount: log.bootCount },
@@ -271,6 +274,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   /** Restores the snapshot, if the state machine needs it, and then starts the core. */
   #restore(): void {
+    this.#admitted.resolve();
     const { clock, log, machine } = this.#options;
     const { lifecycle } = log;
     invariant(lifecycle.kind === "initialized", "a running node is initialized", { member: this.member });

@@ -244,6 +244,8 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
    * may be older than it was before the restart, so do not serve reads from it. The value never returns to false.
    */
   readonly hasCaughtUp: boolean;
+  /** Resolves once the first challenges allow the node to start, or at once if it needs none. See `DuplicateGuard`. */
+  readonly admitted: Promise<void>;
   /** Returns the durations of completed log writes, including their syncs. */
   logWrites(): Latencies;
   /**

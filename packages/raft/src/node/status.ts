@@ -269,7 +269,7 @@ const maxBacklog = 65_536;
 const notRunningReason: Readonly<Record<Lifecycle["kind"], string>> = {
   uninitialized: "This node does not belong to a cluster yet. It is waiting for all its peers.",
   metadataLost: "This node lost its cluster metadata and is waiting for a member to send it.",
-  initialized: "This node is starting. Try again shortly.",
+  initialized: "This node is starting, and may be restoring its newest snapshot. Try again shortly.",
 };
 
 /** Returns an error if the node cannot accept a request. `driver` is undefined until the core runs. */
