@@ -209,7 +209,7 @@ it("reports lost entries before a rebuild, and refuses to back them up", full, a
   const { node, dataDir, peers } = await startAlone(false);
   await node.close();
   truncateSync(filesEnding(`${dataDir}/log`, ".log").at(-1)!, 1_000_000);
-  await expect(save(`${dataDir}/backup`, dataDir)).rejects.toThrow("has lost the entries after 3");
+  await expect(save(`${dataDir}/backup`, dataDir)).rejects.toThrow("entries after 3 were lost");
   await expect(runRebuild([dataDir], {})).rejects.toThrow("once reached entry 6");
   expect(await rebuild(dataDir)).toContain("move them away");
   await expect(start("a", dataDir, peers)).rejects.toThrow("entry 6");

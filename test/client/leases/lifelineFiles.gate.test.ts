@@ -140,7 +140,7 @@ describe("a live application", () => {
   });
 
   it.each([
-    ["its lock file is deleted", "rm $0/log/LOCK"],
+    ["its lock files are deleted", "rm $0/log/LOCK $0/.quorate-lock/LOCK"],
     ["its directory is deleted and restored", "cp -a $0 $1/copy && rm -r $0 && cp -a $1/copy $0"],
   ])("keeps its lock if %s", full, async (_, script) => {
     const { dataDir, holder } = await startContainer();

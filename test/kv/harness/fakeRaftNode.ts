@@ -34,6 +34,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   readonly proposed: Uint8Array[] = [];
   reads = 0;
   hasCaughtUp = true;
+  readonly admitted: Promise<void> = Promise.resolve();
   /** Return a promise to delay or fail the proposal. */
   onPropose: () => Promise<void> | undefined = () => undefined;
   onRead: () => Promise<void> | undefined = () => undefined;
