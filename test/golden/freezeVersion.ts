@@ -70,8 +70,8 @@ async function freezeApplication(folder: string): Promise<object> {
   const data = await readData(reader);
   await saveStoreSnapshot(await reader.snapshot(), join(folder, "backup"));
   await reader.close();
-  for (const name of [".lifelines", "log/LOCK", "log/LOG", "log/LOG.old"])
-    rmSync(join(directory, name), { force: true });
+  for (const name of [".lifelines", ".quorate-lock", "log/LOCK", "log/LOG", "log/LOG.old"])
+    rmSync(join(directory, name), { force: true, recursive: true });
   return { records, data };
 }
 
