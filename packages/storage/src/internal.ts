@@ -4,6 +4,7 @@
  */
 
 export { writeDurably } from "./directory/files.ts";
+export { rebuildRecordName } from "./directory/layout.ts";
 export {
   type DirectoryLog,
   isApplicationDirectory,

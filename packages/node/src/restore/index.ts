@@ -22,6 +22,5 @@ export {
   type Rebuilt,
   rebuildDirectory,
   rebuildLog,
-  rebuildRecordName,
   storedAddress,
 } from "./rebuildDirectory.ts";

@@ -8,7 +8,13 @@ import { join } from "node:path";
 import { invalidArgument } from "@quorate/base";
 import { requiredGraceMs } from "@quorate/kv/machine";
 import { type Member, membersOf, nodeIdOf } from "@quorate/raft";
-import { archivePath, replaceDirectory, withDirectoryLog, writeDurably } from "@quorate/storage/internal";
+import {
+  archivePath,
+  rebuildRecordName,
+  replaceDirectory,
+  withDirectoryLog,
+  writeDurably,
+} from "@quorate/storage/internal";
 import { makeLogCluster } from "./applicationLog.ts";
 import {
   type DirectoryFacts,
@@ -17,9 +23,6 @@ import {
   readDirectoryStore,
 } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
-
-/** The file in the data directory that records the rebuild. */
-export const rebuildRecordName = "rebuilt.json";
 
 interface LogRebuildRecord {
   /** The time of the rebuild, in ISO 8601 format. */

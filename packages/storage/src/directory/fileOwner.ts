@@ -5,7 +5,7 @@
 import { lchown, lstat, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { filesIn, ignoreMissing } from "./files.ts";
-import { isNodeFile } from "./layout.ts";
+import { isNodeFile, rebuildRecordName } from "./layout.ts";
 import { lockFolderName } from "./lock.ts";
 import { archivePrefix, stagingName } from "./staging.ts";
 
@@ -41,7 +41,7 @@ function isWrittenByTools(name: string): boolean {
   return (
     isNodeFile(name) ||
     name.startsWith(archivePrefix) ||
-    [lockFolderName, stagingName, "rebuilt.json"].includes(name)
+    [lockFolderName, stagingName, rebuildRecordName].includes(name)
   );
 }
 

@@ -36,15 +36,18 @@ export function layoutOf(directory: string): Layout {
   };
 }
 
+/** The file in the data directory that records a rebuild. A node does not read it. */
+export const rebuildRecordName = "rebuilt.json";
+
 /** Returns true if `name` is part of the layout. An application may keep files with other names in the directory. */
 export function isNodeFile(name: string): boolean {
   return Object.values(layoutOf("")).includes(name);
 }
 
 /** Returns true if no node has run in the directory. A node creates its superblock before all its other data. */
-export async function isNew({ directory, log, snapshots }: Layout): Promise<boolean> {
-  if ((await filesIn(directory)).some((name) => name === "superblock" || name === "identity.json"))
-    return false;
+export async function isNew({ directory, identity, superblock, log, snapshots }: Layout): Promise<boolean> {
+  const paths = (await filesIn(directory)).map((name) => join(directory, name));
+  if (paths.includes(superblock) || paths.includes(identity)) return false;
   return (await filesIn(log)).length === 0 && !(await filesIn(snapshots)).some(isSnapshotName);
 }
 
