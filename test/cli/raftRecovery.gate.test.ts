@@ -1,5 +1,7 @@
 /** Backups, restores and rebuilds of the directories of quorate/raft. */
+import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { text } from "node:stream/consumers";
 import { systemRandom } from "@quorate/base";
 import type { NodeId } from "@quorate/raft";
@@ -7,7 +9,7 @@ import { openDirectory } from "@quorate/storage";
 import { withDirectoryLog } from "@quorate/storage/internal";
 import { join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
-import { type StateMachine, startNode } from "quorate/raft";
+import { type RaftNodeOptions, type StateMachine, startNode } from "quorate/raft";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { runRebuild, runSnapshot } from "../../packages/cli/src/commands/maintenance.ts";
 import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
@@ -19,7 +21,12 @@ const freeAddress = async (): Promise<string> => `ws://127.0.0.1:${await freePor
 const opening = { nodeId: "a" as NodeId, random: systemRandom() };
 
 /** Starts a node whose machine collects the first letter of each command, in a file inside the data directory. */
-async function start(id: string, dataDir: string, peers: Record<string, string>, joins?: string) {
+async function start(
+  id: string,
+  dataDir: string,
+  peers: Record<string, string>,
+  options: Pick<RaftNodeOptions<void>, "joins" | "signal"> = {},
+) {
   const file = `${dataDir}/letters.json`;
   const read = (): { letters: string; position?: string } => JSON.parse(readFileSync(file, "utf8"));
   const write = (letters: string, position?: string) =>
@@ -32,7 +39,7 @@ async function start(id: string, dataDir: string, peers: Record<string, string>,
     restore: async (source, { position }) => restored((await text(source)).trim(), position),
     lastApplied: () => read().position,
   };
-  const node = await startNode({ id, dataDir, peers, joins, machine });
+  const node = await startNode({ id, dataDir, peers, machine, ...options });
   onTestFinished(() => node.close());
   const propose = async (letters: string): Promise<void> => {
     await expect.poll(() => node.status().role, patiently).toBe("leader");
@@ -53,7 +60,7 @@ async function startAlone(hasSnapshot: boolean): Promise<TestNode> {
 }
 
 async function addTo({ node }: TestNode, address: string): Promise<TestNode> {
-  const b = await start("b", temporaryDirectory(), { b: address }, node.status().clusterId);
+  const b = await start("b", temporaryDirectory(), { b: address }, { joins: node.status().clusterId });
   await node.changeMembers([{ kind: "add", member: { id: b.node.member, address }, promotes: true }]);
   await expect.poll(() => b.node.status().configuration?.voters, patiently).toHaveLength(2);
   return b;
@@ -116,6 +123,25 @@ it.each([true, false])("restores the backup of a running node (snapshot: %s)", a
   const a = await start("a", dataDir, old.peers);
   await a.propose("f");
   await expect.poll((await addTo(a, await freeAddress())).letters, patiently).toBe("abcdef");
+});
+
+it("cancels a start that waits for a silent peer, and frees the directory and the port", async () => {
+  const old = await startAlone(false);
+  await old.node.close();
+  const starting = new AbortController();
+  const silent = createServer((socket) => {
+    socket.on("error", () => {}).resume();
+    starting.abort();
+  });
+  const port = await freePortBlock(1);
+  await once(silent.listen(port, "127.0.0.1"), "listening");
+  onTestFinished(() => void silent.close());
+  const peers = { ...old.peers, b: `ws://127.0.0.1:${port}` };
+  const started = start("a", old.dataDir, peers, { signal: starting.signal });
+  await expect(started).rejects.toMatchObject({ code: "ABORTED" });
+  const again = await start("a", old.dataDir, old.peers);
+  await again.propose("f");
+  expect(again.letters()).toBe("abcdef");
 });
 
 it("refuses to start a second node that was restored from the same backup", async () => {

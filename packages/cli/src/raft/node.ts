@@ -9,6 +9,7 @@ import {
   showValue,
   systemClock,
   systemRandom,
+  within,
 } from "@quorate/base";
 import {
   abortSignal,
@@ -23,7 +24,7 @@ import {
   unchecked,
   withMethods,
 } from "@quorate/base/options";
-import { MachineAdapter, type StateMachine } from "@quorate/node/application";
+import { MachineAdapter, type StateMachine, throwIfStartAborted } from "@quorate/node/application";
 import {
   isMemberId,
   isNodeId,
@@ -72,7 +73,7 @@ export interface RaftNodeOptions<Result> extends CredentialOptions {
   readonly raft?: RaftOptions | undefined;
   /** A pino-compatible logger. Default: none. Stalls and failures then become process warnings. */
   readonly logger?: Logger | undefined;
-  /** Ends the wait for `machine.lastApplied()`. Has no effect once the node has started. */
+  /** Cancels the start. Has no effect once the node has started. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -163,14 +164,16 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     await adapter.open(log, parsed.signal);
     const ports = { log, transport, machine: adapter.port, clock, random, logger };
     node = startOnPorts({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });
-    await Promise.race([node.admitted, node.closed]);
+    await within(Promise.race([node.admitted, node.closed]), parsed.signal);
+    throwIfStartAborted(parsed.signal);
     // With a logger, the node has already logged its failure.
     if (parsed.logger === undefined)
       node.closed.catch((error) => warn(`${errorText(error)} The node stopped.`));
     const closed = node.closed.finally(() => listener.close());
     return publicNode(node, adapter, closed);
   } catch (error) {
-    await Promise.all([listener.close(), log?.close()]);
+    // A node closes its log. If the node has failed, `error` is that failure.
+    await Promise.allSettled([listener.close(), (node ?? log)?.close()]);
     throw error;
   }
 }

@@ -50,6 +50,10 @@ const halfRestored =
 /** The machines whose node has closed during a call. Another node would repeat that call. */
 const stillRunning = new WeakSet<object>();
 
+export function throwIfStartAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw new QuorateError("ABORTED", "The start was aborted.", { cause: signal.reason });
+}
+
 export class MachineAdapter<Result> {
   readonly #machine: StateMachine<Result>;
   readonly #ports: AdapterPorts;
@@ -106,8 +110,7 @@ export class MachineAdapter<Result> {
   async #readPosition(signal: AbortSignal | undefined): Promise<Position | undefined> {
     const read = async (): Promise<unknown> => this.#machine.lastApplied?.();
     const value = await this.#run("lastApplied()", () => within(read(), signal));
-    if (signal?.aborted)
-      throw new QuorateError("ABORTED", "The start was aborted.", { cause: signal.reason });
+    throwIfStartAborted(signal);
     return parsePosition(value);
   }
 

@@ -1,5 +1,5 @@
 /** @quorate/node/application: runs the state machine of `quorate/raft`. It loads no WebSocket or disk code. */
-export { type AdapterPorts, MachineAdapter } from "./adapter.ts";
+export { type AdapterPorts, MachineAdapter, throwIfStartAborted } from "./adapter.ts";
 export type {
   CommandEntry,
   RestoreContext,
