@@ -37,6 +37,30 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  # A replica is in a crash loop, and the leader changes.
+  - name: QuorateQuorumAtRisk fires
+    interval: 1m
+    input_series:
+      - series: 'quorate_quorum_at_risk{job="quorate",instance="a"}'
+        values: 0x5 1x4 0 1 0x17
+      - series: 'quorate_quorum_at_risk{job="quorate",instance="b"}'
+        values: 0x12 1x3 0 1x12
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="QuorateQuorumAtRisk"}', value: 1 }]
+  # A rolling restart takes three minutes for each replica.
+  - name: QuorateQuorumAtRisk does not fire
+    interval: 1m
+    input_series:
+      - series: 'quorate_quorum_at_risk{job="quorate",instance="a"}'
+        values: 0x10 1x5 0x13
+      - series: 'quorate_quorum_at_risk{job="quorate",instance="b"}'
+        values: 0x16 1x2 0x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: QuorateTwoClusters fires
     interval: 1m
     input_series:

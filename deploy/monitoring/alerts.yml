@@ -16,6 +16,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader."
           runbook: docs/guide/monitoring.md#quoratenoleader
+      - alert: QuorateQuorumAtRisk
+        # Every rolling restart puts the quorum at risk for a while, and a crash loop ends the risk for moments.
+        expr: sum_over_time((max without (instance, pod) (quorate_quorum_at_risk))[15m:1m]) >= 10
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster could not lose another voter for 10 of the last 15 minutes."
+          runbook: docs/guide/monitoring.md#quoratequorumatrisk
       - alert: QuorateTwoClusters
         expr: quorate_raft_other_cluster == 1
         for: 1m

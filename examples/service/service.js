@@ -11,10 +11,8 @@ const { signal } = stopping;
 app.put("/notes/:id", ({ params, body }) => cluster.kv.put(`notes/${params.id}`, body));
 app.get("/notes/:id", ({ params }, reply) => read(`notes/${params.id}`, reply));
 app.get("/report", (_request, reply) => read("report", reply));
-app.get("/ready", async (_request, reply) => {
-  const { hasQuorum, problems } = await cluster.health();
-  return reply.code(hasQuorum ? 200 : 503).send({ problems });
-});
+// A deploy stops the next replica when this probe passes, so it must wait until this node counts for the quorum.
+app.get("/ready", (_request, reply) => reply.code(cluster.node.isReady ? 200 : 503).send());
 app.setErrorHandler((error, _request, reply) => (error.retryable ? reply.code(503) : reply).send(error));
 // Otherwise, a connection that is busy at shutdown delays `app.close()` until its keep-alive timeout.
 app.addHook("onSend", async (_request, reply) => {
@@ -49,9 +47,10 @@ async function stop(error) {
   if (error !== undefined) app.log.error(error);
   await app.close();
   if (error === undefined) await job;
-  await cluster.close();
+  // On a slow host, the node may need most of Kubernetes' 30 s to hand its vote over.
+  const failure = await cluster.close({ timeoutMs: 20_000 }).catch((closeError) => closeError);
   // The channel to PM2 or to the primary of node:cluster would keep the process alive.
-  process.exit(error === undefined ? 0 : 1);
+  process.exit(error === undefined && failure === undefined ? 0 : 1);
 }
 
 for (const name of ["SIGINT", "SIGTERM"]) process.on(name, () => stop());

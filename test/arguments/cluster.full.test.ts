@@ -87,7 +87,11 @@ const cluster: Calls<Q.Cluster> = {
 
 covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain"]);
 covers("a namespace", (client, name) => client.namespace(name), recipes);
-covers("a node", (_, __, world) => world.node("n1").node, { status: [], transferLeadership: [o] });
+covers("a node", (_, __, world) => world.node("n1").node, {
+  status: [],
+  waitUntilReady: [o],
+  transferLeadership: [o],
+});
 covers("a snapshot", (client) => client.snapshot(), { content: [] });
 covers("a machine", (client) => client.machine(machine), {
   propose: [1, o],

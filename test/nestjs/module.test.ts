@@ -72,7 +72,7 @@ describe("the configuration", () => {
     const connect = { endpoints: ["ws://127.0.0.1:1"] };
     const app = await start({ imports: [QuorateModule.forRoot({ connect })] });
     const indicator = app.get(QuorateHealthIndicator);
-    expect((await indicator.hasQuorum("q", { timeoutMs: 10 })).q.status).toBe("down");
+    expect((await indicator.isReady("q", { timeoutMs: 10 })).q.status).toBe("down");
     await app.close();
     const { problems } = (await indicator.isHealthy("q")).q;
     expect(problems).toEqual([{ code: "CLOSED", message: "The client was closed." }]);

@@ -152,7 +152,7 @@ describe("@LeaderOnly()", () => {
       expect(calls).toBe(3);
       expect(lines[0]).toBe('The election "sweeper" failed: failure 1');
       expect((await indicator.isHealthy("q")).q.status).toBe("up");
-      expect((await indicator.hasQuorum("q")).q.status).toBe("up");
+      expect((await indicator.isReady("q")).q.status).toBe("up");
     }),
   );
 

@@ -103,6 +103,11 @@ export interface Listener {
 export interface DialOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
+  /**
+   * For a host name that stands for several nodes. Consecutive numbers start at different addresses of the name. By
+   * default, the order is that of the system's resolver.
+   */
+  readonly rotation?: number;
 }
 
 export interface Network {

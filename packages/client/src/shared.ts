@@ -137,7 +137,8 @@ class Slot {
 
   constructor(name: string, predecessor: Promise<void> | undefined) {
     this.subject = `the shared cluster ${JSON.stringify(name)}`;
-    this.#predecessor = predecessor;
+    // The caller of `close()` gets its error. The cluster is closed even then.
+    this.#predecessor = predecessor?.catch(() => {});
   }
 
   async get(settings: Settings, start: () => Cluster | Promise<Cluster>): Promise<Cluster> {
@@ -194,7 +195,8 @@ class Slot {
       throw error;
     }
     onClose(cluster, () => {
-      if (this.#running === cluster) void this.close();
+      // The application's own call reports an error.
+      if (this.#running === cluster) this.close().catch(() => {});
     });
     cluster.node?.closed.catch((error: unknown) => {
       if (this.closing !== undefined) return;

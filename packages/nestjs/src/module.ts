@@ -102,7 +102,9 @@ function openCluster(options: QuorateModuleOptions, modules: ModulesContainer): 
 }
 
 function shutdownHook(cluster: Cluster, options: QuorateModuleOptions): { onApplicationShutdown(): unknown } {
-  return { onApplicationShutdown: () => (options.cluster === undefined ? cluster.close() : undefined) };
+  const { shutdownTimeoutMs: timeoutMs } = options;
+  const close = (): Promise<void> => cluster.close(timeoutMs === undefined ? {} : { timeoutMs });
+  return { onApplicationShutdown: () => (options.cluster === undefined ? close() : undefined) };
 }
 
 /**

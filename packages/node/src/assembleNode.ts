@@ -25,7 +25,7 @@ import {
   notices,
   type Random,
 } from "@quorate/base";
-import type { Cluster, TransferResult } from "@quorate/client";
+import type { Cluster } from "@quorate/client";
 import {
   type ClientCluster,
   type ClusterOptions,
@@ -42,7 +42,7 @@ import {
   type WitnessPorts,
 } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
-import { type CommandResult, departureTimeoutMs, type JobState } from "@quorate/protocol";
+import type { CommandResult, JobState } from "@quorate/protocol";
 import {
   type LogStore,
   type MembershipOptions,
@@ -52,7 +52,6 @@ import {
   type StartOptions,
   type StateMachine,
   startNode,
-  type TransferOptions,
   type Transport,
 } from "@quorate/raft";
 import {
@@ -66,8 +65,9 @@ import { mayHandOver } from "./autopilot/autopilot.ts";
 import { membershipService } from "./autopilot/requests.ts";
 import { EmbeddedClient, type OwnNode } from "./embeddedClient.ts";
 import { AlarmScan } from "./jobs/jobAlarms.ts";
-import { cloneStatus, NodeLifecycle, type NodeParts } from "./lifecycle.ts";
+import { NodeLifecycle, type NodeParts } from "./lifecycle.ts";
 import { MemberRequestSender } from "./memberRequests.ts";
+import { type NodeControl, nodeControl } from "./nodeControl.ts";
 import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
@@ -111,33 +111,16 @@ export interface NodePorts {
   };
 }
 
-/** The embedded node. */
-export interface NodeControl {
-  readonly id: string;
-  /** The advertised address, with the port that was actually bound. */
-  readonly address: string;
-  /** The advertised URL of the etcd API, if the `etcd` option is set. */
-  readonly etcdUrl: string | undefined;
-  /**
-   * Returns the node's status. For a node in a worker or child process, the result is a cached copy, which is updated
-   * every 50 ms and whenever the node responds to a call.
-   */
-  status(): NodeStatus;
-  /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
-  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
-  /**
-   * Resolves when the node is closed. Rejects with the cause if the node stops on its own. For example, the error is
-   * `REMOVED` if an operator removed the node, and `NODE_CRASHED` if its thread or process died.
-   */
-  readonly closed: Promise<void>;
-}
-
 /** A cluster client with an embedded node. `close()` also stops the node. */
 export interface NodeCluster extends Cluster {
   readonly node: NodeControl;
   /**
    * Closes the client and stops the node. If the quorum needs the node, it stays while other members drain their jobs,
-   * for at most 2 s beyond `timeoutMs`. Idempotent. Rejects only with `INVALID_ARGUMENT`.
+   * for at most 2 s beyond `timeoutMs`. If the cluster has a spare, the node then hands its vote over. It tries until
+   * `timeoutMs` has passed, and for 2 s more. Idempotent.
+   *
+   * Rejects with `TIMED_OUT` if the node could not hand its vote over or leave in that time. The node is closed then
+   * too. Start it again with its data directory, because the quorum may need its vote.
    */
   close(options?: CloseOptions): Promise<void>;
 }
@@ -254,12 +237,12 @@ function membershipOptions(
       address,
       votes: seeds?.votes ?? true,
       configured: otherAddresses(options, address),
+      seeds: seeds?.endpoints ?? [],
       followUnrelatedCluster: client.followUnrelatedCluster,
     },
   );
   return {
     requests,
-    departureTimeoutMs,
     seeds: seeds?.endpoints,
     formerMembers,
     autopilot: autopilot && { bootstrapDelayMs: autopilot.bootstrapDelayMs, mayHandOver, rejoin },
@@ -352,7 +335,7 @@ function localEndpoint(
     setJobState(state) {
       application.jobState = state;
     },
-    close: (leave) => lifecycle().close("This cluster object was closed.", leave),
+    close: (departure) => lifecycle().depart("This cluster object was closed.", departure),
   };
 }
 
@@ -413,7 +396,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   const node: AssembledNode = {
     ...embedded.publicMethods(),
     local,
-    node: nodeControl({ id, address, etcdUrl: ports.etcd?.urlFor(address) }, lifecycle),
+    node: inlineControl(ports, id, address, lifecycle),
     get raft() {
       return lifecycle.parts.raft;
     },
@@ -442,18 +425,19 @@ export function withLoopback(address: string, loopback: Pick<Network, "dial">, n
   };
 }
 
-function nodeControl(
-  names: Pick<NodeControl, "id" | "address" | "etcdUrl">,
-  lifecycle: NodeLifecycle,
-): NodeControl {
-  return {
-    ...names,
-    // Return a copy, because the status contains the configuration object that Raft uses.
-    status: () => cloneStatus(lifecycle.status()),
-    transferLeadership: async (options) =>
-      lifecycle.parts.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
-    closed: lifecycle.closed,
-  };
+function inlineControl(ports: NodePorts, id: string, address: string, lifecycle: NodeLifecycle): NodeControl {
+  return nodeControl(
+    {
+      id,
+      address,
+      etcdUrl: ports.etcd?.urlFor(address),
+      status: () => lifecycle.status(),
+      transferLeadership: async (options) =>
+        lifecycle.parts.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
+      closed: lifecycle.closed,
+    },
+    ports,
+  );
 }
 
 /** The listener opens before the node is ready. Until the node is ready, connections are rejected with `STARTING`. */

@@ -3,7 +3,7 @@
  * jobs and its `close()` take the quorum into account.
  */
 
-import { AbortScope, type Clock, onAbort, sleep, within, withTimeout } from "@quorate/base";
+import { AbortScope, type Clock, onAbort, sleep, whenAborted, within, withTimeout } from "@quorate/base";
 import type { Cluster, StopOptions } from "@quorate/client";
 import {
   abandonAfterMs,
@@ -15,6 +15,7 @@ import {
 } from "@quorate/client/internal";
 import type { JobState, ReportedStatus } from "@quorate/protocol";
 import { hasQuorum, type MemberId, type NodeStatus } from "@quorate/raft";
+import type { DepartureOptions } from "./lifecycle.ts";
 import { type CloseOptions, checkNodeOptions } from "./options.ts";
 
 /** The embedded node, which may run in another thread or process. */
@@ -23,7 +24,7 @@ export interface OwnNode {
   status(): NodeStatus;
   setJobState(state: JobState): void;
   /** Stops the client, and then the node. */
-  close(leave: boolean): Promise<void>;
+  close(departure: DepartureOptions): Promise<void>;
 }
 
 /** What the other members have reported. */
@@ -48,8 +49,10 @@ export class EmbeddedClient {
   readonly #clock: Clock;
   readonly #node: OwnNode;
   #fetching: Promise<OtherMembers> | undefined;
-  /** Exists from the first `close()`. Ends when the node no longer stays for other members. */
-  #staying: AbortScope | undefined;
+  /** Exists from the first `close()`. Ends when the `timeoutMs` of a `close()` has passed, or its signal aborts. */
+  #limit: AbortScope | undefined;
+  #closing: Promise<void> | undefined;
+  /** The last step of `#closing`. */
   #stopping: Promise<void> | undefined;
 
   constructor(ports: ClusterPorts, options: ClusterOptions, node: OwnNode) {
@@ -80,29 +83,47 @@ export class EmbeddedClient {
       "cluster.close",
       typeof given === "string" ? {} : (given ?? {}),
     );
-    const startMs = this.#clock.nowMs();
-    const staying = this.#limitStay(options);
+    const limit = this.#applyLimit(options);
     const draining = this.cluster.drain(options);
-    if (draining !== undefined) await draining;
-    if (this.#node.status().peers.some(({ connected }) => connected)) await this.#stay(staying, startMs);
-    staying.abort();
-    this.#stopping ??= this.#node.close(options.leave === true);
-    await this.#stopping;
+    this.#closing ??= this.#stopNode(draining, limit, options.leave === true);
+    await this.#closing;
   }
 
   /** The limit is that of this replica's own drain. The default must not shorten the limit of an earlier call. */
-  #limitStay({
+  #applyLimit({
     signal,
-    timeoutMs = this.#staying ? Infinity : defaultCloseTimeoutMs,
+    timeoutMs = this.#limit ? Infinity : defaultCloseTimeoutMs,
   }: StopOptions): AbortScope {
-    this.#staying ??= new AbortScope();
-    const staying = this.#staying;
-    const endAfter = (ms: number): void =>
-      void staying.onEnd(this.#clock.after(ms + abandonAfterMs, () => staying.abort()));
-    if (timeoutMs < Infinity) endAfter(timeoutMs);
-    if (signal?.aborted) endAfter(0);
-    staying.onEnd(onAbort(signal, () => endAfter(0)));
-    return staying;
+    this.#limit ??= new AbortScope();
+    const limit = this.#limit;
+    if (timeoutMs < Infinity) limit.onEnd(this.#clock.after(timeoutMs, () => limit.abort()));
+    limit.onEnd(onAbort(signal, () => limit.abort()));
+    if (signal?.aborted) limit.abort();
+    return limit;
+  }
+
+  async #stopNode(draining: Promise<unknown> | undefined, limit: AbortScope, leave: boolean): Promise<void> {
+    const startMs = this.#clock.nowMs();
+    try {
+      using staying = this.#shortlyAfter(limit);
+      if (draining !== undefined) await draining;
+      if (this.#node.status().peers.some(({ connected }) => connected)) await this.#stay(staying, startMs);
+      // The departure has its own scope, so that a job that used up the limit cannot prevent it.
+      using departing = this.#shortlyAfter(limit);
+      this.#stopping = this.#node.close({ leave, signal: departing.signal });
+      await this.#stopping;
+    } finally {
+      limit.abort();
+    }
+  }
+
+  /** Returns a scope that ends 2 s after `limit`, or 2 s from now if `limit` has ended. */
+  #shortlyAfter(limit: AbortScope): AbortScope {
+    const scope = new AbortScope();
+    void whenAborted(limit)
+      .then(() => sleep(this.#clock, abandonAfterMs, scope))
+      .then(() => scope.abort());
+    return scope;
   }
 
   async #stay(staying: AbortScope, startMs: number): Promise<void> {

@@ -7,9 +7,10 @@ export {
   StaleTermError,
 } from "@quorate/client";
 export type { NodeStatus } from "@quorate/raft";
-export type { NodeCluster, NodeControl } from "./assembleNode.ts";
+export type { NodeCluster } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
 export type { EnvironmentOptions } from "./environment.ts";
 export type { EtcdOptions } from "./etcdOptions.ts";
 export { join } from "./join.ts";
+export type { NodeControl } from "./nodeControl.ts";
 export type { Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

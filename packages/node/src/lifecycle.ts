@@ -17,6 +17,13 @@ export interface NodeParts {
   readonly alarms: AlarmScan;
 }
 
+export interface DepartureOptions {
+  /** If false, the node hands its vote to a spare, and stays a member. */
+  readonly leave: boolean;
+  /** Ends the attempts. */
+  readonly signal: AbortSignal;
+}
+
 interface LifecyclePorts {
   readonly logger: Logger;
   /** Archives the data of the closed parts, and starts empty ones. */
@@ -33,6 +40,7 @@ export class NodeLifecycle {
   #rejoining: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #failure: unknown;
+  #departureError: unknown;
   readonly #closed = deferred();
 
   constructor(ports: LifecyclePorts, parts: NodeParts) {
@@ -60,13 +68,19 @@ export class NodeLifecycle {
     if (standing === "closed") await this.closed;
     if (standing !== undefined) return;
     const message = "The start was aborted while the node waited for its seeds.";
-    await this.close(message);
+    await this.#close(message);
     throw new QuorateError("ABORTED", message, { outcome: "unknown", cause: signal?.reason });
   }
 
-  close(reason: string, leave: boolean = false): Promise<void> {
+  /** Closes the node after it has left or handed its vote over. If that fails, rejects once the node is closed. */
+  async depart(reason: string, departure: DepartureOptions): Promise<void> {
+    await this.#close(reason, departure);
+    if (this.#departureError !== undefined) throw this.#departureError;
+  }
+
+  #close(reason: string, departure?: DepartureOptions): Promise<void> {
     if (this.#closing !== undefined) return this.#closing;
-    this.#closing = this.#end(reason, leave);
+    this.#closing = this.#end(reason, departure);
     this.#closed.resolve(
       this.#closing.then(async () => {
         await this.parts.raft.closed;
@@ -101,7 +115,7 @@ export class NodeLifecycle {
   #closeWithRaft(): void {
     const { raft, server } = this.parts;
     raft.closed.then(
-      () => void (this.#rejoining ?? this.close("The node was closed.")),
+      () => void (this.#rejoining ?? this.#close("The node was closed.")),
       (error: unknown) => {
         server.close("this node stopped after an error");
         this.#fail(error);
@@ -111,7 +125,7 @@ export class NodeLifecycle {
 
   #fail(error: unknown): void {
     this.#failure ??= error;
-    void this.close(stoppedMessage(errorText(error)));
+    void this.#close(stoppedMessage(errorText(error)));
   }
 
   /**
@@ -119,10 +133,15 @@ export class NodeLifecycle {
    * The local client stops next, while the node still serves it. Then the server closes, so that remote clients
    * fail over immediately.
    */
-  async #end(reason: string, leave: boolean): Promise<void> {
+  async #end(reason: string, departure: DepartureOptions | undefined): Promise<void> {
     if (this.#rejoining !== undefined) await this.#rejoining;
     const { raft, server } = this.parts;
-    await raft.retire(leave ? "leave" : "handOver");
+    const retiring = departure
+      ? raft.retire(departure.leave ? "leave" : "handOver", departure)
+      : raft.retire();
+    await retiring.catch((error: unknown) => {
+      this.#departureError = error;
+    });
     await server.drain();
     await this.#ports.stopClient(reason, this.#failure !== undefined);
     server.close("this node is closing");

@@ -3,8 +3,8 @@
  * no sessions, leases or background work.
  */
 
-import { isSameLineage, QuorateError } from "@quorate/base";
-import type { ClusterStatus, MemberList } from "@quorate/client";
+import { isSameLineage, type Network, QuorateError } from "@quorate/base";
+import type { ClusterStatus, MemberList, NodeReport } from "@quorate/client";
 import {
   CallTracker,
   connectionLimits,
@@ -33,6 +33,8 @@ interface SenderOptions {
   readonly votes: boolean;
   /** The addresses of the other `peers`, or the `seeds`. */
   readonly configured: readonly string[];
+  /** A seed may be a name for several nodes, including this one, as that of a headless Service is. */
+  readonly seeds: readonly string[];
   readonly followUnrelatedCluster: boolean | undefined;
 }
 
@@ -50,7 +52,7 @@ export class MemberRequestSender implements MemberRequests {
   readonly #open = new Map<Purpose, { readonly router: Router; readonly clusterId: string | undefined }>();
 
   constructor(ports: RouterPorts, options: SenderOptions) {
-    this.#ports = ports;
+    this.#ports = { ...ports, network: rotating(ports.network, options.seeds) };
     this.#options = options;
     this.#calls = new CallTracker(ports.clock, maxCalls, () => () => {});
   }
@@ -60,11 +62,7 @@ export class MemberRequestSender implements MemberRequests {
     const router = this.#routerFor(request, lost);
     try {
       if (kind === "survey")
-        return this.#survey(
-          await fetchClusterStatus(router, this.#calls, { signal, timeoutMs }),
-          request,
-          router,
-        );
+        return this.#survey(await this.#fetchStatus(router, timeoutMs, signal), request, router);
       const ports = { calls: this.#calls, retrier: new Retrier(router), requestTimeoutMs: timeoutMs };
       const resend = kind === "list" || kind === "join" ? "always" : "ifNone";
       const policy = { target: "leader", resend, hasEffect: kind !== "list" } as const;
@@ -72,9 +70,27 @@ export class MemberRequestSender implements MemberRequests {
       this.#close("survey");
       return this.#listing(list);
     } catch (error) {
-      if (error instanceof QuorateError) return { kind: "failed", error };
-      throw error;
+      if (!(error instanceof QuorateError)) throw error;
+      this.#leaveEmptySeeds(router);
+      return { kind: "failed", error };
     }
+  }
+
+  /** Repeats the query for as long as the seeds lead only to other nodes without a cluster. */
+  async #fetchStatus(router: Router, timeoutMs: number, signal: AbortSignal): Promise<ClusterStatus> {
+    const seen = new Set<string | null>();
+    for (;;) {
+      const status = await fetchClusterStatus(router, this.#calls, { signal, timeoutMs });
+      const left = this.#leaveEmptySeeds(router);
+      const unseen = status.nodes.filter(({ id, endpoint }) => left.includes(endpoint) && !seen.has(id));
+      if (status.clusterId !== null || unseen.length === 0) return status;
+      for (const { id } of unseen) seen.add(id);
+    }
+  }
+
+  /** Returns the seeds that have led to a node without a cluster. Their next connection goes to another address. */
+  #leaveEmptySeeds(router: Router): readonly string[] {
+    return this.#options.seeds.filter((seed) => router.disconnectIfUninitialized(seed));
   }
 
   disconnect(): void {
@@ -115,7 +131,7 @@ export class MemberRequestSender implements MemberRequests {
   #survey({ nodes: reports }: ClusterStatus, request: MemberRequest, router: Router): Survey {
     const own = this.#options.followUnrelatedCluster ? undefined : request.clusterId;
     const nodes = reports.flatMap(({ id, endpoint, clusterId, role, commitIndex, warnings }) => {
-      if (clusterId === null || commitIndex === null || !isNodeId(id)) return [];
+      if (clusterId === null || commitIndex === null || id === null || !isNodeId(id)) return [];
       const isUnrelated = own !== undefined && !isSameLineage(clusterId, own);
       return {
         nodeId: id,
@@ -127,7 +143,7 @@ export class MemberRequestSender implements MemberRequests {
         warnings,
       };
     });
-    return { kind: "surveyed", nodes, error: nodes.length > 0 ? undefined : noCluster(router) };
+    return { kind: "surveyed", nodes, error: nodes.length > 0 ? undefined : noCluster(router, reports) };
   }
 
   #listing({ clusterId, index, members, removed }: MemberList): MemberListing {
@@ -142,7 +158,24 @@ function peerAddresses(nodes: readonly { readonly id: string; readonly endpoint:
   return nodes.flatMap(({ id, endpoint }) => (isNodeId(id) ? { nodeId: id, address: endpoint } : []));
 }
 
-function noCluster({ endpointSet }: Router): QuorateError {
+/** Returns a network in which each dial of a seed starts at the next address of its name. */
+function rotating(network: Network, seeds: readonly string[]): Network {
+  const dials = new Map<string, number>();
+  return {
+    dial(address, hello, options) {
+      if (!seeds.includes(address)) return network.dial(address, hello, options);
+      const rotation = dials.get(address) ?? 0;
+      dials.set(address, rotation + 1);
+      return network.dial(address, hello, { ...options, rotation });
+    },
+    listen: (address, accept) => network.listen(address, accept),
+  };
+}
+
+/** Does not quote the warnings of a node without a cluster, because they may quote an earlier error of this kind. */
+function noCluster({ endpointSet }: Router, reports: readonly NodeReport[]): QuorateError {
+  for (const { endpoint, role } of reports)
+    if (role === "uninitialized") endpointSet.record(endpoint, "the node there has no cluster");
   const code = endpointSet.refusalCode;
   return code === undefined
     ? new QuorateError("UNAVAILABLE", `No member responds: ${endpointSet.report()}.`, { retryable: true })

@@ -38,17 +38,7 @@ const methods: NodeMethods = {
         link.notify("status", node.status());
         link.notify("stopped", error);
       });
-    const forwarded = Object.entries(node).filter(
-      ([name, value]) => typeof value === "function" && name !== "status",
-    );
-    for (const [name, method] of forwarded) methods[`node.${name}`] = method;
-    return {
-      id: node.id,
-      address: node.address,
-      etcdUrl: node.etcdUrl,
-      client: local.options,
-      methods: forwarded.map(([name]) => name),
-    };
+    return { id: node.id, address: node.address, etcdUrl: node.etcdUrl, client: local.options };
   },
   accept(id, hello) {
     const result = running.local.accept(hello);
@@ -60,7 +50,8 @@ const methods: NodeMethods = {
     hostMetrics = metrics;
   },
   setJobState: (state) => running.local.setJobState(state),
-  close: (leave) => running.local.close(leave),
+  transferLeadership: (options) => running.node.transferLeadership(options),
+  close: (departure) => running.local.close(departure),
 };
 
 const link = new Link<HostMethods>((batch) => {

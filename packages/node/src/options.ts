@@ -204,8 +204,8 @@ export interface JoinOptions extends CredentialOptions {
 
 export interface CloseOptions extends StopOptions {
   /**
-   * Removes the node from the cluster first, unless it is the only member. If the removal takes more than 5 s, the node
-   * logs a warning and stops anyway. If autopilot is on, the node joins again at its next start. Default false.
+   * Removes the node from the cluster first, unless it is the only member. If the removal does not succeed in time, the
+   * node stops anyway, and `close()` rejects. If autopilot is on, the node joins again at its next start. Default false.
    */
   readonly leave?: boolean | undefined;
 }
@@ -388,6 +388,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
 export const nodeOptions: OptionsByCall = {
   join: joinOptions,
   "cluster.close": optionSet<CloseOptions>({ ...stopOptions.entries, leave: boolean }),
+  "node.waitUntilReady": stopOptions,
   "node.transferLeadership": optionSet<TransferOptions>({ target: text, signal: abortSignal }),
 };
 

@@ -12,7 +12,6 @@ import { metricsType } from "@quorate/client/internal";
 import type { AuditLog, Guard } from "@quorate/kv";
 import { type AccessLevel, revokedDrainMs } from "@quorate/protocol";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
-import type { NodeControl } from "./assembleNode.ts";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";
 import {
@@ -29,6 +28,7 @@ import {
 } from "./dashboard/views.ts";
 import { type MetricSources, NodeMetrics } from "./http/metrics.ts";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
+import type { NodeControl } from "./nodeControl.ts";
 
 type RouteSources = MetricSources &
   DashboardSources & { readonly node: Pick<NodeControl, "status">; readonly ui?: boolean | undefined };

@@ -233,6 +233,3 @@ export const revokedDrainMs = 1_000;
 
 /** How many HTTP requests may wait for a response on one node. Each user gets a share of this number. */
 export const maxHttpRequests = 256;
-
-/** A shutdown may take this much longer if the node leaves its cluster, or may hand its vote to a spare. */
-export const departureTimeoutMs = 5_000;

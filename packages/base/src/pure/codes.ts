@@ -28,6 +28,7 @@ export const warningCodes = [
   "GRACE_PERIOD",
   "PEERS_INCOMPLETE",
   "MEMBER_EVICTED",
+  "QUORUM_AT_RISK",
   "STATE_DIVERGED",
   "REVISION_LOW",
   "LEASE_FLAPPING",
@@ -45,7 +46,6 @@ export const warningCodes = [
   "MACHINE_ASYNC_FAILED",
   // The client
   "NODE_UNREACHABLE",
-  "QUORUM_AT_RISK",
   "SESSION_LOST",
   "LEASE_IN_JEOPARDY",
   "WORK_OVERDUE",

@@ -91,9 +91,11 @@ export function statusAsJson(status: ClusterStatus): object {
 }
 
 export function statusLines(status: ClusterStatus): readonly string[] {
-  const rows = status.nodes.map((node) => [
+  const named = status.nodes.flatMap(({ id, ...node }) => (id === null ? [] : { id, ...node }));
+  const rows = named.map((node) => [
     node.id,
     node.role,
+    node.standing ?? "-",
     node.notReadyReason === null ? "yes" : "no",
     String(node.term ?? "-"),
     String(node.commitIndex ?? "-"),
@@ -103,23 +105,38 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     String(node.supportedVersion ?? "-"),
     node.endpoint,
   ]);
-  const machines = status.nodes.flatMap(({ id, machines }) =>
+  const machines = named.flatMap(({ id, machines }) =>
     machines.map(({ name, version, imageBytes, commandBytes }) =>
       [escapeControls(name), id, version, imageBytes, commandBytes].map(String),
     ),
   );
   const machineHeadings = ["MACHINE", "NODE", "VERSION", "IMAGE BYTES", "COMMAND BYTES"];
-  const warnings = status.nodes.flatMap(({ id, role, warnings, notReadyReason }) => {
-    const reasons = notReadyReason === null || role === "unreachable" ? [] : [notReadyReason];
-    const texts = new Set([...reasons, ...warnings.map(({ message }) => message)]);
-    return [...texts].map((text) => `${id}: ${escapeControls(text)}`);
+  const warnings = status.nodes.flatMap(({ id, endpoint, role, warnings, notReadyReason }) => {
+    const isExplained = role === "unreachable" || warnings.some(({ message }) => message === notReadyReason);
+    const reasons =
+      notReadyReason === null || isExplained ? [] : [{ code: "NODE_NOT_READY", message: notReadyReason }];
+    return [...reasons, ...warnings].map(({ code, message }) =>
+      escapeControls(`${id ?? endpoint}: ${code}: ${message}`),
+    );
   });
   return [
     `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
       `revision ${status.revision}, version ${status.version ?? "(unknown)"}`,
     "",
     ...textTable(
-      ["NODE", "ROLE", "READY", "TERM", "COMMIT", "APPLIED", "PID", "RELEASE", "SUPPORTS", "ENDPOINT"],
+      [
+        "NODE",
+        "ROLE",
+        "STANDING",
+        "READY",
+        "TERM",
+        "COMMIT",
+        "APPLIED",
+        "PID",
+        "RELEASE",
+        "SUPPORTS",
+        "ENDPOINT",
+      ],
       rows,
     ),
     ...(machines.length === 0 ? [] : ["", ...textTable(machineHeadings, machines)]),

@@ -6,7 +6,6 @@
 import { type Logger, sleep, systemClock } from "@quorate/base";
 import type { NodeCluster } from "@quorate/node";
 import { dedicateProcess } from "@quorate/node/internal/tuning";
-import { departureTimeoutMs } from "@quorate/protocol";
 import type { NodeStatus } from "@quorate/raft";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -21,11 +20,11 @@ import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorL
  * acknowledged data.
  */
 const closeTimeoutMs = 2_500;
+/** If the node leaves or may hand its vote to a spare, `close()` tries for up to this long with its default limit. */
+const departureMs = 7_000;
 const clock = systemClock();
 /** Nodes must exit within two seconds after their supervisor exits. */
 const orphanedCloseTimeoutMs = 600;
-/** How often a starting node checks whether it is ready. */
-const readyPollMs = 20;
 
 type StopReason =
   | { readonly kind: "stop"; readonly why: string; readonly withinMs: number }
@@ -124,11 +123,11 @@ async function reportReady(
   link: SupervisorLink,
   pollNow: () => void,
 ): Promise<StopReason> {
-  for (;;) {
-    const { notReadyReason, standing } = cluster.node.status();
-    if (standing === "closed") return faultOf(cluster);
-    if (notReadyReason === undefined) break;
-    await sleep(clock, readyPollMs);
+  try {
+    await cluster.node.waitUntilReady();
+  } catch {
+    // The wait fails only if the node has closed.
+    return faultOf(cluster);
   }
   pollNow();
   await link.send({ kind: "ready" });
@@ -180,6 +179,6 @@ async function closeWithin(
     departs ||= (opened.node.status().configuration?.learners.length ?? 0) > 0;
     return opened.close({ leave });
   });
-  const late = sleep(clock, reason.withinMs).then(() => sleep(clock, departs ? departureTimeoutMs : 0));
+  const late = sleep(clock, reason.withinMs).then(() => sleep(clock, departs ? departureMs : 0));
   await Promise.race([closing, late]);
 }

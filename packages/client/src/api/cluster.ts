@@ -25,7 +25,8 @@ import type { Shards, ShardsOptions } from "./shards.ts";
 import type { Json, RequestOptions, Value } from "./types.ts";
 
 export interface NodeReport {
-  readonly id: string;
+  /** Null for a configured endpoint that does not respond, and that belongs to no known member. */
+  readonly id: string | null;
   /** Null if the node is unreachable. */
   readonly pid: number | null;
   /** Null if the node is unreachable or does not belong to a cluster yet. */

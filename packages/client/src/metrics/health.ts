@@ -27,7 +27,7 @@ export function healthOf({
 }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
   // The `peers` option may go on listing a node that autopilot has replaced.
-  const nodes = status.nodes.filter(({ id }) => id !== unknownId || ownEndpoint === undefined || !hasQuorum);
+  const nodes = status.nodes.filter(({ id }) => id !== null || ownEndpoint === undefined || !hasQuorum);
   const problems = [
     ...("problem" in members ? [notice("NO_QUORUM", `Cannot reach a quorum: ${members.problem}`)] : []),
     ...status.nodes
@@ -48,7 +48,9 @@ export function healthOf({
       ),
     ),
     ...blocked(true).map((each) => notice("JOB_BLOCKED", recipeProblem(each))),
-    ...nodeWarnings(nodes, members),
+    ...nodes.flatMap(({ id, endpoint, warnings }) =>
+      warnings.map(({ code, message }) => notice(code, `${id ?? endpoint}: ${message}`)),
+    ),
     ...metrics.leases.held
       .filter((lease) => lease.status === "jeopardy")
       .map(({ name, remainingMs }) =>
@@ -81,38 +83,12 @@ function sessionProblem({ id, ttlMs }: SessionMetrics): Notice<ProblemCode> {
   );
 }
 
-function nodeWarnings(nodes: readonly NodeReport[], members: HealthSources["members"]): readonly Notice[] {
-  const voters = "problem" in members ? [] : members.members.filter(({ role }) => role === "voter");
-  const unreachableCount = voters.filter(({ id }) =>
-    nodes.some((node) => node.id === id && node.role === "unreachable"),
-  ).length;
-  const spare = Math.ceil(voters.length / 2) - 1 - unreachableCount;
-  const quorumWarnings =
-    unreachableCount > 0 && spare <= 0
-      ? [
-          notice(
-            "QUORUM_AT_RISK",
-            `${unreachableCount} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`,
-          ),
-        ]
-      : [];
-  return [
-    ...quorumWarnings,
-    ...nodes.flatMap(({ id, warnings }) =>
-      warnings.map(({ code, message }) => notice(code, `${id}: ${message}`)),
-    ),
-  ];
-}
-
 export interface StatusReply {
   readonly endpoint: string;
   /** Undefined if the node did not respond. `problem` then gives the reason. */
   readonly status: ReportedStatus | undefined;
   readonly problem: string;
 }
-
-/** Placeholder id for a configured endpoint that never responded and is in no member list. */
-const unknownId = "?";
 
 export function clusterStatus(
   replies: readonly StatusReply[],
@@ -135,7 +111,7 @@ export function clusterStatus(
     term: newestTerm,
     revision: Math.max(0, ...statuses.map((status) => status.revision)),
     version: main === undefined ? null : Math.max(...statuses.map((status) => status.version)),
-    nodes: reports(replies, members).sort((a, b) => (a.id < b.id ? -1 : 1)),
+    nodes: reports(replies, members).sort((a, b) => ((a.id ?? a.endpoint) < (b.id ?? b.endpoint) ? -1 : 1)),
   };
 }
 
@@ -162,8 +138,8 @@ function reports(replies: readonly StatusReply[], members: readonly ReportedMemb
   const unreachable: NodeReport[] = [];
   for (const { endpoint, status, problem } of replies) {
     if (status !== undefined) continue;
-    const id = members.find((member) => member.endpoint === endpoint)?.id ?? unknownId;
-    if (id === unknownId || ![...answered, ...unreachable].some((report) => report.id === id)) {
+    const id = members.find((member) => member.endpoint === endpoint)?.id ?? null;
+    if (id === null || ![...answered, ...unreachable].some((report) => report.id === id)) {
       unreachable.push(unreachableReport(id, endpoint, problem));
     }
   }
@@ -197,7 +173,7 @@ function roleOf(status: ReportedStatus): NodeReport["role"] {
   return status.role === "preCandidate" ? "candidate" : status.role;
 }
 
-function unreachableReport(id: string, endpoint: string, problem: string): NodeReport {
+function unreachableReport(id: string | null, endpoint: string, problem: string): NodeReport {
   return {
     id,
     pid: null,

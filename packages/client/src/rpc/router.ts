@@ -263,6 +263,14 @@ export class Router {
     }
   }
 
+  /** Closes the connection to `endpoint` if its node has no cluster. Returns true if it did. */
+  disconnectIfUninitialized(endpoint: string): boolean {
+    const connection = this.#pool.open.get(endpoint);
+    if (connection?.clusterId !== "") return false;
+    connection.close("UNUSED", "the node has no cluster");
+    return true;
+  }
+
   close(): void {
     this.#warmConnections.stop();
     this.#leaderCheckDelay.wake();

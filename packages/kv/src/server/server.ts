@@ -73,6 +73,7 @@ export interface ClientServer {
   /** See `HandlerOptions.minSessionTtlMs`. */
   readonly minSessionTtlMs: number;
   readonly leadership: Leadership;
+  readonly membership: Pick<MembershipService, "warnings">;
   readonly witness: Witness | undefined;
   readonly requestCounts: RequestCounts;
   /**
@@ -108,6 +109,7 @@ export function createClientServer(ports: ServerPorts, options: ServerOptions): 
 class Server implements ClientServer {
   readonly access: AccessControl;
   readonly leadership: Leadership;
+  readonly membership: MembershipService;
   readonly grantsEnded: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   readonly witness: Witness | undefined;
   sessionsExpired = 0;
@@ -129,6 +131,7 @@ class Server implements ClientServer {
     const { node, host, clock, logger } = ports;
     this.#ports = ports;
     this.#options = options;
+    this.membership = ports.membership;
     const accounts = new Accounts(host.store, options.limits);
     this.unsent = new UnsentResponses(clock, options.limits, accounts.node);
     this.access = new AccessControl(

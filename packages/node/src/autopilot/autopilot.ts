@@ -23,7 +23,7 @@ import {
   type PeerStatus,
   type RaftNode,
 } from "@quorate/raft";
-import { isLow, isStopping } from "@quorate/raft/internal";
+import { isLow, isStopping, maxLag } from "@quorate/raft/internal";
 import { type EvictionPorts, Evictions } from "./evictions.ts";
 import type { AutopilotSettings } from "./options.ts";
 import {
@@ -35,6 +35,7 @@ import {
   nextChanges,
   sparesOf,
 } from "./policy.ts";
+import { QuorumRisk } from "./quorumRisk.ts";
 
 export interface AutopilotPorts extends EvictionPorts {
   readonly node: Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers" | "transferLeadership">;
@@ -61,6 +62,8 @@ interface Sample {
   readonly unreachableMs: number;
   readonly stalledMs: number;
   readonly healthyMs: number;
+  /** The number of checks in a row at which the member was silent, stalled or far behind. */
+  readonly failedChecks: number;
 }
 
 /** What a member's rank depends on, apart from its id. */
@@ -71,9 +74,12 @@ const pollsPerTimeout = 10;
 const confirmTimeouts = 3;
 /** Every plain client repeats its join request within this many checks. */
 const plainClientChecks = 7;
+/** A connected voter counts as ready until it has failed this many checks in a row. */
+const maxFailedChecks = 5;
 
 export class Autopilot {
   readonly evictions: Evictions;
+  readonly risk: QuorumRisk;
   readonly #ports: AutopilotPorts;
   readonly #options: LeaderOptions;
   readonly #scope: Pick<TermScope, "after">;
@@ -93,6 +99,12 @@ export class Autopilot {
     this.#options = options;
     this.#scope = scope;
     this.evictions = new Evictions(ports, nodeIdOf(ports.node.status().member));
+    this.risk = new QuorumRisk({
+      status: () => ports.node.status(),
+      isReady: (status, id) =>
+        isConnected(status, id) && (this.#samples.get(id)?.failedChecks ?? 0) < maxFailedChecks,
+      logger: ports.logger,
+    });
     const ids = Object.keys(options.configuredPeers).sort();
     // Ignore a list that contains only this node. The other nodes cannot have that same list, so using it would make
     // each leader prefer different voters.
@@ -181,6 +193,7 @@ export class Autopilot {
     this.#scope.after(electionTimeoutMaxMs, () => this.#check());
     const status = node.status();
     this.#sample(status);
+    this.risk.check(electionTimeoutMaxMs);
     this.#quietChecks += 1;
     const { configuration, configurationIndex, commitIndex } = status;
     if (autopilot === undefined || configuration === undefined) return;
@@ -217,13 +230,16 @@ export class Autopilot {
       const isBehind = matchIndex < this.#commitIndex;
       const stored = matchIndex + (snapshot?.sentBytes ?? 0);
       const keepsUp = hasResponded && !isBehind;
+      const isStalled = isBehind && stored === before?.stored;
+      const hasFailed = !hasResponded || isStalled || this.#commitIndex - matchIndex > maxLag;
       samples.set(member, {
         lastResponseMs,
         isReachable,
         stored,
         unreachableMs: !isReachable && before?.isReachable === false ? before.unreachableMs + intervalMs : 0,
-        stalledMs: isBehind && stored === before?.stored ? before.stalledMs + intervalMs : 0,
+        stalledMs: isStalled ? before.stalledMs + intervalMs : 0,
         healthyMs: keepsUp && before !== undefined ? before.healthyMs + intervalMs : 0,
+        failedChecks: hasFailed ? (before?.failedChecks ?? 0) + 1 : 0,
       });
     }
     this.#samples = samples;

@@ -65,6 +65,7 @@ export function membershipService(
     warnings: () => [
       ...notices("PEERS_INCOMPLETE", peersWarning(ports, options)),
       ...(current?.evictions.warnings ?? []),
+      ...(current?.risk.warnings ?? []),
     ],
     handle: (request, versions) => handleMemberRequest(ports.node, request, versions, autopilot),
   };

@@ -210,7 +210,7 @@ function withHiddenNodes(cluster: ClusterStatus, ownId: string): ClusterStatus {
   const states = processSupervision()?.states() ?? {};
   if (!Object.values(states).some(({ isIsolated }) => isIsolated)) return cluster;
   const nodes = cluster.nodes.map((node) => {
-    const state = states[node.id];
+    const state = node.id === null ? undefined : states[node.id];
     const isHidden = state?.phase === "running" && (state.isIsolated || states[ownId]?.isIsolated);
     return isHidden ? { ...node, ...state.summary } : node;
   });
@@ -223,7 +223,9 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
   const own = raft.status();
   const cluster = withHiddenNodes(reached, nodeIdOf(own.member));
   const { users, roles } = host.store.access;
-  const { nodes, term, revision } = cluster;
+  const { term, revision } = cluster;
+  // The `peers` option may go on listing a node that autopilot has replaced.
+  const nodes = cluster.nodes.flatMap(({ id, ...node }) => (id === null ? [] : { id, ...node }));
   const isMonitor = guard.lacks("monitor") === undefined;
   const committed = Math.max(0, ...nodes.map(({ commitIndex }) => commitIndex ?? 0));
   const learners: string[] = own.configuration?.learners.map(({ id }) => nodeIdOf(id)) ?? [];

@@ -141,6 +141,11 @@ export class NodeMetrics {
         "1 if this node is ready, as reported by /readyz",
         Number(status.notReadyReason === undefined),
       ),
+      gauge(
+        "quorum_at_risk",
+        "1 if the cluster cannot lose another voter (leader only)",
+        Number(this.#sources.server.membership.warnings().some(({ code }) => code === "QUORUM_AT_RISK")),
+      ),
       gauge("raft_term", "Current Raft term", status.term),
       gauge("raft_has_leader", "1 if this node knows a leader", Number(status.leader !== undefined)),
       gauge(

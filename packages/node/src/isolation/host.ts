@@ -12,22 +12,24 @@ import {
   errorText,
   isError,
   type Network,
+  onAbort,
   QuorateError,
   timers,
   withTimeout,
 } from "@quorate/base";
 import { type ClientCluster, type ClusterPorts, holdProcess } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
-import { type NodeCluster, type NodeControl, withLoopback } from "../assembleNode.ts";
+import { type NodeCluster, withLoopback } from "../assembleNode.ts";
 import { EmbeddedClient } from "../embeddedClient.ts";
-import { cloneStatus, stoppedMessage } from "../lifecycle.ts";
+import { type DepartureOptions, stoppedMessage } from "../lifecycle.ts";
+import { type NodeControl, nodeControl } from "../nodeControl.ts";
 import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
 import type { HostMethods, NodeMethods, Started } from "./methods.ts";
 import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
 
 const metricsIntervalMs = 1_000;
-/** If a node does not close within this time, it is killed. The node's own shutdown timeouts are shorter. */
+/** A node is killed if it runs for this long after the limit of `close()`. Its own shutdown timeouts are shorter. */
 const closeTimeoutMs = 60_000;
 /** Limits the wait for an exit, because a thread or process that is blocked on a hung disk cannot end. */
 const exitTimeoutMs = 10_000;
@@ -96,13 +98,14 @@ class IsolatedNode {
     }
   }
 
-  #handle({ id, address, etcdUrl, client: options, methods }: Started): NodeCluster {
+  #handle({ id, address, etcdUrl, client: options }: Started): NodeCluster {
     const network = withLoopback(address, { dial: this.#dial }, this.#ports.network);
+    const status = (): NodeStatus => this.#status as NodeStatus;
     const embedded = new EmbeddedClient({ ...this.#ports, network }, options, {
       address,
-      status: () => this.#status as NodeStatus,
+      status,
       setJobState: (state) => this.#link.notify("setJobState", state),
-      close: (leave) => holding(this.#close(leave)),
+      close: (departure) => holding(this.#close(departure)),
     });
     const client = embedded.cluster;
     this.#client = client;
@@ -117,11 +120,9 @@ class IsolatedNode {
     });
     // Avoid an unhandled rejection if the application does not await `closed`.
     closed.catch(() => {});
-    const status = (): NodeStatus => cloneStatus(this.#status as NodeStatus);
-    const node = { id, address, etcdUrl, closed, status } as NodeControl;
-    for (const name of methods) {
-      Reflect.set(node, name, (...args: unknown[]) => holding(this.#link.call(`node.${name}`, ...args)));
-    }
+    const transferLeadership: NodeControl["transferLeadership"] = (given) =>
+      holding(this.#link.call("transferLeadership", given));
+    const node = nodeControl({ id, address, etcdUrl, closed, status, transferLeadership }, this.#ports);
     return { ...embedded.publicMethods(), node };
   }
 
@@ -141,19 +142,20 @@ class IsolatedNode {
     throw new QuorateError("UNAVAILABLE", "The embedded node did not respond.", { retryable: true });
   };
 
-  async #close(leave: boolean): Promise<void> {
-    const cancel = this.#ports.clock.after(closeTimeoutMs, () =>
-      this.#crashed(new Error(`It did not close within ${closeTimeoutMs} ms and was killed.`)),
-    );
+  async #close(departure: DepartureOptions): Promise<void> {
+    const stopListening = onAbort(departure.signal, () => {
+      const kill = (): void => this.#crashed(new Error("It did not close in time and was killed."));
+      void this.ended.then(this.#ports.clock.after(closeTimeoutMs, kill));
+    });
     try {
-      await this.#link.call("close", leave);
+      await this.#link.call("close", departure);
     } catch (error) {
       // If the node has stopped on its own, `node.closed` reports the cause.
       if (!(this.#isStopped && error instanceof QuorateError && error.code === "CLOSED")) throw error;
     } finally {
-      cancel();
+      await this.ended;
+      stopListening();
     }
-    await this.ended;
   }
 
   #crashed(cause: unknown): void {
@@ -163,6 +165,7 @@ class IsolatedNode {
     this.#status &&= {
       ...this.#status,
       standing: "closed",
+      notReadyReason: "This node has crashed.",
       role: "follower",
       leader: undefined,
       leaderAddress: undefined,

@@ -4,6 +4,8 @@ import type { Hello, Logger, Refusal } from "@quorate/base";
 import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
 import type { JobState } from "@quorate/protocol";
 import type { NodeStatus } from "@quorate/raft";
+import type { DepartureOptions } from "../lifecycle.ts";
+import type { NodeControl } from "../nodeControl.ts";
 import type { JoinSettings } from "../options.ts";
 import type { Encoded } from "./link.ts";
 
@@ -12,8 +14,6 @@ export interface Started {
   readonly address: string;
   readonly etcdUrl: string | undefined;
   readonly client: ClusterOptions;
-  /** The names of the asynchronous methods of `cluster.node`. */
-  readonly methods: readonly string[];
 }
 
 export type NodeMethods = {
@@ -23,8 +23,8 @@ export type NodeMethods = {
   /** Reports the metrics of the host's client, so that the node can include them in `/metrics`. */
   metrics(metrics: ClusterMetrics): void;
   setJobState(state: JobState): void;
-  close(leave: boolean): Promise<void>;
-  [method: `node.${string}`]: (...args: unknown[]) => Promise<unknown>;
+  transferLeadership: NodeControl["transferLeadership"];
+  close(departure: DepartureOptions): Promise<void>;
 };
 
 export type HostMethods = {

@@ -207,8 +207,9 @@ class RunningNode<Result> implements RaftNode<Result> {
     return driver instanceof QuorateError ? Promise.reject(driver) : driver.snapshot(signal);
   }
 
-  retire(departure: Departure = "none"): Promise<void> {
-    return this.#standing.stop(departure);
+  async retire(departure: Departure = "none", { signal }: WaitOptions = {}): Promise<void> {
+    const error = await this.#standing.stop(departure, signal);
+    if (error !== undefined) throw error;
   }
 
   get hasCaughtUp(): boolean {
@@ -247,7 +248,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   async close(): Promise<void> {
-    await this.retire();
+    await this.#standing.stop("none");
     return this.#end(undefined);
   }
 

@@ -255,12 +255,13 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
   lowDisks(): readonly LowDisk[];
   /**
    * If this node is the leader, transfers leadership and waits until the new leader serves requests. That takes at
-   * most one election timeout. Then asks the leader for the `departure`, by default `none`. Never rejects.
+   * most one election timeout. Then asks the leader for the `departure`, by default `none`. The node repeats
+   * that request until `signal` aborts, and then rejects with `TIMED_OUT` if it may still vote or could not leave.
    *
    * `close` calls this automatically. Call `retire` earlier to redirect clients to the new leader before closing.
    * From then on, the node is not ready.
    */
-  retire(departure?: Departure): Promise<void>;
+  retire(departure?: Departure, options?: WaitOptions): Promise<void>;
   status(): NodeStatus;
 }
 

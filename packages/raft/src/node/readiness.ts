@@ -21,7 +21,7 @@ import type { BrokenLink } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 
 /** A node is not ready if it has more than this many committed entries still to store or apply. */
-const maxLag = 10_000;
+export const maxLag = 10_000;
 
 const diskWarning =
   "The disk of this node does not respond within diskStallMs, so the node stores no entries. " +

@@ -10,8 +10,6 @@ import type { NodeStatus } from "./raftNode.ts";
 /** Lets a node ask the members to add or remove it, and whether it is still one of them. */
 export interface MembershipOptions {
   readonly requests: MemberRequests;
-  /** How long a stopping node tries to tell the leader. */
-  readonly departureTimeoutMs: number;
   /** If set, a node without data never bootstraps. It asks to join, and stops if it is refused or gets no answer. */
   readonly seeds: readonly string[] | undefined;
   /** The members that the previous incarnation knew, if this node is joining again. */

@@ -235,7 +235,15 @@ export class SimulatedCluster {
     host.stopping = { restarts: false };
     if (leaves) this.requests.add({ process });
     if (leaves && member !== undefined) this.leavers.add(member.member);
-    this.world.scheduler.schedule(0, process, () => void running.close({ leave: leaves }));
+    const departureFailed = (error: unknown): void => {
+      if (!(error instanceof QuorateError) || error.code !== "TIMED_OUT") throw error;
+      this.world.trace.note(host.name, "stopped without telling the leader");
+    };
+    this.world.scheduler.schedule(
+      0,
+      process,
+      () => void running.close({ leave: leaves }).catch(departureFailed),
+    );
   }
 
   /** Pauses the process. If `isSuspended` is true, its monotonic clock stops too. */

@@ -75,7 +75,7 @@ export async function dialWebSocket(
   const credentials = options.credentials.current;
   const agent = createAgent(address, hello, credentials, options.expectsTls, (host, settings, done) => {
     isResolving = true;
-    dns.lookup(host, settings, (...result) => {
+    lookupFor(dialOptions)(host, settings, (...result) => {
       isResolving = false;
       if (!abort.signal.aborted) timer.refresh();
       done(...result);
@@ -105,6 +105,19 @@ export async function dialWebSocket(
     timers.clearTimeout(timer);
     removeListener();
   }
+}
+
+function lookupFor({ rotation }: DialOptions): LookupFunction {
+  if (rotation === undefined) return dns.lookup;
+  return (host, settings, done) =>
+    dns.lookup(host, { ...settings, all: true }, (error, found) => {
+      if (error !== null) return done(error, []);
+      // Sort first, because a name server may rotate the addresses too.
+      const sorted = found.toSorted((a, b) => (a.address < b.address ? -1 : 1));
+      const rotated = [...sorted.splice(rotation % sorted.length), ...sorted];
+      const { address = "", family } = rotated[0] ?? {};
+      done(null, settings.all ? rotated : address, family);
+    });
 }
 
 function createAgent(

@@ -46,6 +46,7 @@ const anyFacts: fc.Arbitrary<Facts> = fc
     hasAutopilot: flag,
     nowMs: oneOf(0, 60_000),
     hasLeader: flag,
+    isVoter: flag,
     commitIndex: oneOf(0, 7),
     removedAt: oneOf(undefined, asIndex(7)),
     others: addresses,
@@ -76,6 +77,7 @@ const states: Fields<StandingState> = {
     step: oneOf("transferring", "listing", "departing", "done"),
     members: addresses,
     lastError: oneOf(undefined, "A failure."),
+    timeouts: fc.nat(3),
   },
   closed: {},
 };
@@ -92,6 +94,7 @@ const observations: Fields<Observation> = {
   configured: { as: oneOf("unconfirmed", "learner", "voter") },
   stopRequested: { departure },
   transferred: {},
+  stopAborted: {},
   closed: {},
 };
 type Kind = Observation["kind"];

@@ -55,6 +55,8 @@ export interface Stopping {
   /** The members that the node had found while it had no data. */
   readonly members: readonly PeerAddress[];
   readonly lastError?: string | undefined;
+  /** How many requests have timed out. */
+  readonly timeouts: number;
 }
 
 /** A standing, with what the node must remember in it. */
@@ -84,6 +86,8 @@ export type Observation =
   | { readonly kind: "stopRequested"; readonly departure: Departure }
   /** The `transferLeadership` action has ended, successfully or not. */
   | { readonly kind: "transferred" }
+  /** The caller no longer waits for the departure. It follows `transferred`. */
+  | { readonly kind: "stopAborted" }
   | { readonly kind: "closed" };
 
 /** A node has one timer and one request. A new one replaces the old one. */
@@ -100,8 +104,8 @@ export type Action =
   | { readonly kind: "stopDialling" }
   | { readonly kind: "rejoin"; readonly members: readonly PeerAddress[] }
   | { readonly kind: "transferLeadership" }
-  /** Lets the shutdown continue. */
-  | { readonly kind: "finishStop" }
+  /** Lets the shutdown continue. `error` says why the departure has failed. */
+  | { readonly kind: "finishStop"; readonly error?: QuorateError | undefined }
   | { readonly kind: "fail"; readonly error: QuorateError };
 
 export interface Transition {
@@ -117,7 +121,6 @@ export interface Settings {
   readonly peers: readonly PeerAddress[];
   readonly electionTimeoutMaxMs: number;
   readonly bootstrapDelayMs: number;
-  readonly departureTimeoutMs: number;
   /** False for a node without `MemberRequests`. Its application manages the membership. */
   readonly sendsRequests: boolean;
   readonly hasAutopilot: boolean;
@@ -128,6 +131,8 @@ export interface Facts extends Settings {
   readonly nowMs: number;
   readonly clusterId: string | undefined;
   readonly hasLeader: boolean;
+  /** True if the newest configuration in the local log gives this node a vote. */
+  readonly isVoter: boolean;
   readonly commitIndex: number;
   /** The index of the committed entry in the local log that removed this node. */
   readonly removedAt: Index | undefined;

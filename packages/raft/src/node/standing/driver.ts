@@ -6,11 +6,13 @@ import {
   deferred,
   invariant,
   type Logger,
+  type QuorateError,
   type Standing,
   sleep,
   unreachable,
+  within,
 } from "@quorate/base";
-import { type MemberId, membersOf, nodeIdOf } from "../../core/index.ts";
+import { isVoter, type MemberId, membersOf, nodeIdOf } from "../../core/index.ts";
 import type { Departure, LogStore, MemberRequest, PeerAddress } from "../../ports/index.ts";
 import type { NodeStatus } from "../raftNode.ts";
 import type { StartOptions } from "../startOptions.ts";
@@ -38,11 +40,12 @@ export class StandingDriver {
   #state: StandingState = { kind: "starting" };
   readonly #ports: StandingPorts;
   readonly #settings: Settings;
-  readonly #stopped = deferred();
+  readonly #stopped = deferred<QuorateError | undefined>();
   /** An action can cause an observation, which must wait until the other actions of its transition are done. */
   readonly #pending: (() => Transition)[] = [];
   #cancelTimer: Cancel | undefined;
   #request: AbortController | undefined;
+  #stopSignal: AbortSignal | undefined;
 
   constructor(ports: StandingPorts) {
     const { self, address, configuredPeers: peers, electionTimeoutMaxMs, membership } = ports;
@@ -53,7 +56,6 @@ export class StandingDriver {
       peers,
       electionTimeoutMaxMs,
       bootstrapDelayMs: membership?.autopilot?.bootstrapDelayMs ?? 0,
-      departureTimeoutMs: membership?.departureTimeoutMs ?? 0,
       sendsRequests: membership !== undefined,
       hasAutopilot: membership?.autopilot !== undefined,
     };
@@ -80,8 +82,9 @@ export class StandingDriver {
     this.#run(() => transition(this.#state, observation, this.#facts()));
   }
 
-  /** Resolves when the node may close. Only the `departure` of the first call counts. */
-  stop(departure: Departure): Promise<void> {
+  /** Resolves when the node may close, with an error if the departure has failed. Only the first call counts. */
+  stop(departure: Departure, signal?: AbortSignal): Promise<QuorateError | undefined> {
+    this.#stopSignal ??= signal;
     this.observe({ kind: "stopRequested", departure });
     return this.#stopped.promise;
   }
@@ -134,10 +137,10 @@ export class StandingDriver {
         ports.membership?.autopilot?.rejoin(action.members);
         break;
       case "transferLeadership":
-        ports.transferLeadership().then(() => this.observe({ kind: "transferred" }), ports.failed);
+        this.#transferLeadership().catch(ports.failed);
         break;
       case "finishStop":
-        this.#stopped.resolve();
+        this.#stopped.resolve(action.error);
         break;
       case "fail":
         ports.failed(action.error);
@@ -145,6 +148,14 @@ export class StandingDriver {
       default:
         unreachable(action);
     }
+  }
+
+  async #transferLeadership(): Promise<void> {
+    await this.#ports.transferLeadership();
+    this.observe({ kind: "transferred" });
+    if (this.#stopSignal === undefined) return;
+    await within(this.#stopped.promise, this.#stopSignal);
+    this.observe({ kind: "stopAborted" });
   }
 
   async #send(request: MemberRequest, afterMs: number): Promise<void> {
@@ -168,6 +179,7 @@ export class StandingDriver {
       nowMs: clock.nowMs(),
       clusterId: status.clusterId,
       hasLeader: status.leader !== undefined,
+      isVoter: status.configuration !== undefined && isVoter(status.configuration, status.member),
       commitIndex: status.commitIndex,
       removedAt: status.removedAt,
       others: othersIn(status),

@@ -1,0 +1,69 @@
+/**
+ * Lets the leader report that the cluster cannot lose another voter. The status shows that at once, so that an operator
+ * does not stop the next node. The log shows it only if it lasts, because every rolling restart causes it.
+ */
+
+import { type Logger, type Notice, notices } from "@quorate/base";
+import { targetVoters } from "@quorate/kv";
+import { hasQuorum, type MemberId, type NodeStatus, nodeIdOf } from "@quorate/raft";
+
+export interface RiskPorts {
+  readonly status: () => NodeStatus;
+  /** Returns true if the voter does its share for the quorum, as far as the leader can tell. */
+  readonly isReady: (status: NodeStatus, voter: MemberId) => boolean;
+  readonly logger: Pick<Logger, "info" | "warn">;
+}
+
+/** The default of `deadAfterMs`. A restart takes less time. */
+const logAfterMs = 30_000;
+
+export class QuorumRisk {
+  readonly #ports: RiskPorts;
+  #lastedMs = 0;
+
+  constructor(ports: RiskPorts) {
+    this.#ports = ports;
+  }
+
+  get warnings(): readonly Notice[] {
+    return notices("QUORUM_AT_RISK", this.#message());
+  }
+
+  /** Call it every `intervalMs`. */
+  check(intervalMs: number): void {
+    const { logger } = this.#ports;
+    const message = this.#message();
+    const wasLogged = this.#lastedMs >= logAfterMs;
+    this.#lastedMs = message === undefined ? 0 : this.#lastedMs + intervalMs;
+    if (message === undefined && wasLogged) logger.info({}, "The quorum is no longer at risk.");
+    if (message !== undefined && !wasLogged && this.#lastedMs >= logAfterMs)
+      logger.warn({ code: "QUORUM_AT_RISK" }, message);
+  }
+
+  #message(): string | undefined {
+    const status = this.#ports.status();
+    const { configuration } = status;
+    if (configuration === undefined) return undefined;
+    const voters = configuration.voters.map(({ id }) => id);
+    const isReady = (id: MemberId): boolean => this.#ports.isReady(status, id);
+    const missing = voters.filter((id) => !isReady(id));
+    const target = isSingleNode(status) ? 1 : targetVoters(status);
+    // An operator who chose a target of one or two knows that no voter may fail.
+    if (missing.length === 0 && voters.length >= target) return undefined;
+    if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id))))
+      return undefined;
+    const remedy =
+      missing.length > 0
+        ? `Restart, reconnect or replace ${missing.map(nodeIdOf).join(" and ")}.`
+        : "Add a node, or lower the target.";
+    return (
+      `The cluster cannot lose another voter: ${voters.length - missing.length} of its ${voters.length} voters are ` +
+      `ready, and the target is ${target}. ${remedy}`
+    );
+  }
+}
+
+/** The default target is three, but a node that has always been alone is not meant to reach it. */
+function isSingleNode({ initialVoters, configuration }: NodeStatus): boolean {
+  return initialVoters === 1 && configuration?.voters.length === 1 && !configuration.directives?.targetVoters;
+}

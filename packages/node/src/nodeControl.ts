@@ -1,0 +1,82 @@
+/** `cluster.node`, through which an application observes and controls its embedded node. */
+
+import { type Cancel, type Clock, QuorateError, sleep } from "@quorate/base";
+import type { RequestOptions, TransferResult } from "@quorate/client";
+import type { NodeStatus, TransferOptions } from "@quorate/raft";
+import { cloneStatus } from "./lifecycle.ts";
+import { checkNodeOptions } from "./options.ts";
+
+/** The embedded node. */
+export interface NodeControl {
+  readonly id: string;
+  /** The advertised address, with the port that was actually bound. */
+  readonly address: string;
+  /** The advertised URL of the etcd API, if the `etcd` option is set. */
+  readonly etcdUrl: string | undefined;
+  /**
+   * True if the node does its share for the quorum, so that a deploy may stop the next replica. Use it in the readiness
+   * probe. It has the meaning of `/readyz`, and asks no other node. If it is false, `status().notReadyReason` says why.
+   */
+  readonly isReady: boolean;
+  /**
+   * Resolves as soon as `isReady` is true. At the first start, that requires all `peers` to run. By default, the wait
+   * has no time limit. Rejects with `TIMED_OUT` after `timeoutMs`, with `ABORTED` if `signal` aborts, with `CLOSED` if
+   * the node is closed, and with the error of `closed` if the node stops on its own.
+   */
+  waitUntilReady(options?: RequestOptions): Promise<void>;
+  /**
+   * Returns the node's status. For a node in a worker or child process, the result is a cached copy, which is updated
+   * every 50 ms and whenever the node responds to a call.
+   */
+  status(): NodeStatus;
+  /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
+  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
+  /**
+   * Resolves when the node is closed. Rejects with the cause if the node stops on its own. For example, the error is
+   * `REMOVED` if an operator removed the node, and `NODE_CRASHED` if its thread or process died.
+   */
+  readonly closed: Promise<void>;
+}
+
+/** A node in this thread, or the link to an isolated one. */
+type ControlledNode = Omit<NodeControl, "isReady" | "waitUntilReady">;
+
+interface WaitPorts {
+  readonly clock: Clock;
+  readonly hold?: (() => Cancel) | undefined;
+}
+
+const readyPollMs = 20;
+
+export function nodeControl(node: ControlledNode, ports: WaitPorts): NodeControl {
+  return {
+    ...node,
+    get isReady() {
+      return node.status().notReadyReason === undefined;
+    },
+    waitUntilReady: (options) => waitUntilReady(node, ports.clock, options).finally(ports.hold?.()),
+    // Return a copy, because the status contains the configuration object that Raft uses.
+    status: () => cloneStatus(node.status()),
+  };
+}
+
+async function waitUntilReady(node: ControlledNode, clock: Clock, given: RequestOptions = {}): Promise<void> {
+  const { signal, timeoutMs = Infinity } = checkNodeOptions("node.waitUntilReady", given);
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  while (!signal?.aborted) {
+    const { notReadyReason, standing } = node.status();
+    if (notReadyReason === undefined) return;
+    if (standing === "closed") {
+      await node.closed;
+      throw new QuorateError("CLOSED", "The node was closed before it was ready.");
+    }
+    if (clock.nowMs() >= deadlineMs) {
+      const message = `Node ${node.id} was not ready within ${timeoutMs} ms. ${notReadyReason}`;
+      throw new QuorateError("TIMED_OUT", message, { retryable: true });
+    }
+    await sleep(clock, readyPollMs, signal);
+  }
+  throw new QuorateError("ABORTED", "Aborted while waiting for the node to be ready.", {
+    cause: signal.reason,
+  });
+}
