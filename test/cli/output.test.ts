@@ -158,17 +158,25 @@ describe("status", () => {
     expect(statusLines(status)).toEqual([
       "cluster c1, leader a, term 4, revision 12, version 1",
       "",
-      "NODE  ROLE         READY  TERM  COMMIT  APPLIED  PID  RELEASE  SUPPORTS  ENDPOINT",
-      "a     leader       yes    4     15      15       10   1.2.3    2         ws://127.0.0.1:7101",
-      "b     unreachable  no     -     -       -        -    -        -         ws://127.0.0.1:7102",
+      "NODE  ROLE         STANDING  READY  TERM  COMMIT  APPLIED  PID  RELEASE  SUPPORTS  ENDPOINT",
+      "a     leader       voter     yes    4     15      15       10   1.2.3    2         ws://127.0.0.1:7101",
+      "b     unreachable  -         no     -     -       -        -    -        -         ws://127.0.0.1:7102",
       "",
-      "b: It does not answer.",
+      "b: NODE_UNREACHABLE: It does not answer.",
     ]);
   });
 
   it("says why a node that responds is not ready", () => {
     const nodes = status.nodes.slice(0, 1).map((node) => ({ ...node, notReadyReason: "It has no leader." }));
-    expect(statusLines({ ...status, nodes }).at(-1)).toBe("a: It has no leader.");
+    expect(statusLines({ ...status, nodes }).at(-1)).toBe("a: NODE_NOT_READY: It has no leader.");
+  });
+
+  it("has a warning but no row for an endpoint that belongs to no member", () => {
+    const nodes = status.nodes.map((node) => (node.id === "b" ? { ...node, id: null } : node));
+    expect(statusLines({ ...status, nodes }).slice(4)).toEqual([
+      "",
+      "ws://127.0.0.1:7102: NODE_UNREACHABLE: It does not answer.",
+    ]);
   });
 });
 

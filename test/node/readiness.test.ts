@@ -92,7 +92,7 @@ describe("a node is ready", () => {
       const stalled = "The disk of this node does not respond";
       expect(await fleet.node(follower).health()).toMatchObject({
         problems: [noticeWith("NODE_NOT_READY", stalled)],
-        warnings: [noticeWith("DISK_STALLED", stalled)],
+        warnings: expect.arrayContaining([noticeWith("DISK_STALLED", stalled)]),
       });
       await untilReady(fleet, follower);
       expect(fleet.node(follower).raft.status().warnings).toEqual([]);

@@ -71,7 +71,10 @@ async function addLifelineFile(cluster: NodeCluster, dataDir: string, logger: Lo
     .then(() => rmSync(path, { force: true }))
     .catch((err: unknown) => logger.debug({ err }, `Left ${path} in place.`));
   const { close } = cluster;
-  cluster.close = (options) => close(options).finally(() => deleted);
+  cluster.close = async (options) => {
+    await close(options);
+    await deleted;
+  };
   cluster[Symbol.asyncDispose] = () => cluster.close();
 }
 

@@ -27,7 +27,7 @@ describe("cluster.health()", () => {
       await world.sleep(1_000);
       const degraded = await a.health();
       expect(degraded).toMatchObject({ isHealthy: true, hasQuorum: true });
-      expect(degraded.warnings.map(toMessage).join()).toMatch(/1 of 3 voters are unreachable/);
+      expect(degraded.warnings.map(toMessage).join()).toMatch(/2 of its 3 voters are ready/);
       world.crash(second!);
       await world.sleep(2 * ttlMs);
       const gone = await a.health();

@@ -9,6 +9,7 @@ const common = {
 };
 
 const oneCluster = "test/node/autopilot/oneCluster.gate.test.ts";
+const deploys = "test/node/autopilot/deploys.test.ts";
 const runs = { kind: "seeds", layer: "store", nodes: 5, durationMs: 8_000, profile: "autopilot" } as const;
 
 export const autopilot: readonly Mutant[] = [
@@ -123,5 +124,50 @@ export const autopilot: readonly Mutant[] = [
     name: "a node that an operator removed joins again",
     find: 'id, kind === "remove")',
     replace: "id, false)",
+  },
+  {
+    ...common,
+    id: "ready-once-voter",
+    name: "a restarted voter is ready before its cluster can reach it",
+    file: "packages/node/src/nodeControl.ts",
+    find: "node.status().notReadyReason === undefined",
+    replace: 'node.status().standing === "voter"',
+    killedBy: deploys,
+  },
+  {
+    ...common,
+    id: "handover-ignores-limit",
+    name: "a needed voter gives up its handover before the limit of close()",
+    file: "packages/node/src/embeddedClient.ts",
+    find: "void whenAborted(limit)",
+    replace: "void Promise.resolve(limit)",
+    killedBy: deploys,
+  },
+  {
+    ...common,
+    id: "failed-handover-hidden",
+    name: "close() resolves although the handover has failed",
+    file: "packages/node/src/lifecycle.ts",
+    find: "if (this.#departureError !== undefined) throw",
+    replace: "if (this.#departureError === null) throw",
+    killedBy: deploys,
+  },
+  {
+    ...common,
+    id: "risk-ignores-target",
+    name: "two voters with a target of three raise no warning",
+    file: "packages/node/src/autopilot/quorumRisk.ts",
+    find: " && voters.length >= target",
+    replace: " && target > 0",
+    killedBy: deploys,
+  },
+  {
+    ...common,
+    id: "seed-has-one-address",
+    name: "a node asks only the first address of a seed",
+    file: "packages/node/src/memberRequests.ts",
+    find: "rotation + 1",
+    replace: "rotation",
+    killedBy: "test/node/autopilot/seedNames.gate.test.ts",
   },
 ];
