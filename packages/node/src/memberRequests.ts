@@ -4,7 +4,7 @@
  */
 
 import { isSameLineage, type Network, QuorateError } from "@quorate/base";
-import type { ClusterStatus, MemberList, NodeReport } from "@quorate/client";
+import type { ClusterStatus, MemberList } from "@quorate/client";
 import {
   CallTracker,
   connectionLimits,
@@ -115,7 +115,7 @@ export class MemberRequestSender implements MemberRequests {
     const endpoints = [...new Set([...this.#options.configured, ...addresses])];
     const router = new Router(
       { ...this.#ports, connectionClosed },
-      { endpoints, clusterId, preferred: undefined, limits: connectionLimits },
+      { endpoints, clusterId, preferred: undefined, limits: connectionLimits, omitsWarnings: true },
     );
     this.#open.set(purpose, { router, clusterId });
     return router;
@@ -143,7 +143,7 @@ export class MemberRequestSender implements MemberRequests {
         warnings,
       };
     });
-    return { kind: "surveyed", nodes, error: nodes.length > 0 ? undefined : noCluster(router, reports) };
+    return { kind: "surveyed", nodes, error: nodes.length > 0 ? undefined : noCluster(router) };
   }
 
   #listing({ clusterId, index, members, removed }: MemberList): MemberListing {
@@ -172,10 +172,7 @@ function rotating(network: Network, seeds: readonly string[]): Network {
   };
 }
 
-/** Does not quote the warnings of a node without a cluster, because they may quote an earlier error of this kind. */
-function noCluster({ endpointSet }: Router, reports: readonly NodeReport[]): QuorateError {
-  for (const { endpoint, role } of reports)
-    if (role === "uninitialized") endpointSet.record(endpoint, "the node there has no cluster");
+function noCluster({ endpointSet }: Router): QuorateError {
   const code = endpointSet.refusalCode;
   return code === undefined
     ? new QuorateError("UNAVAILABLE", `No member responds: ${endpointSet.report()}.`, { retryable: true })

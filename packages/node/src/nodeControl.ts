@@ -1,6 +1,6 @@
 /** `cluster.node`, through which an application observes and controls its embedded node. */
 
-import { type Cancel, type Clock, QuorateError, sleep } from "@quorate/base";
+import { AbortScope, type Cancel, type Clock, QuorateError, sleep } from "@quorate/base";
 import type { RequestOptions, TransferResult } from "@quorate/client";
 import type { NodeStatus, TransferOptions } from "@quorate/raft";
 import { cloneStatus } from "./lifecycle.ts";
@@ -49,34 +49,42 @@ interface WaitPorts {
 const readyPollMs = 20;
 
 export function nodeControl(node: ControlledNode, ports: WaitPorts): NodeControl {
+  const ended = new AbortController();
+  void Promise.allSettled([node.closed]).then(() => ended.abort());
   return {
     ...node,
     get isReady() {
       return node.status().notReadyReason === undefined;
     },
-    waitUntilReady: (options) => waitUntilReady(node, ports.clock, options).finally(ports.hold?.()),
+    waitUntilReady: (options) =>
+      waitUntilReady(node, ports.clock, ended.signal, options).finally(ports.hold?.()),
     // Return a copy, because the status contains the configuration object that Raft uses.
     status: () => cloneStatus(node.status()),
   };
 }
 
-async function waitUntilReady(node: ControlledNode, clock: Clock, given: RequestOptions = {}): Promise<void> {
+async function waitUntilReady(
+  node: ControlledNode,
+  clock: Clock,
+  ended: AbortSignal,
+  given: RequestOptions = {},
+): Promise<void> {
   const { signal, timeoutMs = Infinity } = checkNodeOptions("node.waitUntilReady", given);
   const deadlineMs = clock.nowMs() + timeoutMs;
-  while (!signal?.aborted) {
-    const { notReadyReason, standing } = node.status();
+  using waiting = new AbortScope(signal, ended);
+  while (!waiting.ended) {
+    const { notReadyReason } = node.status();
     if (notReadyReason === undefined) return;
-    if (standing === "closed") {
-      await node.closed;
-      throw new QuorateError("CLOSED", "The node was closed before it was ready.");
-    }
     if (clock.nowMs() >= deadlineMs) {
       const message = `Node ${node.id} was not ready within ${timeoutMs} ms. ${notReadyReason}`;
       throw new QuorateError("TIMED_OUT", message, { retryable: true });
     }
-    await sleep(clock, readyPollMs, signal);
+    await sleep(clock, readyPollMs, waiting);
   }
-  throw new QuorateError("ABORTED", "Aborted while waiting for the node to be ready.", {
-    cause: signal.reason,
-  });
+  if (signal?.aborted)
+    throw new QuorateError("ABORTED", "Aborted while waiting for the node to be ready.", {
+      cause: signal.reason,
+    });
+  await node.closed;
+  throw new QuorateError("CLOSED", "This node is closed.");
 }

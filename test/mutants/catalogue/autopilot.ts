@@ -9,7 +9,7 @@ const common = {
 };
 
 const oneCluster = "test/node/autopilot/oneCluster.gate.test.ts";
-const deploys = "test/node/autopilot/deploys.test.ts";
+const deploys = "test/node/autopilot/deploys.gate.test.ts";
 const runs = { kind: "seeds", layer: "store", nodes: 5, durationMs: 8_000, profile: "autopilot" } as const;
 
 export const autopilot: readonly Mutant[] = [

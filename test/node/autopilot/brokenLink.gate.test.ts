@@ -67,6 +67,8 @@ it.for([
       repair();
       await fleet.reaches(original);
       await fleet.until(() => fleet.node("n2").raft.status().notReadyReason === undefined);
+      // The leader notices at its next check.
+      await world.sleep(500);
       expect(await healthOf(fleet, "n3")).toBe("");
     }),
 );

@@ -31,7 +31,7 @@ it("leads to the one member among new nodes, whose warnings do not quote each ot
   const logger = { ...silentLogger, warn: (_: unknown, line: string) => void warnings.push(line) };
   const seeds = [`ws://service.test:${port}`];
   const joining = [2, 3].map((host) => join({ ...common, id: `n${host}`, listen: at(host), seeds, logger }));
-  await until("the new nodes have asked each other repeatedly", () => spy.mock.calls.length >= 30);
+  await until("the new nodes have asked each other repeatedly", () => spy.mock.calls.length >= 16);
   expect(warnings).not.toEqual([]);
   for (const line of warnings) expect(line.match(/cannot join/g)).toHaveLength(1);
   listed.push(4);

@@ -48,6 +48,8 @@ export interface RouterOptions {
   /** The cluster to use. Default: the first cluster that responds. */
   readonly clusterId?: string | undefined;
   readonly followUnrelatedCluster?: boolean | undefined;
+  /** Keeps the warnings of nodes out of errors. A node's own errors become its warnings, which would quote each other. */
+  readonly omitsWarnings?: boolean;
 }
 
 export type Target = "leader" | "home";
@@ -298,7 +300,7 @@ export class Router {
           this.#pool.dialer.reportLeader(status.leader);
           if (status.leader !== "") this.#membersExpireMs = this.clock.nowMs() + memberListMs;
         }
-        this.endpointSet.record(endpoint, formatStatus(status));
+        this.endpointSet.record(endpoint, formatStatus(status, this.#options));
       }
       return { kind: "answered", connection, status };
     } catch (error) {
@@ -611,10 +613,10 @@ function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }
 }
 
 /** Summarizes a node's status for error messages. */
-function formatStatus(status: ReportedStatus): string {
+function formatStatus(status: ReportedStatus, { omitsWarnings }: RouterOptions): string {
   const { role, term, leader, standing } = status;
   const warning = status.warnings.at(-1)?.message;
-  const why = warning === undefined ? "" : ` (${warning})`;
+  const why = warning === undefined || omitsWarnings ? "" : ` (${warning})`;
   if (standing === "closed") return "shutting down";
   if (standing === "client") return "not a member";
   if (status.recovering) return `the node is recovering and cannot vote${why}`;
