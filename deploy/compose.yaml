@@ -24,19 +24,20 @@ services:
     <<: *node
     environment: { <<: *environment, QUORATE_ID: a }
     ports: ["127.0.0.1:7101:7101"]
-    volumes: ["a:/var/lib/quorate"]
+    volumes: ["data-a:/var/lib/quorate"]
   b:
     <<: *node
     environment: { <<: *environment, QUORATE_ID: b }
     ports: ["127.0.0.1:7102:7101"]
-    volumes: ["b:/var/lib/quorate"]
+    volumes: ["data-b:/var/lib/quorate"]
   c:
     <<: *node
     environment: { <<: *environment, QUORATE_ID: c }
     ports: ["127.0.0.1:7103:7101"]
-    volumes: ["c:/var/lib/quorate"]
+    volumes: ["data-c:/var/lib/quorate"]
 
+# Compose would read a name of one letter as a Windows drive.
 volumes:
-  a:
-  b:
-  c:
+  data-a:
+  data-b:
+  data-c:
