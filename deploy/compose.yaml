@@ -15,8 +15,8 @@ x-node: &node
   tmpfs: [/tmp]
   cap_drop: [ALL]
   healthcheck:
-    test:
-      [CMD, node, --eval, "fetch('http://127.0.0.1:7101/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+    # Podman 4.3 would split the script at each space.
+    test: [CMD, node, --eval, "fetch('http://127.0.0.1:7101/readyz').then(({ok})=>process.exit(ok?0:1))"]
     interval: 10s
 
 services:
