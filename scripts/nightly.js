@@ -11,7 +11,7 @@ const parts = {
   // Includes every nightly file that the next three parts do not.
   soak: ["ps", `${nightlyFiles} --exclude 'test/{deploy,docs,etcd,packaging,power}/**'`, long],
   integrations: [
-    "curl etcd ip kubernetes patroni postgresql python3-etcd",
+    "curl debootstrap docker-compose etcd ip kubernetes node22 patroni podman postgresql python3-etcd",
     `${nightlyFiles} test/deploy test/etcd`,
     long,
   ],

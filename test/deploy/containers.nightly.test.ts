@@ -1,0 +1,171 @@
+/** Builds images and runs them under Podman, while a client on the host increments a counter. */
+import { spawn } from "node:child_process";
+import { appendFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
+import { createInterface } from "node:readline";
+import { expect, it, onTestFailed, onTestFinished, type TestContext } from "vitest";
+import { missingRequirement } from "../harness/real/requirements.ts";
+import { until } from "../harness/real/waiting.ts";
+import { runtime, tarball } from "../packaging/project.ts";
+import { root } from "../tidy/repoFiles.ts";
+import { PodmanHost } from "./podmanHost.ts";
+
+interface Increment {
+  readonly value?: number;
+  readonly error?: string;
+  readonly durationMs: number;
+}
+
+const ids = ["a", "b", "c"];
+const withSecret = "QUORATE_SECRET=the-secret-of-the-containers";
+const patient = { withinMs: 120_000 };
+const read = (path: string): string => readFileSync(path, "utf8");
+const [, base = "", major] = /^FROM (node:(\d+).*)/m.exec(read(`${root}/deploy/Dockerfile`)) ?? [];
+
+/** Returns a host that has the base image, and in its directory the tarball and a copy of `deploy`. */
+async function startHost(skip: TestContext["skip"]): Promise<PodmanHost> {
+  const missing = missingRequirement(["podman", "buildah", "debootstrap", "curl", "ip", "nsenter"], true);
+  skip(missing !== undefined, missing);
+  const host = await PodmanHost.create();
+  onTestFinished(() => host.close());
+  const packed = await tarball("quorate");
+  cpSync(packed, `${host.directory}/tarballs/${basename(packed)}`);
+  cpSync(`${root}/deploy`, `${host.directory}/deploy`, { recursive: true });
+  await host.provideBase(base, () => runtime(`node${major}`, skip));
+  return host;
+}
+
+/** Returns a list that grows with each call of the client. The client ends with the host. */
+function startCounter(host: PodmanHost): readonly Increment[] {
+  const endpoints = [7101, 7102, 7103].map((port) => `ws://127.0.0.1:${port}`);
+  const client = `${root}/test/deploy/counterClient.js`;
+  const [command, ...args] = host.wrap([withSecret, process.execPath, client, ...endpoints]);
+  const { stdout } = spawn(command, args, { stdio: ["ignore", "pipe", "inherit"] });
+  const increments: Increment[] = [];
+  createInterface(stdout).on("line", (line) => increments.push(JSON.parse(line)));
+  onTestFailed(() => console.log("The last increments:", increments.slice(-3)));
+  return increments;
+}
+
+const valuesOf = (increments: readonly Increment[]): number[] =>
+  increments.flatMap(({ value }) => value ?? []);
+
+/** Waits for 100 more acknowledgements. Each has a higher value than the last, unless a write was lost. */
+async function expectWrites(increments: readonly Increment[], when: string): Promise<void> {
+  const before = valuesOf(increments).length;
+  await until(`writes succeed ${when}`, () => valuesOf(increments).length >= before + 100, patient);
+  const values = valuesOf(increments);
+  const reused = values.filter((value, at) => value <= (values[at - 1] ?? 0));
+  expect(reused, `values that show a lost write ${when}`).toEqual([]);
+  expect(values.at(-1), "no increment is applied twice").toBeLessThanOrEqual(increments.length);
+}
+
+function expectNoFailure(increments: readonly Increment[], title: string): void {
+  const longestMs = increments.reduce((longest, { durationMs }) => Math.max(longest, durationMs), 0);
+  console.log(`${title}: ${increments.length} increments, of which the slowest took ${longestMs} ms.`);
+  expect(increments.filter(({ error }) => error !== undefined)).toEqual([]);
+}
+
+it("the Compose file loses no write in a kill, a rolling restart, and down and up", async ({ skip }) => {
+  const program = `${withSecret} ${runtime("docker-compose", skip)}`;
+  const host = await startHost(skip);
+  const compose = (line: string) => host.run(`${program} --file deploy/compose.yaml ${line}`);
+  const inspect = (id: string, field: string) => host.run(`podman inspect -f {{.${field}}} quorate-${id}-1`);
+  // Without systemd, Podman runs a health check only on request.
+  const healthy = (id: string) =>
+    until(`${id} is healthy`, () => host.run(`podman healthcheck run quorate-${id}-1`), patient);
+  const up = async (): Promise<void> => {
+    await compose("up --detach --no-build");
+    for (const id of ids) await healthy(id);
+  };
+  await host.build("deploy/Dockerfile", (await compose("config --images")).split("\n"));
+  await up();
+  const increments = startCounter(host);
+  await expectWrites(increments, "at first");
+
+  // `podman kill` would turn the restart policy off.
+  const { leader } = JSON.parse(await compose("exec a quorate status --endpoints a:7101 --json"));
+  await host.run(`kill -KILL ${await inspect(leader, "State.Pid")}`);
+  await expectWrites(increments, "after the kill");
+  await healthy(leader);
+  expect(await inspect(leader, "RestartCount")).toBe("1");
+
+  for (const id of ids) {
+    await compose(`stop ${id}`);
+    expect(await inspect(id, "State.ExitCode"), `the exit code of ${id}`).toBe("0");
+    await expectWrites(increments, `without ${id}`);
+    await compose(`start ${id}`);
+    await healthy(id);
+  }
+  expectNoFailure(increments, "A kill and a rolling restart");
+
+  await compose("down");
+  expect(await host.run("podman ps --all --quiet")).toBe("");
+  await up();
+  await expectWrites(increments, "after down and up");
+});
+
+/** Follows the example's code. A run takes most of its second, so that a stop usually finds one in flight. */
+const schedule = `
+import { appendFileSync } from "node:fs";
+cluster.schedule("runs", "* * * * * *", async (run) => {
+  await new Promise((resolve) => setTimeout(resolve, 900));
+  appendFileSync("/runs", Date.parse(run.id) / 1_000 + "\\n");
+}, { missed: "all" });
+`;
+
+async function buildService(host: PodmanHost): Promise<void> {
+  const fastify = /^ +fastify: (.*)/m.exec(read(`${root}/pnpm-workspace.yaml`))?.[1];
+  cpSync(`${root}/examples/service/service.js`, `${host.directory}/service.mjs`);
+  appendFileSync(`${host.directory}/service.mjs`, schedule);
+  const dockerfile = `FROM ${base}
+WORKDIR /app
+COPY tarballs service.mjs ./
+RUN npm install --ignore-scripts ./quorate-*.tgz fastify@${fastify}
+ENV HOST=0.0.0.0 QUORATE_LISTEN=ws://0.0.0.0:7101 QUORATE_DATA_DIR=/data
+ENV QUORATE_PEERS=${ids.map((id) => `${id}=ws://${id}:7101`).join(",")}
+CMD ["node", "service.mjs"]`;
+  writeFileSync(`${host.directory}/Dockerfile`, dockerfile);
+  await host.build("Dockerfile", ["service"]);
+}
+
+it("three rolls of containers that embed their nodes keep the quorum and repeat no work", async ({
+  skip,
+}) => {
+  const host = await startHost(skip);
+  await buildService(host);
+  writeFileSync(`${host.directory}/runs`, "");
+  const runs = (): number[] => read(`${host.directory}/runs`).split("\n").slice(0, -1).map(Number);
+  const start = (id: string, at: number) =>
+    host.run(`podman run --detach --name ${id} --network service --env QUORATE_ID=${id} --env ${withSecret} \
+      --publish ${7101 + at}:7101 --publish ${3000 + at}:3000 --volume data-${id}:/data --volume ./runs:/runs service`);
+  const ready = (id: string, at: number) =>
+    until(
+      `${id} is ready`,
+      () => host.run(`curl -fsS -m 5 --noproxy '*' 127.0.0.1:${3000 + at}/ready`),
+      patient,
+    );
+  await host.run("podman network create service");
+  for (const [at, id] of ids.entries()) await start(id, at);
+  for (const [at, id] of ids.entries()) await ready(id, at);
+  const increments = startCounter(host);
+  await expectWrites(increments, "at first");
+
+  for (let roll = 0; roll < 3; roll += 1) {
+    // Only the probe separates the start of one container from the stop of the next.
+    for (const [at, id] of ids.entries()) {
+      await host.run(`podman stop ${id}`);
+      expect(await host.run(`podman wait ${id}`), await host.run(`podman logs ${id}`)).toBe("0");
+      const before = runs().length;
+      await expectWrites(increments, `without ${id}`);
+      await until(`a run finishes without ${id}`, () => runs().length > before, patient);
+      await host.run(`podman rm ${id}`);
+      await start(id, at);
+      await ready(id, at);
+    }
+  }
+  await expectWrites(increments, "after the rolls");
+  const seconds = runs();
+  expectNoFailure(increments, `Three rolls with ${seconds.length} runs`);
+  expect(seconds, "each run finishes once").toEqual(seconds.map((_, at) => seconds[0]! + at));
+});
