@@ -51,12 +51,12 @@ export function whileStopping(state: Stopping, observation: Observation, facts: 
     case "listed": {
       const mustDepart =
         step === "listing" && observation.self === "member" && observation.members.length > 1;
-      return mustDepart
-        ? to({ ...state, step: "departing" }, send(departure, state, facts, 0))
-        : finish(state);
+      return mustDepart ? to({ ...state, step: "departing" }, send("leave", state, facts, 0)) : finish(state);
     }
     case "failed": {
       const { code, message } = observation.error;
+      // The leader knows no such member, so there is no vote to hand over.
+      if (departure === "handOver" && code === "INVALID_ARGUMENT") return finish(state);
       const timeouts = state.timeouts + Number(code === "TIMED_OUT");
       // Retry even after a rejection, because the rejection may be temporary. For example, the only remaining voter
       // cannot leave until autopilot has promoted a spare.
@@ -72,11 +72,16 @@ export function whileStopping(state: Stopping, observation: Observation, facts: 
   }
 }
 
-/** Each attempt starts with the member list, because an earlier attempt may have succeeded without a response. */
+/**
+ * Each attempt to leave starts with the member list, because an earlier attempt may have succeeded without a response.
+ * A handover is safe to repeat.
+ */
 function attempt(state: Stopping, facts: Facts, afterMs: number): Transition {
   const isPossible = state.departure === "leave" || (state.departure === "handOver" && facts.mayHandOver);
   if (!isPossible || !facts.sendsRequests || facts.others.length === 0) return finish(state);
-  return to({ ...state, step: "listing" }, send("list", state, facts, afterMs));
+  return state.departure === "leave"
+    ? to({ ...state, step: "listing" }, send("list", state, facts, afterMs))
+    : to({ ...state, step: "departing" }, send("handOver", state, facts, afterMs));
 }
 
 function send(kind: "list" | "leave" | "handOver", state: Stopping, facts: Facts, afterMs: number): Action {
