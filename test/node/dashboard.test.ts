@@ -202,6 +202,25 @@ it("raises an alarm for a failing shard, and keeps the replica healthy", async (
   expect(await cluster.health()).toMatchObject({ isHealthy: true });
 });
 
+it("ends the alarm of a crashing leader once it has worked for a minute", () =>
+  virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 600_000 }, async (world) => {
+    const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
+    const alarms = async () => Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
+    let starts = 0;
+    for (let round = 1; round <= 3; round += 1) {
+      if (round > 1) world.crash("app");
+      const work = () => new Promise(() => starts++);
+      void world
+        .connect("app")
+        .election("job")
+        .lead(work, { onError() {} });
+      await world.until(() => starts === round);
+    }
+    expect(await alarms()).toHaveLength(1);
+    await world.sleep(61_000);
+    expect(await alarms()).toEqual([]);
+  }));
+
 it("lists a drained queue that has a worker", async () => {
   const { cluster, base, get } = await start();
   await cluster.queue("q").send(1);

@@ -22,7 +22,7 @@ function withJob(
   script: (world: VirtualWorld, starts: readonly string[]) => Promise<void>,
   nodes: number = 3,
 ): Promise<void> {
-  return onStage({ nodes, withinMs: 200_000 }, async (world, stage) => {
+  return onStage({ nodes, withinMs: 600_000 }, async (world, stage) => {
     const starts: string[] = [];
     for (const name of world.nodes)
       world.process(name, async ({ cluster }) => {
@@ -62,7 +62,56 @@ describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies wi
       world.crash(starts[0]!);
       await metWithin(world, 1_000, () => starts.length === 2);
     }));
+
+  it("waits longer than 30 s from its third crash on", () =>
+    withJob(kind, 60_000, async (world, starts) => {
+      await crashAndRestart(world, starts, 2);
+      world.crash(starts[2]!);
+      await world.sleep(65_000);
+      expect(starts).toHaveLength(3);
+      world.start(starts[2]!);
+      await metWithin(world, 62_000, () => starts.length === 4);
+    }));
 });
+
+/** Crashes `count` attempts, each after `workMs`. Resolves when the next one has started. */
+async function crashAndRestart(world: VirtualWorld, starts: readonly string[], count: number, workMs = 0) {
+  for (let at = 0; at < count; at += 1) {
+    await world.sleep(workMs);
+    world.crash(starts[at]!);
+    await world.sleep(1_000);
+    world.start(starts[at]!);
+    await world.until(() => starts.length > at + 1);
+  }
+}
+
+it("counts the crashes of a leader that works for over a minute each time", () =>
+  withJob("leader", 600_000, async (world, starts) => {
+    await crashAndRestart(world, starts, 2, 62_000);
+    await world.sleep(62_000);
+    world.crash(starts[2]!);
+    await world.sleep(5_000);
+    expect(starts).toHaveLength(3);
+  }));
+
+it("carries the crashes of a schedule over to its next runs, until one completes", () =>
+  withJob("run", 5_000, async (world, starts) => {
+    const schedule = world.connect("operator").schedule("job");
+    await crashAndRestart(world, starts, 2);
+    world.crash(starts[2]!);
+    await world.sleep(2_000);
+    await schedule.cancel((await schedule.info())!.active[0]!.id);
+    await schedule.trigger();
+    await world.sleep(35_000);
+    expect(starts).toHaveLength(3);
+    world.start(starts[2]!);
+    expect(await schedule.trigger({ wait: true, timeoutMs: 90_000 })).toMatchObject({ crashes: 0 });
+    expect(await schedule.history()).toMatchObject([
+      { status: "completed" },
+      { status: "completed", attempts: 1, crashes: 3 },
+      { status: "cancelled" },
+    ]);
+  }));
 
 it("delivers other messages while one waits for a voter", () =>
   withJob("message", 60_000, async (world, starts) => {

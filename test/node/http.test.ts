@@ -192,6 +192,7 @@ describe("a node's HTTP server", () => {
       cron: "* * * * *",
       timeZone: "UTC",
       lastRun: null,
+      lastCrash: null,
       consecutiveFailures: 0,
       active: [],
       totals,

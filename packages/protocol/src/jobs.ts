@@ -5,8 +5,12 @@ import { recipeKey } from "./recipeKeys.ts";
 export const maxCrashes = 6;
 /** The same limit as after a leader or a shard has thrown. */
 export const maxCrashDelayMs = 30_000;
+/** The longest time for which Kubernetes delays the restart of a container that keeps crashing. */
+export const maxRestartDelayMs = 300_000;
 /** Work that has run this long before its first crash moves at once. */
 const firstVoterWaitMs = 10_000;
+/** This many crashes in a row may be a coincidence. More are a crash loop. */
+export const maxIncidentalCrashes = 2;
 
 /** Returns true if one more crash would fail a run or a message. */
 export function isLastChance(crashes: number): boolean {
@@ -15,18 +19,23 @@ export function isLastChance(crashes: number): boolean {
 
 /**
  * Returns how long the work `id` waits after its latest crash. The first crash causes no delay. The limit then starts
- * at twice `baseMs`, and doubles.
+ * at twice `baseMs`, and doubles up to `maxMs`.
  *
  * A crash hits all work in its process. Every second delay reverses the order of the one before, so innocent work
  * starts after the culprit at least once, and does not reach `maxCrashes` with it.
  */
-export function crashDelayMs(id: string, crashes: number, baseMs: number): number {
+export function crashDelayMs(
+  id: string,
+  crashes: number,
+  baseMs: number,
+  maxMs: number = maxCrashDelayMs,
+): number {
   if (crashes < 2) return 0;
   let hash = crashes >> 1;
   // The padding spreads ids that differ only in their last character.
   for (const char of `${id}...`) hash = Math.imul(hash ^ (hash >>> 15) ^ char.charCodeAt(0), 0x85ebca6b);
   const share = ((crashes % 2 === 0 ? hash : ~hash) >>> 0) / 2 ** 32;
-  return Math.ceil(share * Math.min(maxCrashDelayMs, baseMs * 2 ** (crashes - 1)));
+  return Math.ceil(share * Math.min(maxMs, baseMs * 2 ** (crashes - 1)));
 }
 
 /**
@@ -36,12 +45,16 @@ export function crashDelayMs(id: string, crashes: number, baseMs: number): numbe
  */
 export function voterWaitMs(crashes: number, elapsedMs: number): number {
   if (crashes === 0) return 0;
-  return Math.max(0, (crashes === 1 ? firstVoterWaitMs : maxCrashDelayMs) - Math.abs(elapsedMs));
+  const shortMs = crashes === 1 ? firstVoterWaitMs : maxCrashDelayMs;
+  return Math.max(
+    0,
+    (crashes > maxIncidentalCrashes ? 2 * maxRestartDelayMs : shortMs) - Math.abs(elapsedMs),
+  );
 }
 
 export const attemptsPrefix: string = recipeKey("attempts", "");
 
-/** The value of the key `attemptsPrefix + LEASE`. The key is deleted when an attempt has run for a minute. */
+/** The value of the key `attemptsPrefix + LEASE`. The key is deleted when an attempt has run for five minutes. */
 export type Attempts = {
   /** The lease term of the attempt that has recorded no end yet, or 0. */
   readonly term: number;
@@ -51,7 +64,7 @@ export type Attempts = {
   readonly crashes: number;
   /** The lease term of the latest attempt that crashed, or 0. */
   readonly crashedTerm: number;
-  /** Why the latest attempt failed or crashed. */
+  /** Why the latest attempt failed or crashed, or "" if an attempt has run for a minute since. */
   readonly reason: string;
 };
 

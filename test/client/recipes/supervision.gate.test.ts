@@ -52,6 +52,8 @@ describe("a leader's work", () => {
       const admin = world.connect("admin");
       expect(await stored(admin, "attempts")).toMatchObject([{ crashes: 10, failures: 0 }]);
       await world.sleep(61_000);
+      expect(await stored(admin, "attempts")).toMatchObject([{ crashes: 2, reason: "" }]);
+      await world.sleep(240_000);
       expect(await stored(admin, "attempts")).toEqual([]);
     }),
   );
@@ -313,6 +315,7 @@ describe("shards", () => {
         expect(new Set(failedOn).size).toBe(3);
         expect(await stored(workers[0]!.cluster, "attempts")).toMatchObject([
           { failures: failedOn.length, reason: "poison" },
+          ...Array(5).fill({ failures: 0, crashes: 0 }),
         ]);
         expect(workers.flatMap((each) => blocked(each.cluster))).toEqual([]);
         expect(await workers[0]!.owners()).toMatch(/^-\w{5}$/);

@@ -8,8 +8,9 @@ import {
   attemptsIn,
   attemptsPrefix,
   crashDelayMs,
+  maxIncidentalCrashes,
   maxRequestTimeoutMs,
-  voterWaitMs,
+  maxRestartDelayMs,
 } from "@quorate/protocol";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
@@ -18,8 +19,12 @@ import { failureText, retryWaitMs } from "./attempt.ts";
 import { recordWaitMs, type SupervisedTask, type Supervisor, type SupervisorPorts } from "./supervisor.ts";
 
 export type Verdict =
-  /** After `healthy`, earlier attempts no longer matter. An `excused` attempt did not end because of the work. */
-  { readonly kind: "healthy" | "excused" } | { readonly kind: "failed" | "crashed"; readonly error: unknown };
+  /**
+   * After `working`, earlier failures no longer matter, and after `healthy`, neither do crashes. An `excused` attempt did
+   * not end because of the work.
+   */
+  | { readonly kind: "working" | "healthy" | "excused" }
+  | { readonly kind: "failed" | "crashed"; readonly error: unknown };
 
 type LogPorts = Pick<SupervisorPorts, "clock" | "logger" | "random"> & {
   readonly kv: KeyValueStore;
@@ -31,9 +36,9 @@ const maxRetryDelayMs = 30_000;
 const crashBaseMs = 2_000;
 /** A leader or shard that keeps crashing would fail every long run or message, so it lets a last attempt finish. */
 const lastChanceWaitMs = 300_000;
-const healthyAfterMs = 60_000;
-/** The record raises the alarm, so it stays longer if no further attempt may follow. */
-const recordTtlMs = { retried: 600_000, exhausted: 86_400_000 };
+const workingAfterMs = 60_000;
+/** The record outlasts the waits after a crash. It raises the alarm, so it stays longer if no attempt may follow. */
+const recordTtlMs = { retried: 1_200_000, exhausted: 86_400_000 };
 const pollMs = 5_000;
 const unrecorded = "The process crashed, was killed or was blocked while the work was running.";
 
@@ -48,7 +53,7 @@ export class AttemptLog {
   /** The store may not have this verdict yet. */
   #last: { readonly term: number; readonly verdict: Verdict } | undefined;
   #dueMs = Number.NEGATIVE_INFINITY;
-  #isHealthy = false;
+  #isWorking = false;
   #cancelTimer: Cancel | undefined;
 
   constructor(ports: LogPorts, task: SupervisedTask<string>, options: LogOptions) {
@@ -80,7 +85,8 @@ export class AttemptLog {
     const { crashes, startedMs, reason } = this.stored;
     // `waitedMs` limits the waits if another clock has set `startedMs`.
     const elapsedMs = (): number => Math.max(clock.wallMs() - startedMs, waitedMs);
-    await this.#task.untilVoterIsBack(voterWaitMs(crashes, elapsedMs()), signal);
+    const spreadMs = crashDelayMs(lease.name, crashes, crashBaseMs, maxRestartDelayMs);
+    await this.#task.untilVoterIsBack(crashes, elapsedMs(), spreadMs, signal);
     const endangersOthers = crashes > 1 && supervisor.lastChances > 0;
     const delayMs = endangersOthers ? lastChanceWaitMs : crashDelayMs(lease.name, crashes, crashBaseMs);
     const leftMs = delayMs - elapsedMs();
@@ -103,9 +109,14 @@ export class AttemptLog {
       this.#task.meter.count("uncounted");
       logger.warn({ lease: lease.name }, "The store is full, so this attempt is not counted.");
     }
-    this.#cancelTimer = clock.after(healthyAfterMs, () => {
-      this.#isHealthy = lease.remainingMs() > 0;
-      if (this.#isHealthy) void this.#record(lease, { kind: "healthy" });
+    this.#cancelTimer = clock.after(workingAfterMs, () => {
+      this.#isWorking = lease.remainingMs() > 0;
+      if (!this.#isWorking) return;
+      if (reason !== "") void this.#record(lease, { kind: "working" });
+      // Until then, a voter that an earlier attempt has crashed may still be down.
+      this.#cancelTimer = clock.after(maxRestartDelayMs - workingAfterMs, () => {
+        if (lease.remainingMs() > 0) void this.#record(lease, { kind: "healthy" });
+      });
     });
   }
 
@@ -114,8 +125,8 @@ export class AttemptLog {
     const { clock, random } = this.#ports;
     this.#cancelTimer?.();
     this.#last = { term: lease.term, verdict };
-    if (this.#isHealthy && !hasTimedOut) this.failures = 0;
-    this.#isHealthy = false;
+    if (this.#isWorking && !hasTimedOut) this.failures = 0;
+    this.#isWorking = false;
     if (verdict.kind === "failed")
       this.#dueMs = clock.nowMs() + retryWaitMs(random, this.options, ++this.failures, maxRetryDelayMs);
     await withTimeout(clock, recordWaitMs, this.#record(lease, verdict));
@@ -150,6 +161,9 @@ export class AttemptLog {
 
 function after(before: Attempts, verdict: Verdict): Attempts {
   if (verdict.kind === "healthy") return attemptsIn(undefined);
+  // The delay after the next crash is then short, but the work still waits for its voter.
+  if (verdict.kind === "working")
+    return { ...before, failures: 0, crashes: Math.min(before.crashes, maxIncidentalCrashes), reason: "" };
   const ended = { ...before, term: 0, ...("error" in verdict && { reason: failureText(verdict.error) }) };
   if (verdict.kind === "crashed") return { ...ended, crashes: before.crashes + 1, crashedTerm: before.term };
   return { ...ended, startedMs: 0, failures: before.failures + Number(verdict.kind === "failed") };

@@ -22,7 +22,7 @@ import {
   within,
   withTimeout,
 } from "@quorate/base";
-import type { JobState } from "@quorate/protocol";
+import { type JobState, maxIncidentalCrashes, voterWaitMs } from "@quorate/protocol";
 import type { RecipeProblem } from "../api/metrics.ts";
 import type { StopOptions } from "../api/recipes.ts";
 import type { HealthMonitor } from "../healthCheck.ts";
@@ -467,20 +467,36 @@ export class SupervisedTask<Context = never> {
   }
 
   /**
-   * Waits while another crash of this process would cost the quorum, for at most `limitMs` (see `voterWaitMs`). A wait
-   * of more than a few seconds is reported.
+   * Waits while another crash of this process would cost the quorum (see `voterWaitMs`). `delayMs` follows such a wait,
+   * because the work that has crashed together would otherwise start together.
    */
-  async untilVoterIsBack(limitMs: number, signal: AbortSignal): Promise<void> {
+  async untilVoterIsBack(
+    crashes: number,
+    elapsedMs: number,
+    delayMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    // Work in a crash loop would crash the next voter, however long ago its own crash was.
+    const limitMs = voterWaitMs(crashes, crashes > maxIncidentalCrashes ? 0 : elapsedMs);
+    while ((await this.#awaitsVoter(limitMs, signal)) && delayMs > 0)
+      await sleep(this.clock, delayMs, signal);
+  }
+
+  /** Returns true if a voter was down, and has come back within `limitMs`. Reports a wait of more than a few seconds. */
+  async #awaitsVoter(limitMs: number, signal: AbortSignal): Promise<boolean> {
     const { node } = this.#supervisor.ports;
-    if (node === undefined || limitMs === 0) return;
+    if (node === undefined || limitMs === 0) return false;
     using waiting = new AbortScope(signal);
     waiting.onEnd(this.clock.after(limitMs, () => waiting.abort()));
     const message = "The work may have crashed a voter, so it waits for that voter to come back.";
+    let hasWaited = false;
     while (!waiting.ended && (await within(node.isQuorumAtRisk(), waiting))) {
+      hasWaited = true;
       this.setWarning(waiting, new QuorateError("UNAVAILABLE", message, { retryable: true }), reportAfterMs);
       await sleep(this.clock, voterPollMs, waiting);
     }
     this.clearProblem(waiting);
+    return hasWaited && !waiting.ended;
   }
 
   /** Reports that an attempt of the application's work has failed. */

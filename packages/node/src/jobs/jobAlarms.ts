@@ -122,7 +122,7 @@ function attemptAlarms({ store }: MachineHost, key: ByteString): Alarm[] {
   const pair = store.pairs.get(key);
   const { failures, crashes, reason } = attemptsIn(pair && parseJson(pair.value, maxStateBytes));
   // One crash is an ordinary failover.
-  if (failures < 1 && crashes < 2) return [];
+  if (failures < 1 && (crashes < 2 || reason === "")) return [];
   const lease = textOfByteString(key.slice(attemptsPrefix.length).slice(0, maxLeaseNameBytes));
   const [, name = lease, shard] = shardLease.exec(lease) ?? [];
   const subject = shard === undefined ? "the leader" : `shard ${JSON.stringify(shard)}`;

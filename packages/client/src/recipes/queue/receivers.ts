@@ -4,7 +4,12 @@
  */
 
 import { AbortScope, type Cancel, errorText, microtask, onAbort, QuorateError } from "@quorate/base";
-import { maxReceiveMessages, maxRequestTimeoutMs, type ReceivedMessage } from "@quorate/protocol";
+import {
+  crashDelayMs,
+  maxReceiveMessages,
+  maxRequestTimeoutMs,
+  type ReceivedMessage,
+} from "@quorate/protocol";
 import { allowanceMs } from "../../session/deadline.ts";
 import { voterPollMs } from "../../supervision/supervisor.ts";
 import { retrying } from "../recipe.ts";
@@ -191,7 +196,10 @@ export class Receivers {
     const deliveryOf = (message: ReceivedMessage) => new Delivery<unknown>(queue, message, receipt);
     const crashed = messages.filter((message) => message.hasCrashedRecently);
     const waitsForVoter = crashed.length > 0 && (await queue.supervisor.ports.node?.isQuorumAtRisk());
-    if (waitsForVoter) await Promise.all(crashed.map((message) => deliveryOf(message).putBack(voterPollMs)));
+    // Different delays keep the messages from starting together when the voter is back.
+    const delayOf = ({ id, attempt }: ReceivedMessage): number =>
+      Math.max(voterPollMs, crashDelayMs(String(id), attempt - 1, visibilityTimeoutMs));
+    if (waitsForVoter) await Promise.all(crashed.map((each) => deliveryOf(each).putBack(delayOf(each))));
     const deliveries = messages.filter((each) => !(waitsForVoter && each.hasCrashedRecently)).map(deliveryOf);
     if (messages.length > 0) {
       meter.count("received", messages.length);

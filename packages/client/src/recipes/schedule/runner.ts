@@ -196,14 +196,15 @@ class Runner {
   }
 
   async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
-    const run = {
-      ...occurrence,
-      attempts: 1,
-      attemptStartedMs: occurrence.startedMs,
-      isRunning: true,
-      retryMs: null,
-    };
-    const isStarted = await this.#term.writer.start(run, isManual);
+    const { writer } = this.#term;
+    const { lastCrash } = writer.state;
+    // After a crash, a new run waits like a resumed one.
+    const progress =
+      lastCrash === null
+        ? { attempts: 1, attemptStartedMs: occurrence.startedMs, isRunning: true }
+        : { ...lastCrash, isRunning: false };
+    const run = { ...occurrence, ...progress, retryMs: null };
+    const isStarted = await writer.start(run, isManual);
     if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
     return isStarted;
   }

@@ -1,7 +1,7 @@
 /** Takes the active runs of a schedule through their attempts, until each has a result or the runner's term ends. */
 
 import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
-import { crashDelayMs, isLastChance, maxCrashes, voterWaitMs } from "@quorate/protocol";
+import { crashDelayMs, isLastChance, maxCrashes, maxRestartDelayMs } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
 import type { Value } from "../../api/types.ts";
@@ -55,7 +55,7 @@ export class Runs {
     for (const [id, scope] of this.#cancels) if (isCancelled(id)) scope.abort();
   }
 
-  /** Starts a run whose first attempt is already counted, or resumes a run of an earlier runner. */
+  /** Starts a run that was just stored, or resumes a run of an earlier runner. */
   launch(run: ActiveRun, how: "started" | "resumed", isCancelled: boolean): void {
     const { task, changed } = this.#term;
     const cancel = new AbortScope();
@@ -80,7 +80,7 @@ export class Runs {
   async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
     const { ports, writer, stop } = this.#term;
     let run: ActiveRun | undefined = stored;
-    if (!isResumed) run = await this.#attempt(stored, cancelled);
+    if (stored.isRunning && !isResumed) run = await this.#attempt(stored, cancelled);
     else if (stored.isRunning) {
       const message =
         `Attempt ${stored.attempts} of run ${stored.id} did not end. Its process crashed, blocked its event loop ` +
@@ -107,12 +107,13 @@ export class Runs {
     const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
     if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
     const elapsedMs = ports.clock.wallMs() - run.attemptStartedMs;
-    await task.untilVoterIsBack(voterWaitMs(run.crashes, elapsedMs), waiting.signal);
+    const spreadMs = this.#crashDelayMs(run, maxRestartDelayMs);
+    await task.untilVoterIsBack(run.crashes, elapsedMs, spreadMs, waiting.signal);
   }
 
-  #crashDelayMs({ id, crashes }: ActiveRun): number {
+  #crashDelayMs({ id, crashes }: ActiveRun, maxMs?: number): number {
     const { ports, plan } = this.#term;
-    return crashDelayMs(plan.name + id, crashes, plan.ttlMs ?? ports.sessionTtlMs);
+    return crashDelayMs(plan.name + id, crashes, plan.ttlMs ?? ports.sessionTtlMs, maxMs);
   }
 
   /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
@@ -122,7 +123,7 @@ export class Runs {
     if (end.kind === "done") {
       this.#failuresInRow = 0;
       this.#cancelsInRow = 0;
-      return void (await writer.finish(run, resultOf(end.result)));
+      return void (await writer.finish(run, resultOf(end.result), "settled"));
     }
     if (end.kind === "failed") {
       // An error is expected after the deadline of the lease, which can pass before its signal aborts.
@@ -189,8 +190,8 @@ export class Runs {
     };
     const isFinal = run.failures >= plan.maxAttempts;
     await (isFinal
-      ? writer.finish(run, { status: "failed", error: failureText(error) })
-      : writer.update(run));
+      ? writer.finish(run, { status: "failed", error: failureText(error) }, "settled")
+      : writer.update(run, "settled"));
     if (!isFinal) task.meter.count("retried");
     await this.#moveAfterFailure(run);
     return isFinal ? undefined : run;
@@ -234,8 +235,10 @@ export class Runs {
     const crashed = { ...before, crashes: before.crashes + 1, isRunning: false };
     const run = { ...crashed, retryMs: ports.clock.wallMs() + this.#crashDelayMs(crashed) };
     const isFinal = run.crashes >= maxCrashes;
-    const text = `The run crashed ${maxCrashes} times. ${failureText(error)}`;
-    await (isFinal ? writer.finish(run, { status: "failed", error: failureText(text) }) : writer.update(run));
+    const text = `The job crashed ${run.crashes} times. ${failureText(error)}`;
+    await (isFinal
+      ? writer.finish(run, { status: "failed", error: failureText(text) }, "crashed")
+      : writer.update(run, "crashed"));
     task.meter.count("crashed");
     task.reportFailure(error, context);
     return isFinal ? undefined : run;

@@ -30,6 +30,8 @@ import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
 
 export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
+/** An attempt has `settled` if the job has returned, thrown or timed out. */
+type AttemptEnd = "settled" | "crashed";
 /** A change is not applied if its `conditions` are false. They check requests that the runner may not have seen yet. */
 type Change = Partial<ScheduleState> & {
   readonly ops?: readonly TxnOp[];
@@ -84,6 +86,7 @@ export class StateWriter {
       ...this.#cursorAt(this.#takeoverMs),
       lastCompletedMs: null,
       lastRun: null,
+      lastCrash: null,
       consecutiveFailures: 0,
       active: [],
       totals: { completed: 0, failed: 0, cancelled: 0, missed: 0, skipped: 0 },
@@ -125,24 +128,24 @@ export class StateWriter {
     }));
   }
 
-  async update(run: ActiveRun): Promise<void> {
-    await this.#write(({ active }) => ({
+  async update(run: ActiveRun, end?: AttemptEnd): Promise<void> {
+    await this.#write(({ active, lastCrash }) => ({
       active: active.map((other) => (other.id === run.id ? run : other)),
+      lastCrash: lastCrashAfter(lastCrash, run, end),
     }));
   }
 
   /** Records the result of an active run. */
-  async finish(
-    { attemptStartedMs, isRunning, retryMs, ...run }: ActiveRun,
-    result: RunResult,
-  ): Promise<void> {
+  async finish(ended: ActiveRun, result: RunResult, end?: AttemptEnd): Promise<void> {
+    const { attemptStartedMs, isRunning, retryMs, ...run } = ended;
     const record = this.#recordOf(run, result);
     const ops = [
       { delete: this.#key(`checkpoint/${run.id}`) },
       { delete: cancelKey(this.#plan.name, run.id) },
     ];
-    await this.#append(record, ({ active, consecutiveFailures }) => ({
+    await this.#append(record, ({ active, consecutiveFailures, lastCrash }) => ({
       active: active.filter(({ id }) => id !== run.id),
+      lastCrash: lastCrashAfter(lastCrash, ended, end),
       ...(result.status === "failed" && { lastRun: record, consecutiveFailures: consecutiveFailures + 1 }),
       ...(result.status === "completed" && {
         lastRun: record,
@@ -328,6 +331,16 @@ export class StateWriter {
   #key(part: string): string {
     return runKey(this.#plan.name, part);
   }
+}
+
+/** Keeps the higher count, because overlapping runs count their crashes separately. */
+function lastCrashAfter(
+  before: ScheduleState["lastCrash"],
+  { crashes, attemptStartedMs }: ActiveRun,
+  end: AttemptEnd | undefined,
+): ScheduleState["lastCrash"] {
+  if (end === undefined) return before;
+  return end === "crashed" ? { crashes: Math.max(crashes, before?.crashes ?? 0), attemptStartedMs } : null;
 }
 
 export interface StoredState {
