@@ -82,6 +82,43 @@ scenario(
   },
 );
 
+scenario("keeps retries from broken workers that restart", async (world) => {
+  const options = { maxAttempts: 3 };
+  let done = 0;
+  const { queue } = start(world, "healthy", () => world.sleep(1_000).then(() => done++), options);
+  await Promise.all(Array.from({ length: 30 }, (_, body) => queue.send(body)));
+  for (let round = 0; round < 4; round += 1) {
+    const workers = ["a", "b"].map((name) => start(world, name, broken, options));
+    await world.sleep(8_000);
+    if (round === 0) expect(workers.flatMap(({ times }) => times).length).toBeGreaterThan(50);
+    await Promise.all(workers.map(({ cluster }) => cluster.close()));
+  }
+  expect(done).toBe(30);
+});
+
+scenario("keeps a message from a worker that crashes again and again", async (world) => {
+  const { queue } = start(world, "busy", () => world.sleep(180_000));
+  await Promise.all([queue.send(0), queue.send(1)]);
+  await world.sleep(1_000);
+  let attempts = 0;
+  for (let round = 0; round < 18; round += 1) {
+    start(world, "crashing", ({ signal }) => ++attempts && whenAborted(signal));
+    await world.sleep(10_000);
+    world.crash("crashing");
+  }
+  expect(attempts).toBe(2);
+  expect(await queue.peek("inFlight")).toMatchObject([{ body: 1 }]);
+});
+
+scenario("gives a retry to a new worker if the earlier ones have all failed it", async (world) => {
+  const { queue, times } = start(world, "broken", broken);
+  await queue.send(0);
+  await world.until(() => times.length === 3);
+  const fixed = start(world, "fixed", () => {});
+  await world.sleep(5_000);
+  expect([times.length, fixed.times.length]).toEqual([3, 1]);
+});
+
 /** Leaves one retry waiting for a busy worker. */
 async function waitingRetry(world: VirtualWorld) {
   const health = { isHealthy: true };

@@ -81,6 +81,18 @@ interface Item {
   term: number;
   session: number;
   failedBy?: number[];
+  /** The newest worker at the latest retry that no earlier worker was left for. */
+  newest?: number;
+}
+
+/** Earlier workers come first, then later ones, and then those that have failed the message. */
+function rankOf({ failedBy = [], newest = -1 }: Item, worker: number): number {
+  return failedBy.includes(worker) ? 2 : Number(worker > newest);
+}
+
+function countFailure(item: Item): void {
+  const { session, failedBy = [] } = item;
+  item.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
 }
 
 class Model {
@@ -102,8 +114,8 @@ class Model {
     const ready = live.filter(
       (item) => item.state === "ready" && !isBlocked(item) && !(hasLast && last(item)),
     );
-    const isForOthers = ({ failedBy = [] }: Item) =>
-      failedBy.includes(session) && workers.some((worker) => !failedBy.includes(worker));
+    const isForOthers = (item: Item) =>
+      item.failedBy !== undefined && workers.some((worker) => rankOf(item, worker) < rankOf(item, session));
     ready.sort((a, b) => a.place - b.place || last(a) - last(b) || a.id - b.id);
     return ready.find((item) => !isForOthers(item) && (!last(item) || item === ready.find(last)));
   }
@@ -124,6 +136,7 @@ class Model {
       item !== undefined && taken.length < max && !this.isPaused;
       item = this.first(session, workers)
     ) {
+      if (item.attempts > 0 && rankOf(item, session) > 0) item.newest = Math.max(session, ...workers);
       Object.assign(item, { term, session, attempts: item.attempts + 1 });
       this.move(item, "inFlight", visibilityTimeoutMs);
       taken.push(item);
@@ -139,8 +152,7 @@ class Model {
       else this.move(item, "ready");
     } else if (answer === "fail" || item.attempts - item.crashes >= maxAttempts) this.move(item, "dead");
     else {
-      const { session, failedBy = [] } = item;
-      item.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
+      countFailure(item);
       this.retry(item, delayMs);
     }
   }
@@ -149,6 +161,7 @@ class Model {
     this.nowMs += ms;
     this.items = this.items.filter(({ state, dueMs }) => state !== "dead" || dueMs >= this.nowMs);
     for (const item of this.items.filter(({ dueMs }) => dueMs < this.nowMs)) {
+      if (item.state === "inFlight") countFailure(item);
       if (item.state === "delayed") this.retry(item, 0);
       else if (++item.crashes === maxCrashes) this.move(item, "dead");
       else this.retry(item, crashDelayMs(String(item.id), item.crashes, visibilityTimeoutMs));
@@ -219,7 +232,8 @@ const operatorStep: Step = (fixture, model, random) => {
         keyPlace: model.step,
         attempts: 0,
         crashes: 0,
-        failedBy: [],
+        failedBy: undefined,
+        newest: undefined,
       });
       model.move(item, "ready");
     }
@@ -304,7 +318,7 @@ it("bounds the work of an entry and the size of a response", () => {
 
 /** Receives and fails up to `max` messages, while there is another worker. Returns their ids. */
 function failNext(fixture: Fixture, session: number | undefined, max = 1): number[] {
-  const result = fixture.run({ ...receive, max, maxAttempts: 99, workers: [0] }, session);
+  const result = fixture.run({ ...receive, max, maxAttempts: 99, workers: [999] }, session);
   if (result.kind !== "messagesReceived") throw new Error(`The receive returned ${result.kind}.`);
   const nack = { kind: "settleMessage", name, term: result.term, answer: "nack", delayMs: 0 } as const;
   for (const { id } of result.messages) fixture.run({ ...nack, id, reason: "" });

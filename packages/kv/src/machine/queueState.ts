@@ -40,8 +40,12 @@ export interface Message {
   readonly crashedStartMs: number;
   /** Why the latest failed delivery failed, or "". */
   readonly reason: ByteString;
-  /** The sessions that have failed the message, in ascending order. It starts anew if one of them fails again. */
+  /**
+   * The sessions whose attempts have failed or crashed, in ascending order. It starts anew if one of them fails again.
+   */
   readonly failedBy: readonly number[];
+  /** From the second attempt on, sessions from this id upwards may be restarts of those in `failedBy`. Otherwise 0. */
+  readonly newSessionsFrom: number;
   /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** Set exactly if the message is in flight. */
@@ -80,7 +84,7 @@ export interface QueueState {
   /** Replaces `available` for the messages that one more crash would end. Only one of them can be in flight. */
   readonly lastChance: OrderedMap<Message, undefined>;
   lastChanceInFlight: number;
-  /** Replaces `available` for the other messages that have failed. Those with equal `failedBy` form a group. */
+  /** Replaces `available` for the other messages that have failed. Those that prefer the same workers form a group. */
   readonly retries: OrderedMap<Message, undefined>;
   /** The first message of each group of `retries`, in the order of delivery. */
   readonly firstRetries: OrderedMap<Message, undefined>;
@@ -143,7 +147,7 @@ function hashOfMessage(message: Message): number {
   const { id, state, keyPosition, position, attempts, crashes, reason, delivery, timer } = message;
   const counts = [id, keyPosition, position, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
   const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0, message.crashedStartMs];
-  const hash = message.failedBy.reduce(mixNumber, message.hash);
+  const hash = message.failedBy.reduce(mixNumber, mixNumber(message.hash, message.newSessionsFrom));
   return others.reduce(mixNumber, counts.reduce(mixNumber, hash));
 }
 
@@ -164,8 +168,9 @@ export function byPosition(a: Message, b: Message): number {
   return a.position - b.position || a.id - b.id;
 }
 
-function byFailures({ failedBy: a }: Message, { failedBy: b }: Message): number {
-  let order = a.length - b.length;
+function byFailures(one: Message, other: Message): number {
+  const [a, b] = [one.failedBy, other.failedBy];
+  let order = one.newSessionsFrom - other.newSessionsFrom || a.length - b.length;
   for (let at = 0; order === 0 && at < a.length; at += 1) order = (a[at] as number) - (b[at] as number);
   return order;
 }

@@ -34,7 +34,7 @@ import {
   sizeOf,
 } from "../queueState.ts";
 import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
-import { nextMessage } from "./reads.ts";
+import { nextMessage, suspicionOf } from "./reads.ts";
 
 const done: CommandResult = { kind: "messageChanged", outcome: "done" };
 const missed: CommandResult = { kind: "messageChanged", outcome: "missed" };
@@ -74,7 +74,14 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
   purgeMessages: (context, range) => changeAll(context, range, range.state, () => undefined),
 };
 
-const untried = { attempts: 0, crashes: 0, crashedStartMs: 0, reason: "", failedBy: [] } as const;
+const untried = {
+  attempts: 0,
+  crashes: 0,
+  crashedStartMs: 0,
+  reason: "",
+  failedBy: [],
+  newSessionsFrom: 0,
+} as const;
 
 function touch(context: ApplyContext, name: ByteString, reason: ByteString = ""): void {
   context.queues ??= new Map();
@@ -138,6 +145,7 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
     crashedStartMs: 0,
     reason: "",
     failedBy: untried.failedBy,
+    newSessionsFrom: 0,
     atMs: Math.max(atMs, context.timeMs),
     delivery: undefined,
     timer: undefined,
@@ -191,7 +199,11 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
       serial: 0,
     };
     const timer = timerOf(context, message, visibilityTimeoutMs);
-    change(context, message, { ...message, state: "inFlight", attempts: attempts + 1, delivery, timer });
+    // If no unsuspected worker was left for a retry, the present workers are the best ones to try.
+    const isNewRound = attempts > 0 && suspicionOf(session, message) > 0;
+    const newSessionsFrom = isNewRound ? Math.max(session, ...receiver.workers) + 1 : message.newSessionsFrom;
+    const delivered = { attempts: attempts + 1, newSessionsFrom, delivery, timer };
+    change(context, message, { ...message, state: "inFlight", ...delivered });
     const hasCrashedRecently = voterWaitMs(message.crashes, context.timeMs - message.crashedStartMs) > 0;
     messages.push({
       id,
@@ -291,7 +303,8 @@ export function* returnMessages(context: ApplyContext, session: number, reason: 
 function countCrash(context: ApplyContext, message: Message, reason: ByteString): void {
   const { name, id, delivery, timer } = message;
   invariant(delivery !== undefined && timer !== undefined, "a message in flight has a delivery and a timer");
-  const crashed = { ...message, crashes: message.crashes + 1, crashedStartMs: delivery.startedMs, reason };
+  const crash = { crashes: message.crashes + 1, crashedStartMs: delivery.startedMs, reason };
+  const crashed = { ...message, ...crash, failedBy: withFailure(context, message, delivery) };
   touch(context, name, reason);
   if (crashed.crashes >= maxCrashes) change(context, message, dead(context, crashed, delivery));
   else

@@ -56,9 +56,18 @@ function firstFor({ available, firstRetries }: QueueState, receiver: Receiver): 
   return first;
 }
 
-/** A retry goes to a worker that has not failed it, if there is one. */
-function mayReceive({ session, workers }: Receiver, { failedBy }: Message): boolean {
-  return !failedBy.includes(session) || workers.every((worker) => failedBy.includes(worker));
+/** A retry goes to one of the workers with the lowest suspicion. */
+function mayReceive({ session, workers }: Receiver, message: Message): boolean {
+  const own = suspicionOf(session, message);
+  return workers.every((worker) => suspicionOf(worker, message) >= own);
+}
+
+/**
+ * Returns 2 for a worker that has failed the message, 1 for one that may be such a worker after a restart, and
+ * otherwise 0. Only the age of a session can tell, because a restart may change every name of a process.
+ */
+export function suspicionOf(session: number, { failedBy, newSessionsFrom }: Message): number {
+  return failedBy.includes(session) ? 2 : Number(session >= newSessionsFrom);
 }
 
 /** Estimates the number of messages that a new worker could receive now. It is 0 only if there is none. */

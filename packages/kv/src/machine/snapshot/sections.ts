@@ -527,6 +527,7 @@ const messages = section({
     crashedStartMs: nonNegative,
     reason: reasonField,
     failedBy: listOf(positive, maxFailedWorkers, 0),
+    newSessionsFrom: nonNegative,
     atMs: nonNegative,
     delivery: orUndefined(
       struct<Delivery>({

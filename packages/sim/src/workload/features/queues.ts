@@ -36,8 +36,10 @@ interface Message {
   isDead: boolean;
   /** The session of the latest delivery. */
   session?: number;
-  /** The sessions that have failed the message since one of them last failed it again. */
+  /** The sessions whose attempts have failed or crashed, since one of them last did so again. */
   failedBy: readonly number[];
+  /** The newest worker at the latest retry that no earlier worker was left for, or -1. */
+  newestWorker: number;
 }
 
 export class Queues implements Feature<"queues"> {
@@ -121,6 +123,7 @@ export class Queues implements Feature<"queues"> {
         )
           message.hidden = undefined;
         else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        countFailure(message);
         Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
       }
       assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
@@ -170,6 +173,7 @@ export class Queues implements Feature<"queues"> {
           attempts: 0,
           crashes: 0,
           failedBy: [],
+          newestWorker: -1,
           hidden: undefined,
           isDead: false,
         });
@@ -197,6 +201,7 @@ export class Queues implements Feature<"queues"> {
       attempts: 0,
       crashes: 0,
       failedBy: [],
+      newestWorker: -1,
       term: 0,
       hidden: this.delay(delayMs),
       isDead: false,
@@ -216,7 +221,7 @@ export class Queues implements Feature<"queues"> {
       `message ${id} is delivered, but is deleted, dead or paused`,
     );
     if (message === undefined) return;
-    const { orderingKey, hidden, attempts, failedBy } = message;
+    const { orderingKey, hidden, attempts, failedBy, newestWorker } = message;
     const first = [...this.messages.values()].find(
       (each) => each.orderingKey === orderingKey && !each.isDead,
     );
@@ -229,10 +234,13 @@ export class Queues implements Feature<"queues"> {
       attempt === attempts + 1 && attempts - message.crashes < options.maxAttempts,
       `message ${id} has attempt ${attempt} after ${attempts}`,
     );
+    const rankOf = (worker: number): number =>
+      failedBy.includes(worker) ? 2 : Number(worker > newestWorker);
     assert(
-      !failedBy.includes(session) || workers.every((worker) => failedBy.includes(worker)),
-      `message ${id} returns to a worker that has failed it, although another has not`,
+      workers.every((worker) => rankOf(worker) >= rankOf(session)),
+      `message ${id} returns to a worker that may have failed it, although another has not`,
     );
+    if (attempts > 0 && rankOf(session) > 0) message.newestWorker = Math.max(session, ...workers);
     Object.assign(message, {
       session,
       attempts: attempt,
@@ -265,8 +273,7 @@ export class Queues implements Feature<"queues"> {
     const isDead =
       answer === "fail" || (answer === "nack" && message.attempts - message.crashes >= options.maxAttempts);
     Object.assign(message, { term: 0, hidden: this.delay(delayMs), isDead });
-    const { session = 0, failedBy } = message;
-    if (answer === "nack") message.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
+    if (answer === "nack") countFailure(message);
     if (answer === "release") message.attempts -= 1;
     if (answer === "ack" && this.messages.delete(command.id)) this.acked.add(command.id);
   }
@@ -275,6 +282,11 @@ export class Queues implements Feature<"queues"> {
   private delay(delayMs: number = 0): Timer | undefined {
     return delayMs === 0 ? undefined : { sinceMs: 0, forMs: this.proposedMs + delayMs };
   }
+}
+
+function countFailure(message: Message): void {
+  const { session = 0, failedBy } = message;
+  message.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
 }
 
 function queueOf(client: SimulatedClient): Queue<number> {
