@@ -60,6 +60,7 @@ interface Unit {
 export class Application {
   readonly units: Map<string, Unit> = new Map();
   readonly replicas: Map<string, Replica> = new Map();
+  isEmbedded = false;
   observer!: Cluster;
   recipe!: Recipe;
   /** Decides how the next step of some work fails. */
@@ -124,6 +125,7 @@ export class Replica {
     this.cluster = cluster;
     // A replica that embeds a node has the name of that node.
     this.name = this.#runtime.name.replace(/^n(\d)$/, (_, number) => replicaNames[number - 1]!);
+    application.isEmbedded = this.name !== this.#runtime.name;
     this.id = `${this.name}.${++application.starts}`;
     const healthCheck = { check: () => this.#stuck === 0, intervalMs: 2_000 };
     this.guard = application.detectsHangs ? { healthCheck } : {};

@@ -6,7 +6,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { maxCrashDelayMs, maxCrashes } from "@quorate/protocol";
+import { maxCrashDelayMs, maxCrashes, maxRestartDelayMs } from "@quorate/protocol";
 import type { ServiceOptions } from "@quorate/sim/property";
 import {
   Application,
@@ -136,7 +136,8 @@ async function poison(application: Application, fault: WorkFault, times = Infini
 async function fails(application: Application, fault: WorkFault): Promise<void> {
   const unit = await poison(application, fault);
   const { faults } = application.unit(unit);
-  await application.eventually("work ends or fails", maxCrashes * (minuteMs + maxCrashDelayMs), async () => {
+  const withinMs = maxCrashes * (minuteMs + longestDelayMs(application));
+  await application.eventually("work ends or fails", withinMs, async () => {
     application.require(faults.length <= maxCrashes, "attempts are bounded", () => `${unit}: ${faults}`);
     return (faults.length === maxCrashes && (await application.recipe.failed?.())?.includes(unit)) || unit;
   });
@@ -230,11 +231,18 @@ function progresses(application: Application, invariant: string, withinMs = minu
   });
 }
 
+/** The delay after a crash applies again after a wait for a voter. */
+function longestDelayMs({ isEmbedded }: Application): number {
+  return maxCrashDelayMs + (isEmbedded ? maxRestartDelayMs : 0);
+}
+
 /** Work may wait for the delay after a crash. */
-function recoveryMs({ starts, units }: Application): number {
+function recoveryMs(application: Application): number {
+  const { starts, units } = application;
   const hasBlocked = [...units.values()].some(({ faults }) => faults.includes("block"));
   const hasCrashed = [...units.values()].some(({ faults }) => faults.includes("crash"));
-  return minuteMs + (hasBlocked || hasCrashed || starts > replicaNames.length ? maxCrashDelayMs : 0);
+  const mayWait = hasBlocked || hasCrashed || starts > replicaNames.length;
+  return minuteMs + (mayWait ? longestDelayMs(application) : 0);
 }
 
 async function recovers(application: Application): Promise<void> {
