@@ -20,7 +20,7 @@ const jobs: Record<string, Job> = {
   "a leader that works for 70 s": (cluster, work) => cluster.election("job").lead(() => work(70_000), quiet),
 };
 
-/** Restarts a replica at once, and then after 10 s, 20 s and up to 300 s. Ten minutes without a crash reset the delay. */
+/** Restarts a replica at once, and then after 10 s, 20 s and up to 300 s. Ten minutes of uptime reset the delay. */
 async function keepRunning(world: VirtualWorld, name: string, delaysMs: number[]): Promise<never> {
   for (let delayMs = 0; ; delayMs = Math.min(5 * minuteMs, 2 * delayMs || 10_000)) {
     const startedMs = world.nowMs;

@@ -16,15 +16,15 @@ export interface RunProgress {
   /** The number of attempts in which the job threw or timed out. */
   readonly failures: number;
   /**
-   * The number of attempts that ended with their process or its lease. It includes those of earlier runs, unless the job
-   * has returned or thrown since. From the sixth on, a crash fails the run.
+   * The number of attempts that ended with their process or its lease. It includes those of earlier runs, unless the
+   * job has returned or thrown since. From the sixth on, a crash fails the run.
    */
   readonly crashes: number;
 }
 
 /** A run that has started and has no result yet. */
 export interface ActiveRun extends RunProgress {
-  /** When the latest attempt started. Before the run's first attempt, that is the one that crashed in an earlier run. */
+  /** When the latest attempt started. If the run has had none yet, that is the crashed one of an earlier run. */
   readonly attemptStartedMs: number;
   /** True from the start of an attempt until its end is recorded. */
   readonly isRunning: boolean;

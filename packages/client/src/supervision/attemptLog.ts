@@ -20,8 +20,8 @@ import { recordWaitMs, type SupervisedTask, type Supervisor, type SupervisorPort
 
 export type Verdict =
   /**
-   * After `working`, earlier failures no longer matter, and after `healthy`, neither do crashes. An `excused` attempt did
-   * not end because of the work.
+   * After `working`, earlier failures no longer matter, and after `healthy`, neither do crashes. An `excused` attempt
+   * did not end because of the work.
    */
   | { readonly kind: "working" | "healthy" | "excused" }
   | { readonly kind: "failed" | "crashed"; readonly error: unknown };

@@ -482,7 +482,7 @@ export class SupervisedTask<Context = never> {
       await sleep(this.clock, delayMs, signal);
   }
 
-  /** Returns true if a voter was down, and has come back within `limitMs`. Reports a wait of more than a few seconds. */
+  /** Returns true if a voter was down, and has come back within `limitMs`. Reports a lasting wait. */
   async #awaitsVoter(limitMs: number, signal: AbortSignal): Promise<boolean> {
     const { node } = this.#supervisor.ports;
     if (node === undefined || limitMs === 0) return false;
