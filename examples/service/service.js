@@ -48,7 +48,7 @@ async function stop(error) {
   await app.close();
   if (error === undefined) await job;
   // On a slow host, the node may need most of Kubernetes' 30 s to hand its vote over.
-  const failure = await cluster.close({ timeoutMs: 20_000 }).catch((closeError) => closeError);
+  const failure = await cluster.close({ timeoutMs: 25_000 }).catch((closeError) => closeError);
   // The channel to PM2 or to the primary of node:cluster would keep the process alive.
   process.exit(error === undefined && failure === undefined ? 0 : 1);
 }

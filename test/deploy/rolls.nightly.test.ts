@@ -252,6 +252,8 @@ it("keeps the quorum through blue-green deploys on starved CPUs", async () => {
     await Promise.all(starving);
     platform.publish();
     await platform.expectProgress();
+    // Until autopilot has removed the old replicas, they take the places of the spares.
+    await pause(35_000);
   }
   await platform.expectNothingLostOrRepeated();
 });
