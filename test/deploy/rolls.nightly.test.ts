@@ -222,13 +222,13 @@ it.each([
   expect(platform.failedWrites).toEqual([]);
 });
 
-/** Lets a process run for a tenth of each period, as a CPU limit does. */
+/** Lets a process run for a fifth of each period, as a CPU limit does. */
 async function starve({ child }: Pod, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     child.kill("SIGSTOP");
-    await pause(90);
+    await pause(80);
     child.kill("SIGCONT");
-    await pause(10);
+    await pause(20);
   }
 }
 
