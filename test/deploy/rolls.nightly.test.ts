@@ -1,4 +1,4 @@
-/** Deploys the example service as Kubernetes would. Each replica has a host of its own, and only `/ready` is watched. */
+/** Deploys the example service as Kubernetes would. Each replica has its own host, and only `/ready` is watched. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -205,7 +205,8 @@ export interface JoinOptions extends CredentialOptions {
 export interface CloseOptions extends StopOptions {
   /**
    * Removes the node from the cluster first, unless it is the only member. If the removal does not succeed in time, the
-   * node stops anyway, and `close()` rejects. If autopilot is on, the node joins again at its next start. Default false.
+   * node stops anyway, and `close()` rejects. If autopilot is on, the node joins again at its next start.
+   * Default false.
    */
   readonly leave?: boolean | undefined;
 }

@@ -48,7 +48,7 @@ export interface RouterOptions {
   /** The cluster to use. Default: the first cluster that responds. */
   readonly clusterId?: string | undefined;
   readonly followUnrelatedCluster?: boolean | undefined;
-  /** Keeps the warnings of nodes out of errors. A node's own errors become its warnings, which would quote each other. */
+  /** Keeps the warnings of nodes out of errors. Set it if an error becomes such a warning, and would quote itself. */
   readonly omitsWarnings?: boolean;
 }
 
