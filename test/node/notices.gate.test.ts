@@ -1,4 +1,4 @@
-import { join } from "quorate";
+import { connect, join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it } from "vitest";
 
@@ -13,4 +13,15 @@ it.each(["inline", "worker"] as const)("warnings and problems convert to strings
     expect(list.join()).toBe(list.map(({ code, message }) => `${code}: ${message}`).join());
     expect(structuredClone(list)).toStrictEqual(list);
   }
+});
+
+it("the status names a node that belongs to another cluster", async () => {
+  const options = { memory: true, listen: "ws://127.0.0.1:0", isolation: "inline" } as const;
+  await using blue = await join({ id: "blue", ...options });
+  await using green = await join({ id: "green", ...options });
+  await Promise.all([blue.node.waitUntilReady(), green.node.waitUntilReady()]);
+  await using client = connect({ endpoints: [blue.node.address, green.node.address] });
+  const { nodes } = await client.status({ timeoutMs: 20_000 });
+  const named = nodes.filter(({ warnings }) => warnings.some(({ code }) => code === "OTHER_CLUSTER"));
+  expect(named.map(({ id }) => id)).toEqual(["green"]);
 });

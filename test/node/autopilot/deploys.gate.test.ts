@@ -126,7 +126,7 @@ describe("QUORUM_AT_RISK", () => {
     withReplicas({ nodes: "123", ...patient }, async (fleet) => {
       await fleet.lead("n1");
       await fleet.stop("3", { leave: true });
-      expect(await riskOf(fleet)).toMatch(/2 of its 2 voters are ready, and the target is 3/);
+      expect(await riskOf(fleet)).toMatch(/target is 3 voters, but it has 2/);
       await fleet.node("n1").members.setTargetVoters(2);
       expect(await riskOf(fleet)).toBeUndefined();
     }));

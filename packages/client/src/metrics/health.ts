@@ -111,8 +111,17 @@ export function clusterStatus(
     term: newestTerm,
     revision: Math.max(0, ...statuses.map((status) => status.revision)),
     version: main === undefined ? null : Math.max(...statuses.map((status) => status.version)),
-    nodes: reports(replies, members).sort((a, b) => ((a.id ?? a.endpoint) < (b.id ?? b.endpoint) ? -1 : 1)),
+    nodes: reports(replies, members)
+      .map((node) => withOtherCluster(node, main?.clusterId))
+      .sort((a, b) => ((a.id ?? a.endpoint) < (b.id ?? b.endpoint) ? -1 : 1)),
   };
+}
+
+/** Two clusters that never meet raise no alarm, but a client that knows endpoints of both sees them. */
+function withOtherCluster(node: NodeReport, clusterId: string | undefined): NodeReport {
+  if (node.clusterId === null || node.clusterId === clusterId) return node;
+  const message = `This node belongs to cluster ${node.clusterId}, not to ${clusterId}. Both can grant the same lock.`;
+  return { ...node, warnings: [...node.warnings, notice("OTHER_CLUSTER", message)] };
 }
 
 /** Returns the leader that most nodes report. */

@@ -52,14 +52,12 @@ export class QuorumRisk {
     if (missing.length === 0 && voters.length >= target) return undefined;
     if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id))))
       return undefined;
-    const remedy =
+    const cause =
       missing.length > 0
-        ? `Restart, reconnect or replace ${missing.map(nodeIdOf).join(" and ")}.`
-        : "Add a node, or lower the target.";
-    return (
-      `The cluster cannot lose another voter: ${voters.length - missing.length} of its ${voters.length} voters are ` +
-      `ready, and the target is ${target}. ${remedy}`
-    );
+        ? `Only ${voters.length - missing.length} of its ${voters.length} voters are ready. ` +
+          `Restart, reconnect or replace ${missing.map(nodeIdOf).join(" and ")}.`
+        : `Its target is ${target} voters, but it has ${voters.length}. Add a node.`;
+    return `The cluster cannot lose another voter. ${cause}`;
   }
 }
 

@@ -143,7 +143,7 @@ export class NodeMetrics {
       ),
       gauge(
         "quorum_at_risk",
-        "1 if the cluster cannot lose another voter (leader only)",
+        "1 if voters are missing, and the cluster cannot lose another (leader only)",
         Number(this.#sources.server.membership.warnings().some(({ code }) => code === "QUORUM_AT_RISK")),
       ),
       gauge("raft_term", "Current Raft term", status.term),
