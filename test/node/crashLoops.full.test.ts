@@ -12,6 +12,8 @@ const jobs: Record<string, Job> = {
   "a schedule": (cluster, work) => cluster.schedule("job", "* * * * *", () => work(), quiet),
   "a schedule whose runs overlap": (cluster, work) =>
     cluster.schedule("job", "* * * * *", () => work(), { ...quiet, overlap: "allow" }),
+  "a schedule with a backlog of overlapping runs": (cluster, work) =>
+    cluster.schedule("job", "* * * * * *", () => work(300), { ...quiet, overlap: "allow" }),
   "a schedule that cancels its runs": (cluster, work) =>
     cluster.schedule("job", "* * * * *", () => work(), { ...quiet, overlap: "cancel" }),
   "each of three schedules": (cluster, work) =>

@@ -100,15 +100,17 @@ export class Runs {
   }
 
   async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<void> {
-    const { ports, plan, task, stop } = this.#term;
+    const { ports, plan, task, stop, writer } = this.#term;
     using waiting = new AbortScope(stop.signal, cancelled);
     // The limit applies if another clock has set `retryMs`.
     const limitMs = Math.max(retryWaitMs(undefined, plan, run.failures), this.#crashDelayMs(run));
     const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
     if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
-    const elapsedMs = ports.clock.wallMs() - run.attemptStartedMs;
+    // If runs overlap, another one may have crashed the voter.
+    const { crashes, attemptStartedMs } = writer.state.lastCrash ?? run;
+    const elapsedMs = ports.clock.wallMs() - attemptStartedMs;
     const spreadMs = this.#crashDelayMs(run, maxRestartDelayMs);
-    await task.untilVoterIsBack(run.crashes, elapsedMs, spreadMs, waiting.signal);
+    await task.untilVoterIsBack(crashes, elapsedMs, spreadMs, waiting.signal);
   }
 
   #crashDelayMs({ id, crashes }: ActiveRun, maxMs?: number): number {

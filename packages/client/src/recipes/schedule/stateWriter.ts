@@ -93,6 +93,7 @@ export class StateWriter {
       firstRecord: 0,
       nextRecord: 0,
     };
+    this.state = afterTakeover(this.state);
     if (this.#hasOtherExpression()) this.nextAfter = this.#storedExpression();
   }
 
@@ -333,6 +334,15 @@ export class StateWriter {
   }
 }
 
+/** Counts the crash of the previous runner once for the schedule, however many runs it has hit. */
+function afterTakeover(state: ScheduleState): ScheduleState {
+  const hit = state.active.filter(({ isRunning }) => isRunning);
+  if (hit.length === 0) return state;
+  const crashes = 1 + Math.max(state.lastCrash?.crashes ?? 0, ...hit.map((run) => run.crashes));
+  const attemptStartedMs = Math.max(...hit.map((run) => run.attemptStartedMs));
+  return { ...state, lastCrash: { crashes, attemptStartedMs } };
+}
+
 /** Keeps the higher count, because overlapping runs count their crashes separately. */
 function lastCrashAfter(
   before: ScheduleState["lastCrash"],
@@ -340,7 +350,11 @@ function lastCrashAfter(
   end: AttemptEnd | undefined,
 ): ScheduleState["lastCrash"] {
   if (end === undefined) return before;
-  return end === "crashed" ? { crashes: Math.max(crashes, before?.crashes ?? 0), attemptStartedMs } : null;
+  if (end === "settled") return null;
+  return {
+    crashes: Math.max(crashes, before?.crashes ?? 0),
+    attemptStartedMs: Math.max(attemptStartedMs, before?.attemptStartedMs ?? 0),
+  };
 }
 
 export interface StoredState {
