@@ -12,7 +12,10 @@ app.put("/notes/:id", ({ params, body }) => cluster.kv.put(`notes/${params.id}`,
 app.get("/notes/:id", ({ params }, reply) => read(`notes/${params.id}`, reply));
 app.get("/report", (_request, reply) => read("report", reply));
 // A deploy stops the next replica when this probe passes, so it must wait until this node counts for the quorum.
-app.get("/ready", (_request, reply) => reply.code(cluster.node.isReady ? 200 : 503).send());
+app.get("/ready", (_request, reply) => {
+  const { isReady } = cluster.node;
+  return reply.code(isReady ? 200 : 503).send({ isReady });
+});
 app.setErrorHandler((error, _request, reply) => (error.retryable ? reply.code(503) : reply).send(error));
 // Otherwise, a connection that is busy at shutdown delays `app.close()` until its keep-alive timeout.
 app.addHook("onSend", async (_request, reply) => {

@@ -218,6 +218,20 @@ it("ends a child process that is stuck when its host is killed", async () => {
   await until("the node has exited", () => !isRunning(host.nodePid));
 });
 
+it("is not ready while its child process is frozen, or after that process has died", async () => {
+  await using cluster = await join({ id: "a", isolation: "process" });
+  const { node } = cluster;
+  await node.waitUntilReady();
+  const pid = (await cluster.status({ timeoutMs: 20_000 })).nodes[0]!.pid!;
+  process.kill(pid, "SIGSTOP");
+  await until("the node is not ready", () => !node.isReady).finally(() => process.kill(pid, "SIGCONT"));
+  await node.waitUntilReady({ timeoutMs: 20_000 });
+  process.kill(pid, "SIGKILL");
+  await expect(node.closed).rejects.toMatchObject({ code: "NODE_CRASHED" });
+  expect(node.isReady).toBe(false);
+  await expect(node.waitUntilReady()).rejects.toMatchObject({ code: "NODE_CRASHED" });
+});
+
 it("runs a node with peers in a worker by default, and warns if an inline one is blocked", async () => {
   const port = await freePortBlock(2);
   const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };

@@ -29,6 +29,8 @@ import type { HostMethods, NodeMethods, Started } from "./methods.ts";
 import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
 
 const metricsIntervalMs = 1_000;
+/** A node that has not acknowledged the metrics for this many intervals is frozen, and its status is outdated. */
+const maxSilentIntervals = 2;
 /** A node is killed if it runs for this long after the limit of `close()`. Its own shutdown timeouts are shorter. */
 const closeTimeoutMs = 60_000;
 /** Limits the wait for an exit, because a thread or process that is blocked on a hung disk cannot end. */
@@ -63,6 +65,7 @@ class IsolatedNode {
   #isStopped = false;
   #client: ClientCluster | undefined;
   #status: NodeStatus | undefined;
+  #silentIntervals = 0;
   #lastChannel = 0;
 
   constructor(ports: ClusterPorts, spawn: typeof spawnWorker) {
@@ -100,7 +103,7 @@ class IsolatedNode {
 
   #handle({ id, address, etcdUrl, client: options }: Started): NodeCluster {
     const network = withLoopback(address, { dial: this.#dial }, this.#ports.network);
-    const status = (): NodeStatus => this.#status as NodeStatus;
+    const status = (): NodeStatus => this.#currentStatus();
     const embedded = new EmbeddedClient({ ...this.#ports, network }, options, {
       address,
       status,
@@ -111,7 +114,7 @@ class IsolatedNode {
     this.#client = client;
     const timer = timers
       .setInterval(() => {
-        if (!this.#link.isCongested) this.#link.notify("metrics", client.metrics());
+        if (this.#silentIntervals++ === 0) void this.#sendMetrics(client);
       }, metricsIntervalMs)
       .unref();
     const closed = this.ended.then((error) => {
@@ -124,6 +127,18 @@ class IsolatedNode {
       holding(this.#link.call("transferLeadership", given));
     const node = nodeControl({ id, address, etcdUrl, closed, status, transferLeadership }, this.#ports);
     return { ...embedded.publicMethods(), node };
+  }
+
+  async #sendMetrics(client: ClientCluster): Promise<void> {
+    // The call fails only if the node has stopped, which `node.closed` reports.
+    await Promise.allSettled([this.#link.call("metrics", client.metrics())]);
+    this.#silentIntervals = 0;
+  }
+
+  #currentStatus(): NodeStatus {
+    const status = this.#status as NodeStatus;
+    if (this.#silentIntervals <= maxSilentIntervals) return status;
+    return { ...status, notReadyReason: "This node does not respond." };
   }
 
   readonly #dial: Network["dial"] = async (address, hello, { signal, timeoutMs }) => {
