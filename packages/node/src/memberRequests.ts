@@ -78,19 +78,22 @@ export class MemberRequestSender implements MemberRequests {
 
   /** Repeats the query for as long as the seeds lead only to other nodes without a cluster. */
   async #fetchStatus(router: Router, timeoutMs: number, signal: AbortSignal): Promise<ClusterStatus> {
+    const { seeds } = this.#options;
     const seen = new Set<string | null>();
     for (;;) {
       const status = await fetchClusterStatus(router, this.#calls, { signal, timeoutMs });
-      const left = this.#leaveEmptySeeds(router);
-      const unseen = status.nodes.filter(({ id, endpoint }) => left.includes(endpoint) && !seen.has(id));
+      this.#leaveEmptySeeds(router);
+      const unseen = status.nodes.filter(
+        ({ id, endpoint, role }) => seeds.includes(endpoint) && role !== "unreachable" && !seen.has(id),
+      );
       if (status.clusterId !== null || unseen.length === 0) return status;
       for (const { id } of unseen) seen.add(id);
     }
   }
 
-  /** Returns the seeds that have led to a node without a cluster. Their next connection goes to another address. */
-  #leaveEmptySeeds(router: Router): readonly string[] {
-    return this.#options.seeds.filter((seed) => router.disconnectIfUninitialized(seed));
+  /** If a seed has led to a node without a cluster, its next connection goes to another address. */
+  #leaveEmptySeeds(router: Router): void {
+    for (const seed of this.#options.seeds) router.disconnectIfUninitialized(seed);
   }
 
   disconnect(): void {

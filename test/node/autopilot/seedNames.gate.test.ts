@@ -39,4 +39,10 @@ it("leads to the one member among new nodes, whose warnings do not quote each ot
   members.push(...joined);
   await Promise.all(joined.map(({ node }) => node.waitUntilReady()));
   expect((await members[0]!.members.list()).members).toHaveLength(4);
+
+  // If a member is listed from the start, a new node finds it in its first survey.
+  warnings.length = 0;
+  listed.splice(0, listed.length, 10, 4);
+  members.push(await join({ ...common, id: "n10", listen: at(10), seeds, logger }));
+  expect(warnings.filter((line) => line.includes("No member responds"))).toEqual([]);
 });

@@ -265,12 +265,10 @@ export class Router {
     }
   }
 
-  /** Closes the connection to `endpoint` if its node has no cluster. Returns true if it did. */
-  disconnectIfUninitialized(endpoint: string): boolean {
+  /** Closes the connection to `endpoint` if its node has no cluster. */
+  disconnectIfUninitialized(endpoint: string): void {
     const connection = this.#pool.open.get(endpoint);
-    if (connection?.clusterId !== "") return false;
-    connection.close("UNUSED", "the node has no cluster");
-    return true;
+    if (connection?.clusterId === "") connection.close("UNUSED", "the node has no cluster");
   }
 
   close(): void {
