@@ -51,6 +51,7 @@ export class EmbeddedClient {
   #fetching: Promise<OtherMembers> | undefined;
   /** Exists from the first `close()`. Ends when the `timeoutMs` of a `close()` has passed, or its signal aborts. */
   #limit: AbortScope | undefined;
+  #leaves = false;
   #closing: Promise<void> | undefined;
   /** The last step of `#closing`. */
   #stopping: Promise<void> | undefined;
@@ -85,7 +86,8 @@ export class EmbeddedClient {
     );
     const limit = this.#applyLimit(options);
     const draining = this.cluster.drain(options);
-    this.#closing ??= this.#stopNode(draining, limit, options.leave === true);
+    this.#leaves ||= options.leave === true;
+    this.#closing ??= this.#stopNode(draining, limit);
     await this.#closing;
   }
 
@@ -102,7 +104,7 @@ export class EmbeddedClient {
     return limit;
   }
 
-  async #stopNode(draining: Promise<unknown> | undefined, limit: AbortScope, leave: boolean): Promise<void> {
+  async #stopNode(draining: Promise<unknown> | undefined, limit: AbortScope): Promise<void> {
     const startMs = this.#clock.nowMs();
     try {
       using staying = this.#shortlyAfter(limit);
@@ -110,7 +112,7 @@ export class EmbeddedClient {
       if (this.#node.status().peers.some(({ connected }) => connected)) await this.#stay(staying, startMs);
       // The departure has its own scope, so that a job that used up the limit cannot prevent it.
       using departing = this.#shortlyAfter(limit);
-      this.#stopping = this.#node.close({ leave, signal: departing.signal });
+      this.#stopping = this.#node.close({ leave: this.#leaves, signal: departing.signal });
       await this.#stopping;
     } finally {
       limit.abort();

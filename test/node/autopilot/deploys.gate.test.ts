@@ -88,6 +88,19 @@ describe("a voter that the quorum needs", () => {
       expect(fleet.members).toMatch(/^134\+2/);
     }));
 
+  it("does not wait for a spare that may not take its vote", () =>
+    withReplicas({ nodes: "1234", members: "123+4", ...patient }, async (fleet) => {
+      await fleet.lead("n1");
+      await fleet.node("n1").members.demote("n2");
+      await fleet.reaches("134+2");
+      await fleet.node("n1").members.promote("n2");
+      await fleet.reaches("1234");
+      await fleet.deploy("5");
+      await fleet.reaches("1234+5");
+      fleet.kill("3");
+      await fleet.node("n2").close({ timeoutMs: Infinity });
+    }));
+
   it("stops at once if there is no spare", () =>
     withReplicas({ nodes: "123", ...patient }, async (fleet, world) => {
       await fleet.lead("n1");

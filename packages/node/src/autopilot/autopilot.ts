@@ -182,9 +182,10 @@ export class Autopilot {
     const stays = (one: MemberId): boolean =>
       isConnected(status, one) && !isStopping(configuration, one, bootCountOf(status, one));
     if (hasQuorum(configuration, stays)) return false;
-    const spares = sparesOf(configuration);
-    const mayHaveClients = spares.length >= maxSpares && this.#quietChecks < plainClientChecks;
-    return mayHaveClients || spares.some((spare) => stays(spare.id));
+    const mayHaveClients =
+      sparesOf(configuration).length >= maxSpares && this.#quietChecks < plainClientChecks;
+    const changes = handOverChanges(this.#view(status, configuration), id, (spare) => stays(spare.id));
+    return mayHaveClients || changes.length > 0;
   }
 
   #check(): void {
