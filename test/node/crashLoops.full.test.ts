@@ -13,7 +13,7 @@ const jobs: Record<string, Job> = {
   "a schedule whose runs overlap": (cluster, work) =>
     cluster.schedule("job", "* * * * *", () => work(), { ...quiet, overlap: "allow" }),
   "a schedule with a backlog of overlapping runs": (cluster, work) =>
-    cluster.schedule("job", "* * * * * *", () => work(300), { ...quiet, overlap: "allow" }),
+    cluster.schedule("job", "* * * * * *", () => work(300), { ...quiet, overlap: "allow", ttlMs: 2_000 }),
   "a schedule that cancels its runs": (cluster, work) =>
     cluster.schedule("job", "* * * * *", () => work(), { ...quiet, overlap: "cancel" }),
   "each of three schedules": (cluster, work) =>
@@ -39,7 +39,9 @@ const options = { nodes: 3, seed: 1, heartbeatMs: 500, withinMs: 60 * minuteMs, 
 it.each(Object.entries(jobs))(
   "keeps the quorum while %s crashes, and resumes after a fix",
   async (title, job) => {
-    await virtualCluster(options, async (world) => {
+    // The short TTL needs short election timeouts.
+    const heartbeatMs = title.includes("backlog") ? 75 : options.heartbeatMs;
+    await virtualCluster({ ...options, heartbeatMs }, async (world) => {
       let [isFixed, hasCompleted] = [false, false];
       const work = async (crashAfterMs = 2_000): Promise<void> => {
         await sleep(crashAfterMs);
