@@ -155,7 +155,7 @@ function takeoverScenarios(): Scenario[] {
       "ms",
       (peer) => takeoverMs(peer, `hold-${work}`, state === "killed" ? "SIGKILL" : "SIGSTOP"),
     ),
-    peers: ["quorate", "connection", ...others],
+    peers: [...own, "connection", ...others],
   });
   const [setup, others] = [{ name: "takeover", keys: 0 }, ["etcd", "redlock", "postgresql"]];
   return group(
