@@ -108,7 +108,9 @@ describe("a witness", () => {
       const queue = world.connect("other").queue("jobs", { visibilityTimeoutMs: 3_600_000 });
       await Promise.all([queue.send("kept"), queue.send("poison")]);
       const kept = await queue.receive();
-      for (let attempt = 1; attempt <= 6; attempt += 1) {
+      // Otherwise the retries would wait for this busy worker, because it has not failed the message.
+      await (await queue.receive()).nack();
+      for (let attempt = 2; attempt <= 7; attempt += 1) {
         const message = await world.connect("worker").queue("jobs", { visibilityTimeoutMs: 500 }).receive();
         expect(message).toMatchObject({ body: "poison", attempt });
         await world.sleep(50);
