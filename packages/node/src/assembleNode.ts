@@ -335,7 +335,7 @@ function localEndpoint(
     setJobState(state) {
       application.jobState = state;
     },
-    close: (departure) => lifecycle().depart("This cluster object was closed.", departure),
+    close: (departure) => lifecycle().close("This cluster object was closed.", departure),
   };
 }
 

@@ -40,7 +40,6 @@ export class NodeLifecycle {
   #rejoining: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #failure: unknown;
-  #departureError: unknown;
   readonly #closed = deferred();
 
   constructor(ports: LifecyclePorts, parts: NodeParts) {
@@ -68,21 +67,16 @@ export class NodeLifecycle {
     if (standing === "closed") await this.closed;
     if (standing !== undefined) return;
     const message = "The start was aborted while the node waited for its seeds.";
-    await this.#close(message);
+    await this.close(message);
     throw new QuorateError("ABORTED", message, { outcome: "unknown", cause: signal?.reason });
   }
 
-  /** Closes the node after it has left or handed its vote over. If that fails, rejects once the node is closed. */
-  async depart(reason: string, departure: DepartureOptions): Promise<void> {
-    await this.#close(reason, departure);
-    if (this.#departureError !== undefined) throw this.#departureError;
-  }
-
-  #close(reason: string, departure?: DepartureOptions): Promise<void> {
+  /** If the node cannot leave or hand its vote over, rejects once the node is closed. */
+  close(reason: string, departure?: DepartureOptions): Promise<void> {
     if (this.#closing !== undefined) return this.#closing;
     this.#closing = this.#end(reason, departure);
     this.#closed.resolve(
-      this.#closing.then(async () => {
+      this.#closing.catch(ignoreFailedDeparture).then(async () => {
         await this.parts.raft.closed;
         if (this.#failure !== undefined) throw this.#failure;
       }),
@@ -115,7 +109,7 @@ export class NodeLifecycle {
   #closeWithRaft(): void {
     const { raft, server } = this.parts;
     raft.closed.then(
-      () => void (this.#rejoining ?? this.#close("The node was closed.")),
+      () => void (this.#rejoining ?? this.close("The node was closed.")),
       (error: unknown) => {
         server.close("this node stopped after an error");
         this.#fail(error);
@@ -125,7 +119,7 @@ export class NodeLifecycle {
 
   #fail(error: unknown): void {
     this.#failure ??= error;
-    void this.#close(stoppedMessage(errorText(error)));
+    void this.close(stoppedMessage(errorText(error)));
   }
 
   /**
@@ -139,16 +133,20 @@ export class NodeLifecycle {
     const retiring = departure
       ? raft.retire(departure.leave ? "leave" : "handOver", departure)
       : raft.retire();
-    await retiring.catch((error: unknown) => {
-      this.#departureError = error;
-    });
+    await Promise.allSettled([retiring]);
     await server.drain();
     await this.#ports.stopClient(reason, this.#failure !== undefined);
     server.close("this node is closing");
     // Close the listeners and the data directory at the same time. A replacement process binds the same TCP port as
     // soon as it has locked the directory, so the port must be free by then.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
+    await retiring;
   }
+}
+
+/** The caller of `close()` gets this error. The node itself has closed normally. */
+function ignoreFailedDeparture(error: unknown): void {
+  if (!(error instanceof QuorateError) || error.code !== "TIMED_OUT") throw error;
 }
 
 /** Returns a deep copy. Unlike `structuredClone()`, it returns warnings that convert to strings. */

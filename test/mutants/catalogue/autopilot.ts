@@ -148,8 +148,8 @@ export const autopilot: readonly Mutant[] = [
     id: "failed-handover-hidden",
     name: "close() resolves although the handover has failed",
     file: "packages/node/src/lifecycle.ts",
-    find: "if (this.#departureError !== undefined) throw",
-    replace: "if (this.#departureError === null) throw",
+    find: "    await retiring;",
+    replace: "",
     killedBy: deploys,
   },
   {
