@@ -72,8 +72,12 @@ async function addLifelineFile(cluster: NodeCluster, dataDir: string, logger: Lo
     .catch((err: unknown) => logger.debug({ err }, `Left ${path} in place.`));
   const { close } = cluster;
   cluster.close = async (options) => {
-    await close(options);
-    await deleted;
+    try {
+      await close(options);
+    } finally {
+      // A failed handover rejects after the node has closed. Invalid options reject, and leave it running.
+      if (cluster.node.status().standing === "closed") await deleted;
+    }
   };
   cluster[Symbol.asyncDispose] = () => cluster.close();
 }
