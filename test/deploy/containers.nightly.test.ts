@@ -1,6 +1,6 @@
 /** Builds images and runs them under Podman, while a client on the host increments a counter. */
 import { spawn } from "node:child_process";
-import { appendFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { createInterface } from "node:readline";
 import { expect, it, onTestFailed, onTestFinished, type TestContext } from "vitest";
@@ -9,6 +9,7 @@ import { until } from "../harness/real/waiting.ts";
 import { runtime, tarball } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { PodmanHost } from "./podmanHost.ts";
+import { finishedRuns, service } from "./service.ts";
 
 interface Increment {
   readonly value?: number;
@@ -105,26 +106,16 @@ it("the Compose file loses no write in a kill, a rolling restart, and down and u
   await expectWrites(increments, "after down and up");
 });
 
-/** Follows the example's code. A run takes most of its second, so that a stop usually finds one in flight. */
-const schedule = `
-import { appendFileSync } from "node:fs";
-cluster.schedule("runs", "* * * * * *", async (run) => {
-  await new Promise((resolve) => setTimeout(resolve, 900));
-  appendFileSync("/runs", Date.parse(run.id) / 1_000 + "\\n");
-}, { missed: "all" });
-`;
-
 async function buildService(host: PodmanHost): Promise<void> {
   const fastify = /^ +fastify: (.*)/m.exec(read(`${root}/pnpm-workspace.yaml`))?.[1];
-  cpSync(`${root}/examples/service/service.js`, `${host.directory}/service.mjs`);
-  appendFileSync(`${host.directory}/service.mjs`, schedule);
+  writeFileSync(`${host.directory}/service.mjs`, service);
   const dockerfile = `FROM ${base}
 WORKDIR /app
 COPY tarballs service.mjs ./
 RUN npm install --ignore-scripts ./quorate-*.tgz fastify@${fastify}
 ENV HOST=0.0.0.0 QUORATE_LISTEN=ws://0.0.0.0:7101 QUORATE_DATA_DIR=/data
 ENV QUORATE_PEERS=${ids.map((id) => `${id}=ws://${id}:7101`).join(",")}
-CMD ["node", "service.mjs"]`;
+CMD exec node service.mjs >> /output`;
   writeFileSync(`${host.directory}/Dockerfile`, dockerfile);
   await host.build("Dockerfile", ["service"]);
 }
@@ -134,11 +125,11 @@ it("three rolls of containers that embed their nodes keep the quorum and repeat 
 }) => {
   const host = await startHost(skip);
   await buildService(host);
-  writeFileSync(`${host.directory}/runs`, "");
-  const runs = (): number[] => read(`${host.directory}/runs`).split("\n").slice(0, -1).map(Number);
+  writeFileSync(`${host.directory}/output`, "");
+  const runs = (): number[] => finishedRuns(read(`${host.directory}/output`));
   const start = (id: string, at: number) =>
     host.run(`podman run --detach --name ${id} --network service --env QUORATE_ID=${id} --env ${withSecret} \
-      --publish ${7101 + at}:7101 --publish ${3000 + at}:3000 --volume data-${id}:/data --volume ./runs:/runs service`);
+      --publish ${7101 + at}:7101 --publish ${3000 + at}:3000 --volume data-${id}:/data --volume ./output:/output service`);
   const ready = (id: string, at: number) =>
     until(
       `${id} is ready`,
@@ -155,7 +146,7 @@ it("three rolls of containers that embed their nodes keep the quorum and repeat 
     // Only the probe separates the start of one container from the stop of the next.
     for (const [at, id] of ids.entries()) {
       await host.run(`podman stop ${id}`);
-      expect(await host.run(`podman wait ${id}`), await host.run(`podman logs ${id}`)).toBe("0");
+      expect(await host.run(`podman wait ${id}`), read(`${host.directory}/output`).slice(-3_000)).toBe("0");
       const before = runs().length;
       await expectWrites(increments, `without ${id}`);
       await until(`a run finishes without ${id}`, () => runs().length > before, patient);

@@ -1,7 +1,7 @@
 /** Deploys the example service as Kubernetes would. Each replica has its own host, and only `/ready` is watched. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
@@ -11,17 +11,11 @@ import { killWithParent } from "../harness/real/nodeProcess.ts";
 import { missingRequirement } from "../harness/real/requirements.ts";
 import { diagnostics, pause, until } from "../harness/real/waiting.ts";
 import { root } from "../tidy/repoFiles.ts";
+import { finishedRuns, service } from "./service.ts";
 
 const rolls = 5;
 const ids = ["a", "b", "c"];
 const patient = { withinMs: 120_000 };
-
-/** The example, and a job that reports each run that it has finished. */
-const service = `${readFileSync(`${root}/examples/service/service.js`, "utf8")}
-cluster.schedule("tick", "* * * * * *", async ({ id }) => {
-  await sleep(500);
-  console.log("finished", id);
-});`;
 
 /** Runs on the switch. A Unix socket is reachable from every network namespace. */
 const proxy = `const { createServer, request } = require("node:http");
@@ -175,13 +169,9 @@ class Platform {
   }
 
   async expectProgress(): Promise<void> {
-    const [notes, runs] = [this.#acknowledged.length, this.#finishedRuns().length];
+    const [notes, runs] = [this.#acknowledged.length, finishedRuns(this.#output).length];
     await until("a write succeeds", () => this.#acknowledged.length > notes, patient);
-    await until("the job runs", () => this.#finishedRuns().length > runs, patient);
-  }
-
-  #finishedRuns(): readonly string[] {
-    return this.#output.match(/^finished .*$/gm) ?? [];
+    await until("the job runs", () => finishedRuns(this.#output).length > runs, patient);
   }
 
   async expectNothingLostOrRepeated(): Promise<void> {
@@ -189,7 +179,7 @@ class Platform {
     this.#isOver = true;
     await this.#load;
     for (const note of this.#acknowledged) await this.call([...this.ready.values()][0]!, `/notes/${note}`);
-    const runs = this.#finishedRuns();
+    const runs = finishedRuns(this.#output);
     console.log(
       `${this.#acknowledged.length} writes, ${this.failedWrites.length} failed, ${runs.length} runs, ` +
         `at most ${Math.round(this.longestStallMs)} ms between two writes`,
