@@ -212,8 +212,12 @@ it.each([
   expect(platform.failedWrites).toEqual([]);
 });
 
-/** Lets a process run for a fifth of each period, as a CPU limit does. */
-async function starve({ child }: Pod, signal: AbortSignal): Promise<void> {
+/**
+ * Lets a process run for a fifth of each period, as a CPU limit does. The periods have different phases. Otherwise all
+ * processes would wake together, and the share of each would depend on the number of cores.
+ */
+async function starve({ child }: Pod, phase: number, signal: AbortSignal): Promise<void> {
+  await pause(100 * phase);
   while (!signal.aborted) {
     child.kill("SIGSTOP");
     await pause(80);
@@ -236,7 +240,7 @@ it("keeps the quorum through blue-green deploys on starved CPUs", async () => {
     platform.publish();
     for (const pod of green) await platform.untilReady(pod);
     const [starved, startMs] = [new AbortController(), performance.now()];
-    const starving = [...blue, ...green].map((pod) => starve(pod, starved.signal));
+    const starving = [...blue, ...green].map((pod, at, all) => starve(pod, at / all.length, starved.signal));
     await Promise.all(blue.map((pod) => platform.stop(pod))).finally(() => starved.abort());
     console.log(`The old replicas stopped in ${Math.round(performance.now() - startMs)} ms.`);
     await Promise.all(starving);
