@@ -194,9 +194,9 @@ beforeEach(({ skip }) => {
 });
 
 it.each([
-  { name: "kept volumes and DNS that is stale for 15 s", staleMs: 15_000, keepsVolumes: true },
-  { name: "empty disks", staleMs: 0, keepsVolumes: false },
-])("keeps the quorum through rolls with $name", async ({ staleMs, keepsVolumes }) => {
+  { name: "kept volumes", keepsVolumes: true },
+  { name: "empty disks", keepsVolumes: false },
+])("keeps the quorum through rolls with $name and DNS that is stale for 15 s", async ({ keepsVolumes }) => {
   const platform = new Platform();
   await platform.startFirstPods();
   for (let step = 0; step < rolls * ids.length; step += 1) {
@@ -204,7 +204,7 @@ it.each([
     await platform.stop(platform.ready.get(id)!);
     if (!keepsVolumes) rmSync(`${platform.directory}/data/${id}`, { recursive: true });
     const pod = platform.start(id);
-    const timer = setTimeout(() => platform.publish(), staleMs);
+    const timer = setTimeout(() => platform.publish(), 15_000);
     onTestFinished(() => clearTimeout(timer));
     await platform.untilReady(pod);
   }
