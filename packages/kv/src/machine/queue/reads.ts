@@ -59,7 +59,7 @@ function firstFor({ available, firstRetries }: QueueState, receiver: Receiver): 
 /** A retry goes to one of the workers with the lowest suspicion. */
 function mayReceive({ session, workers }: Receiver, message: Message): boolean {
   const own = suspicionOf(session, message);
-  return workers.every((worker) => suspicionOf(worker, message) >= own);
+  return own === 0 || workers.every((worker) => suspicionOf(worker, message) >= own);
 }
 
 /**
