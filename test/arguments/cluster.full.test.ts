@@ -86,11 +86,10 @@ const cluster: Calls<Q.Cluster> = {
 };
 
 covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain"]);
-covers("a namespace", (client, name) => client.namespace(name), recipes);
+covers("a namespace", (client, name) => client.namespace(`${name}/`), recipes);
 covers("a node", (_, __, world) => world.node("n1").node, {
   status: [],
   waitUntilReady: [o],
-  transferLeadership: [o],
 });
 covers("a snapshot", (client) => client.snapshot(), { content: [] });
 covers("a machine", (client) => client.machine(machine), {
@@ -98,25 +97,6 @@ covers("a machine", (client) => client.machine(machine), {
   query: ["q", 1, o],
   watch: ["q", 1, o],
 });
-
-const kv: Calls<Q.KeyValueStore> = {
-  get: ["a", o],
-  put: ["a", 1, { fence }],
-  putSequential: ["a", 1, { fence }],
-  increment: ["count", { fence }],
-  delete: ["a", { fence }],
-  list: withKeySets,
-  pages: withKeySets,
-  update: ["a", work, { fence }],
-  cache: ["a", o],
-  count: withKeySets,
-  deleteRange: withKeySets,
-  txn: [],
-  watch: withKeySets,
-  compact: [1, o],
-  raiseRevision: [1, o],
-  limit: [{ historyRevisions: 10_000, historyBytes: 1e8, quotaBytes: 1e9 }, o],
-};
 
 const list = {
   list: { prefix: "a" },
@@ -134,7 +114,7 @@ const operations = [
   { delete: { prefix: "a" }, prevKv: true },
   { get: "a" },
   list,
-  { if: [{ key: "a", version: 0 }], onSuccess: [{ get: "a" }], onFailure: [] },
+  { if: [{ key: "a", version: 0 }], then: [{ get: "a" }], else: [] },
 ];
 const compares = [
   ...["version", "createRevision", "modRevision", "session", "value"].map((field) => ({
@@ -144,22 +124,31 @@ const compares = [
   { key: { prefix: "a" }, is: ">", version: 1 },
   { holds: fence },
 ];
-const txn: Calls<Q.Txn> = {
-  if: { each: compares.map((each) => [each]) },
-  // biome-ignore lint/suspicious/noThenProperty: a transaction has a method of this name.
-  then: { each: operations.map((each) => [each]) },
-  else: { each: [[{ get: "a" }]] },
-  commit: [o],
-};
 
-/** A transaction remembers an invalid argument, which would hide what it does with the next one. */
-function newForEachCall(store: Q.KeyValueStore): Q.Txn {
-  const methods = Object.keys(store.txn()).map((name) => [
-    name,
-    (...given: unknown[]) => Reflect.get(store.txn(), name)(...given),
-  ]);
-  return Object.fromEntries(methods);
-}
+const kv: Calls<Q.KeyValueStore> = {
+  get: ["a", o],
+  put: ["a", 1, { fence }],
+  putSequential: ["a", 1, { fence }],
+  increment: ["count", { fence }],
+  delete: ["a", { fence }],
+  list: withKeySets,
+  pages: withKeySets,
+  update: ["a", work, { fence }],
+  cache: ["a", o],
+  count: withKeySets,
+  deleteRange: withKeySets,
+  txn: {
+    each: [
+      [{ if: [], then: [], else: [{ get: "a" }] }, o],
+      ...compares.map((each) => [{ if: [each] }]),
+      ...operations.map((each) => [{ then: [each] }]),
+    ],
+  },
+  watch: withKeySets,
+  compact: [1, o],
+  raiseRevision: [1, o],
+  limit: [{ historyRevisions: 10_000, historyBytes: 1e8, quotaBytes: 1e9 }, o],
+};
 
 const leases: Calls<Q.LeaseStore> = {
   acquire: [["a"], { healthCheck }],
@@ -181,7 +170,6 @@ const roots: Readonly<Record<string, (client: Q.Cluster) => Q.Namespace>> = {
 };
 for (const [suffix, root] of Object.entries(roots)) {
   covers(`the store${suffix}`, (client) => root(client).kv, kv);
-  covers<Q.Txn>(`a transaction${suffix}`, (client) => newForEachCall(root(client).kv), txn);
   covers(`the leases${suffix}`, (client) => root(client).lease, leases);
   covers(`a cache${suffix}`, (client) => root(client).kv.cache("a"), {
     get: ["a"],

@@ -18,8 +18,11 @@ export const machine = defineMachine({ name: "m", initial: () => 0, apply: (stat
 export const replicated = cluster.machine(machine);
 export const all = { ...results(cluster) };
 export const run = cluster.schedule("s", "@daily", () => {});
-export const transaction = cluster.kv.txn().then({ put: "a", value: 1 }, { get: "a" }, { delete: "b" });
-export const committed = await transaction.else({ list: { key: "a" } }, { if: [] }).commit();
+export const committed = await cluster.kv.txn({
+  if: [],
+  then: [{ put: "a", value: 1 }, { get: "a" }, { delete: "b" }],
+  else: [{ list: { key: "a" } }, { if: [] }],
+});
 export const operations = [...committed.results];
 export const event = item(cluster.kv.watch({ key: "a" }, { progress: true }));
 export const events = [event.kind === "put" && event, event.kind === "delete" && event];

@@ -61,7 +61,7 @@ describe("key-value output", () => {
   });
 
   it("includes a page's cursor and revision, and omits values with --keys-only", () => {
-    expect(pageAsJson({ entries: [text], cursor: undefined, revision: 9 }, true)).toEqual({
+    expect(pageAsJson({ entries: [text], cursor: undefined, more: false, revision: 9 }, true)).toEqual({
       entries: [{ key: "greeting", createRevision: 3, modRevision: 7, version: 2 }],
       cursor: null,
       revision: 9,

@@ -13,7 +13,7 @@ async function stream(
   const writes = [
     () => cluster.kv.put("key", 1, { ...options, ...(fence && { fence }) }),
     () => cluster.namespace("other/").kv.increment("count", options),
-    () => cluster.kv.txn().then({ put: "key", value: 2 }, { get: "key" }).commit(options),
+    () => cluster.kv.txn({ then: [{ put: "key", value: 2 }, { get: "key" }] }, options),
     () => cluster.kv.put("key", 3, options),
   ];
   const calls: Promise<number[]>[] = [];

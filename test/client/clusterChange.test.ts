@@ -83,7 +83,7 @@ describe("a client whose cluster is replaced", () => {
     expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "cluster-changed" });
     for (const { kv } of [client, second]) {
       await expect(kv.put("k", 1, { fence: lease })).rejects.toMatchObject(changed);
-      await expect(kv.txn().if({ holds: lease }).then({ delete: "k" }).commit()).rejects.toMatchObject(
+      await expect(kv.txn({ if: [{ holds: lease }], then: [{ delete: "k" }] })).rejects.toMatchObject(
         changed,
       );
       await expect(kv.delete("k", { fence: lease })).rejects.toMatchObject(changed);
@@ -96,7 +96,7 @@ describe("a client whose cluster is replaced", () => {
     ["a conditional delete", ({ kv }) => kv.delete("k", { ifRevision: 1 })],
     [
       "a conditional transaction",
-      ({ kv }) => kv.txn().if({ key: "k", modRevision: 1 }).then({ delete: "k" }).commit(),
+      ({ kv }) => kv.txn({ if: [{ key: "k", modRevision: 1 }], then: [{ delete: "k" }] }),
     ],
     ["a read of a past revision", ({ kv }) => kv.get("k", { revision: 1 })],
     ["a watch from a revision", ({ kv }) => kv.watch({ key: "k" }, { from: 1 }).started()],

@@ -15,21 +15,18 @@ describe.each([
 ])("%s", (_, scope) => {
   const writes = ["ifRevision", "ifAbsent", "fence"];
   const put = { put: "k", value: 1 };
-  const commit = (op: object) =>
-    scope()
-      .kv.txn()
-      .then(op as never)
-      .commit();
+  const commit = (op: object) => scope().kv.txn({ then: [op as never] });
 
   it.each<[string, string[], (options: object) => Promise<unknown>]>([
     ["put", writes, (options) => scope().kv.put("k", 1, options)],
     ["delete", writes, (options) => scope().kv.delete("k", options)],
     ["putSequential", writes, (options) => scope().kv.putSequential("k", 1, options)],
-    ["increment", writes, (options) => scope().kv.increment("k", options)],
+    ["increment", [...writes, "by"], (options) => scope().kv.increment("k", options)],
     ["update", writes, (options) => scope().kv.update("k", () => 1, options)],
     ["deleteRange", writes, (options) => scope().kv.deleteRange({ prefix: "k" }, options)],
-    ["commit", writes, (options) => scope().kv.txn().then(put).commit(options)],
+    ["txn", writes, (options) => scope().kv.txn({ then: [put] }, options)],
     ["an operation", writes, (options) => commit({ ...put, ...options })],
+    ["an increment", ["by"], (options) => commit({ increment: "k", ...options })],
     ["send", ["deduplicationId", "orderingKey"], (options) => scope().queue("q").send(1, options)],
     ["purge", ["id"], (options) => scope().queue("q").purge("dead", options)],
     ["redrive", ["id"], (options) => scope().queue("q").redrive(options)],
@@ -40,28 +37,31 @@ describe.each([
     }
   });
 
-  it("keeps the parts of a transaction that is built in separate statements", async () => {
-    const book = async (guest: string) => {
-      const txn = scope().kv.txn();
-      txn.if({ key: "seat", version: 0 });
-      txn.then({ put: "seat", value: guest });
-      return (await txn.commit()).succeeded;
-    };
-    expect([await book("Ada"), await book("Bob")]).toEqual([true, false]);
-    expect(await scope().kv.get("seat")).toMatchObject({ value: "Ada" });
+  it.each<[unknown, string]>([
+    [{ if: undefined, then: [put] }, "`if` of a transaction must be an array"],
+    [{ if: { key: "k", version: 0 }, then: [put] }, "`if` of a transaction must be an array"],
+    [{ then: put }, "`then` of a transaction must be an array"],
+    [{ then: [], else: [put] }, "requires `if`"],
+    [{ fence: { name: "l", term: 1 }, then: [put] }, "conditions in `if`"],
+    [{ compare: [], success: [put] }, "Unknown option compare"],
+    [{ if: [], put: "k", value: 1 }, "Unknown option put"],
+  ])("rejects the transaction %j, also if it is nested", async (transaction, message) => {
+    await expect(scope().kv.txn(transaction as never)).rejects.toMatchObject(invalid(message));
+    await expect(commit(transaction as never)).rejects.toMatchObject(invalid(message));
   });
 
-  it("refuses to build on a transaction that was committed", async () => {
-    const base = scope().kv.txn().if({ key: "none", version: 0 });
-    await base.then({ get: "a" }).commit();
-    expect(() => base.then({ get: "b" })).toThrow("cannot change after commit()");
+  it("runs one branch of an else-if chain", async () => {
+    const { kv } = scope();
+    const reserve = (seat: string) => ({ if: [{ key: seat, version: 0 }], then: [{ put: seat, value: "" }] });
+    for (const count of [1, 2, 2]) {
+      await kv.txn({ ...reserve("seats/1"), else: [reserve("seats/2")] });
+      expect(await kv.count({ prefix: "seats/" })).toMatchObject({ count });
+    }
   });
 
   it("refuses conditions that it would not read", async () => {
     const { kv } = scope();
-    expect(() => Reflect.apply(kv.txn, kv, [{ fence: { name: "l", term: 1 } }])).toThrow(
-      "takes no arguments",
-    );
+    expect(() => Reflect.apply(kv.txn, kv, [])).toThrow("requires a transaction");
     await expect(kv.put("k", 1, Promise.resolve({ ifAbsent: true }) as never)).rejects.toMatchObject(
       invalid("Await"),
     );
@@ -86,14 +86,9 @@ describe.each([
       { key: "k", value: undefined },
     ];
     for (const compare of compares)
-      await expect(
-        scope()
-          .kv.txn()
-          .if(compare as never)
-          .commit(),
-      ).rejects.toMatchObject(invalid(""));
+      await expect(scope().kv.txn({ if: [compare as never] })).rejects.toMatchObject(invalid(""));
     for (const nested of [missing, new Array(1), ...compares.map((compare) => [compare])])
-      await expect(commit({ if: nested, onSuccess: [put] })).rejects.toMatchObject(invalid(""));
+      await expect(commit({ if: nested, then: [put] })).rejects.toMatchObject(invalid(""));
     for (const keys of [
       missing,
       { prefix: missing },

@@ -15,7 +15,7 @@ describe("typed values", () => {
     await using cluster = await join({ id: "a" });
     const job: Job = { state: "new", steps: [] };
     await cluster.kv.put("job", job);
-    await cluster.kv.txn().then({ put: "nested", value: { job } }).commit();
+    await cluster.kv.txn({ then: [{ put: "nested", value: { job } }] });
     expect((await cluster.kv.get<Job>("job"))?.value.state).toBe("new");
     expect((await cluster.once("job", () => job)).result.state).toBe("new");
     expectTypeOf(new Map()).not.toExtend<Value>();
@@ -34,7 +34,7 @@ describe("a call that takes a set of keys", () => {
       () => kv.count(text),
       () => kv.watch(text),
       () => kv.deleteRange(text),
-      () => kv.txn().then({ list: text }).commit(),
+      () => kv.txn({ then: [{ list: text }] }),
     ];
     const error = { code: "INVALID_ARGUMENT", message: expect.stringContaining("{ prefix }, with { key }") };
     for (const call of calls) await expect((async () => call())()).rejects.toMatchObject(error);
@@ -113,7 +113,12 @@ describe("kv.cache", () => {
       const cache = await world.connect("reader").kv.cache("c/");
       const seen: string[] = [];
       cache.onChange((changes) => seen.push(summary(changes)));
-      const both = await kv.txn().then({ put: "c/a", value: 1 }, { put: "c/b", value: 1 }).commit();
+      const both = await kv.txn({
+        then: [
+          { put: "c/a", value: 1 },
+          { put: "c/b", value: 1 },
+        ],
+      });
       await cache.waitFor(both.revision);
       world.partition(["reader"], ["writer", "n1", "n2", "n3"]);
       await world.sleep(20_000);

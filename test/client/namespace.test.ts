@@ -15,12 +15,11 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
     await kv.put(Uint8Array.of(255), 2),
     await kv.update<string>("a", (_, entry) => entry?.key),
     await kv.putSequential("s/", 1),
-    await kv.txn().if({ key: "a", value: "a" }).then({ get: "a" }, { list: all }, expiring).commit(),
-    await kv
-      .txn()
-      .if({ key: "a", version: 0 })
-      .else({ increment: "n" }, { putSequential: "s/", value: 2 }, { delete: "a" })
-      .commit(),
+    await kv.txn({ if: [{ key: "a", value: "a" }], then: [{ get: "a" }, { list: all }, expiring] }),
+    await kv.txn({
+      if: [{ key: "a", version: 0 }],
+      else: [{ increment: "n" }, { putSequential: "s/", value: 2 }, { delete: "a" }],
+    }),
     await sleep(5_000),
     await kv.get("t"),
     await kv.list({ from: "", to: "s" }, { order: "descending" }),
@@ -29,7 +28,7 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
     await kv.put("", 1).catch(String),
     await kv.deleteRange({ from: "", to: "" }).catch(String),
     await kv.deleteRange({} as never).catch(String),
-    await Promise.resolve(kv.txn()).catch(String),
+    await kv.txn([] as never).catch(String),
     await watch.next(),
     await watch.next(),
   ];
@@ -69,7 +68,7 @@ describe("a namespace", () => {
     expect(await one.lease.list()).toMatchObject([{ name: "job", term: lease.term }]);
     for (const { kv } of [one, two, cluster]) {
       await kv.put("k", 1, { fence: lease });
-      expect((await kv.txn().if({ holds: lease }).commit()).succeeded).toBe(true);
+      expect((await kv.txn({ if: [{ holds: lease }] })).succeeded).toBe(true);
     }
     await one.once("k", () => 1);
     expect(await two.once("k", () => 2)).toEqual({ result: 2, ran: true });

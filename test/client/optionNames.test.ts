@@ -97,29 +97,17 @@ describe("an unknown property of an argument", () => {
     ],
     [
       "a condition of an operation",
-      ({ kv }) =>
-        kv
-          .txn()
-          .then({ put: "k", value: 1, ifRevision: 7 } as never)
-          .commit(),
-      "Unknown option ifRevision for a put in a transaction: pass conditions to if().",
+      ({ kv }) => kv.txn({ then: [{ put: "k", value: 1, ifRevision: 7 } as never] }),
+      "Unknown option ifRevision for a put in a transaction: pass conditions in `if`.",
     ],
     [
       "a part of an operation",
-      ({ kv }) =>
-        kv
-          .txn()
-          .then({ list: { prefix: "k" }, limits: 7 } as never)
-          .commit(),
+      ({ kv }) => kv.txn({ then: [{ list: { prefix: "k" }, limits: 7 } as never] }),
       "Unknown option limits for a list in a transaction: the closest match is limit.",
     ],
     [
       "a part of a compare",
-      ({ kv }) =>
-        kv
-          .txn()
-          .if({ key: "k", version: 0, modRevison: 7 } as never)
-          .commit(),
+      ({ kv }) => kv.txn({ if: [{ key: "k", version: 0, modRevison: 7 } as never] }),
       "Unknown option modRevison for a compare: the closest match is modRevision.",
     ],
     [

@@ -59,7 +59,7 @@ describe("a session", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("large", new Uint8Array(100_000));
-    await cluster.kv.txn().then({ get: "large" }).commit();
+    await cluster.kv.txn({ then: [{ get: "large" }] });
     expect(nodes.store.responseBytes).toBeGreaterThan(100_000);
     await nodes.clock.pass(15_000);
     expect(nodes.store.responseBytes).toBe(64);

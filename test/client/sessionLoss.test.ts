@@ -40,10 +40,7 @@ async function loseSession(): Promise<void> {
 describe("a lost session", () => {
   it("is reported once, with the keys that were still attached", async () => {
     const puts = ["kept", "deleted", "detached", "range/1"].map((put) => ({ put, value: 1, attached: true }));
-    await cluster.kv
-      .txn()
-      .then(...puts)
-      .commit();
+    await cluster.kv.txn({ then: puts });
     await cluster.kv.delete("deleted");
     await cluster.kv.put("detached", 2);
     await cluster.kv.deleteRange({ prefix: "range/" });

@@ -137,10 +137,7 @@ describe("an invalid argument", () => {
   it("is rejected with a clear message before anything is sent", async () => {
     const { kv } = cluster;
     const listed = async (options: object): Promise<unknown> =>
-      kv
-        .txn()
-        .then({ list: { prefix: "" }, ...options })
-        .commit();
+      kv.txn({ then: [{ list: { prefix: "" }, ...options }] });
     const calls: [Promise<unknown>, string, RegExp][] = [
       [kv.put("", 1), "INVALID_ARGUMENT", /key is empty/],
       [kv.put("k\ud800", 1), "INVALID_ARGUMENT", /lone surrogate/],

@@ -20,11 +20,11 @@ async function read(key: string): Promise<unknown> {
 describe("arguments are copied at the call", () => {
   it("for values, transactions and lease data", async () => {
     const data = Buffer.of(1);
-    const transaction = cluster.kv.txn().then({ put: "txn", value: data });
+    const transaction = cluster.kv.txn({ then: [{ put: "txn", value: data }] });
     const election = cluster.election("role", { data });
     const pending = [cluster.kv.put("put", data), cluster.lease.acquire("lease", { data })];
     data.fill(2);
-    await Promise.all([...pending, transaction.commit(), election.campaign()]);
+    await Promise.all([...pending, transaction, election.campaign()]);
     const leases = (await cluster.lease.list()).map((lease) => lease.data);
     expect([await read("put"), await read("txn"), ...leases]).toEqual(Array(4).fill(Uint8Array.of(1)));
   });
@@ -77,7 +77,7 @@ describe("a value", () => {
     const bytes = runInNewContext("Uint8Array.of(107)");
     await cluster.kv.put(bytes, bytes);
     expect(await read("k")).toEqual(Uint8Array.of(107));
-    expect((await cluster.kv.txn().then({ delete: bytes }).commit()).results).toEqual([{ deleted: 1 }]);
+    expect((await cluster.kv.txn({ then: [{ delete: bytes }] })).results).toEqual([{ deleted: 1 }]);
     await cluster.kv.put("k", runInNewContext("({ at: [new Date(0)], absent: undefined })"));
     expect(await read("k")).toStrictEqual({ at: ["1970-01-01T00:00:00.000Z"] });
   });
@@ -108,7 +108,7 @@ describe("a value", () => {
       });
     }
     const data = { limit: Number.NaN };
-    await expect(cluster.kv.txn().then({ put: "key", value: data }).commit()).rejects.toThrow("value.limit");
+    await expect(cluster.kv.txn({ then: [{ put: "key", value: data }] })).rejects.toThrow("value.limit");
     await expect(cluster.lease.acquire("lease", { data })).rejects.toThrow("data.limit");
     expect(await read("key")).toBeUndefined();
   });
@@ -119,16 +119,8 @@ describe("an argument", () => {
     const { kv, lease } = cluster;
     const calls = [
       () => kv.put("key", 1, { attached: 1 as never }),
-      () =>
-        kv
-          .txn()
-          .then({ put: "key", value: 1, attached: "true" as never })
-          .commit(),
-      () =>
-        kv
-          .txn()
-          .if({ key: "key", version: null as never })
-          .commit(),
+      () => kv.txn({ then: [{ put: "key", value: 1, attached: "true" as never }] }),
+      () => kv.txn({ if: [{ key: "key", version: null as never }] }),
       () => kv.get("key", { timeoutMs: "5000" as never }),
       () => lease.break("lease", { force: "false" as never }),
       () => lease.acquire("lease", { holder: 42 as never }),
@@ -137,18 +129,6 @@ describe("an argument", () => {
     ];
     for (const call of calls)
       await expect(call()).rejects.toThrow(/must be (true or false|a number|a string)/);
-  });
-
-  it("of then() or else() is kept if the method is called again", async () => {
-    const { kv } = cluster;
-    await kv.txn().then({ put: "a", value: 1 }).then({ put: "b", value: 2 }).commit();
-    const { results } = await kv
-      .txn()
-      .if({ key: "a", version: 0 })
-      .else({ get: "a" })
-      .else({ get: "b" })
-      .commit();
-    expect(results).toMatchObject([{ entry: { value: 1 } }, { entry: { value: 2 } }]);
   });
 });
 

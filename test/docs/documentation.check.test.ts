@@ -83,8 +83,10 @@ describe("the options reference", () => {
         .filter((option) => !documented.some((row) => row.option === option && appliesTo(row, call)))
         .map((option) => `${call}: ${option}`),
     );
-    // Only the project's own tests replace the network.
-    expect(missing).toEqual(["connect: network", "join: network"]);
+    // Only the project's own tests replace the network, the clock and the random numbers.
+    expect(missing).toEqual(
+      ["connect", "join"].flatMap((call) => ["network", "clock", "random"].map((name) => `${call}: ${name}`)),
+    );
   });
 
   it("lists only options that exist", () => {

@@ -98,6 +98,8 @@ export const commandExamples = examples<Command>({
         { kind: "modRevision", key, operator: "<", number: 3 },
         { kind: "session", key, operator: ">", number: 4 },
         { kind: "value", key, operator: "=", value },
+        { kind: "value", key, operator: "<=", value, format: "json" },
+        { kind: "value", key, operator: ">=", value, format: "text" },
         { kind: "holds", lease },
       ],
       onSuccess: [

@@ -58,19 +58,18 @@ describe("a transaction", () => {
     await cluster.kv.put("a", "outside");
     for (const key of ["a", "b"]) await kv.put(key, 1);
     const all = { prefix: "" };
-    const { results } = await kv
-      .txn()
-      .then(
+    const { results } = await kv.txn({
+      then: [
         { put: "a", value: 2, prevKv: true },
         {
           if: [{ key: all, value: 1 }],
-          onSuccess: [
+          then: [
             { delete: "b", prevKv: true },
             { list: all, count: true },
           ],
         },
-      )
-      .commit();
+      ],
+    });
     expect(results).toMatchObject([
       { previous: { key: "a", value: 1 } },
       {
@@ -78,7 +77,7 @@ describe("a transaction", () => {
         results: [{ previous: [{ key: "b" }] }, { entries: [{ key: "a", value: 2 }], count: 1 }],
       },
     ]);
-    const touching = kv.txn().then({ put: "b", keepValue: true }).commit();
+    const touching = kv.txn({ then: [{ put: "b", keepValue: true }] });
     expect(await errorFrom(touching)).toMatchObject({ code: "NOT_FOUND", outcome: "none" });
   });
 
@@ -86,7 +85,7 @@ describe("a transaction", () => {
     const { kv } = await singleNode();
     const [key, value] = ["k".repeat(4_096), new Uint8Array(1_572_864)];
     await kv.put(key, value);
-    const done = await kv.txn().then({ put: key, value, prevKv: true }).commit();
+    const done = await kv.txn({ then: [{ put: key, value, prevKv: true }] });
     expect(done.results[0]?.previous?.bytes.length).toBe(value.length);
     const { value: event } = await kv.watch({ key }, { from: done.revision, prevKv: true }).next();
     expect(event?.previous?.bytes.length).toBe(value.length);
@@ -96,39 +95,33 @@ describe("a transaction", () => {
     const { kv } = await singleNode();
     await kv.put("a", "1");
     const absent = { key: "lock", version: 0 } as const;
-    const taken = await kv
-      .txn()
-      .if(absent, { key: "a", value: "1" })
-      .then({ put: "lock", value: "me" }, { get: "a" }, { delete: { prefix: "old/" } })
-      .else({ get: "lock" })
-      .commit();
+    const taken = await kv.txn({
+      if: [absent, { key: "a", value: "1" }],
+      then: [{ put: "lock", value: "me" }, { get: "a" }, { delete: { prefix: "old/" } }],
+      else: [{ get: "lock" }],
+    });
     expect(taken).toMatchObject({ succeeded: true, revision: 2 });
     if (!taken.succeeded) throw new Error("unreachable");
     expect(taken.results[1].entry?.value).toBe("1");
     expect(taken.results[2].deleted).toBe(0);
-    const refused = await kv
-      .txn()
-      .if(absent)
-      .then({ put: "lock", value: "you" })
-      .else({ get: "lock" })
-      .commit();
+    const refused = await kv.txn({
+      if: [absent],
+      then: [{ put: "lock", value: "you" }],
+      else: [{ get: "lock" }],
+    });
     if (refused.succeeded) throw new Error("it must not succeed twice");
     expect(refused.results[0].entry?.value).toBe("me");
     expect(refused.revision).toBe(2);
   });
 
-  it("is rejected by the client if it is invalid, too large, or awaited without commit()", async () => {
+  it("is rejected by the client if it is invalid or too large", async () => {
     const { kv } = await singleNode();
-    const twice = kv.txn().then({ put: "a", value: 1 }, { delete: { prefix: "a" } });
-    expect(await errorFrom(twice.commit())).toMatchObject({ code: "INVALID_ARGUMENT" });
-    const many = kv
-      .txn()
-      .then(...Array.from({ length: 2 }, (_, n) => ({ put: `k${n}`, value: "x".repeat(1_000_000) })));
-    expect(await errorFrom(many.commit())).toMatchObject({ code: "TOO_LARGE", outcome: "none" });
-    const awaited = kv.txn().then({ get: "a" }) as unknown as Promise<unknown>;
-    expect(await errorFrom(Promise.resolve(awaited))).toMatchObject({ code: "INVALID_ARGUMENT" });
+    const twice = kv.txn({ then: [{ put: "a", value: 1 }, { delete: { prefix: "a" } }] });
+    expect(await errorFrom(twice)).toMatchObject({ code: "INVALID_ARGUMENT" });
+    const many = kv.txn({ then: ["a", "b"].map((put) => ({ put, value: "x".repeat(1_000_000) })) });
+    expect(await errorFrom(many)).toMatchObject({ code: "TOO_LARGE", outcome: "none" });
     const nothing = { key: "a" } as unknown as { key: string; version: number };
-    expect(await errorFrom(kv.txn().if(nothing).commit())).toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect(await errorFrom(kv.txn({ if: [nothing] }))).toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 });
 
@@ -181,7 +174,7 @@ describe("a watch", () => {
     const watch = kv.watch({ prefix: "a/" }, { prevKv: true });
     expect(await watch.started()).toEqual({ revision: 1 });
     await kv.put("b", "elsewhere");
-    await kv.txn().then({ put: "a/2", value: 2 }, { put: "b", value: 3 }, { delete: "a/1" }).commit();
+    await kv.txn({ then: [{ put: "a/2", value: 2 }, { put: "b", value: 3 }, { delete: "a/1" }] });
     await kv.put("a/2", 22);
     expect(await take(watch, 3)).toEqual(["put a/2=2@3…", "delete a/1 was 1@3", "put a/2=22 was 2@4"]);
     await watch.return();

@@ -270,10 +270,7 @@ it("counts the alarms of 10,000 schedules, and parses only a part of them per re
   const value = { ...(await idleState(cluster)), nextMs: 1 };
   for (let from = 0; from < 10_000; from += 100) {
     const puts = Array.from({ length: 100 }, (_, at) => ({ put: `quorate/schedule/s${from + at}`, value }));
-    await cluster.kv
-      .txn()
-      .then(...puts)
-      .commit();
+    await cluster.kv.txn({ then: puts });
   }
   using parse = vi.spyOn(JSON, "parse");
   let found: JobAlarms;

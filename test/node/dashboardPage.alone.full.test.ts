@@ -283,10 +283,9 @@ it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as t
   });
   await cluster.kv.put(`app/${html}`, html);
   for (let from = 100_000; from < 200_000; from += 100)
-    await cluster.kv
-      .txn()
-      .then(...Array.from({ length: 100 }, (_, at) => ({ put: `app/k${from + at}`, value: at })))
-      .commit();
+    await cluster.kv.txn({
+      then: Array.from({ length: 100 }, (_, at) => ({ put: `app/k${from + at}`, value: at })),
+    });
   await cluster.roles.add("reader", { read: ["app/"] });
   await open(cluster.node.address);
   await page.getByLabel("Token").fill(await cluster.users.add("ada", { roles: ["reader"] }));

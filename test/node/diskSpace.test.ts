@@ -140,8 +140,12 @@ describe("a cluster with a small disk", () => {
       await expect(app.kv.put("new", 1)).rejects.toMatchObject(refused);
       await expect(app.kv.put("first", 12)).rejects.toMatchObject(refused);
       await expect(app.kv.increment("counter")).rejects.toMatchObject(refused);
-      const either = app.kv.txn().if({ key: "first", version: 0 }).then({ delete: "long" });
-      await expect(either.else({ put: "new", value: 1 }).commit()).rejects.toMatchObject(refused);
+      const either = {
+        if: [{ key: "first", version: 0 }],
+        then: [{ delete: "long" }],
+        else: [{ put: "new", value: 1 }],
+      };
+      await expect(app.kv.txn(either)).rejects.toMatchObject(refused);
       await app.kv.put("first", 2);
       await app.kv.put("lock", "", { attached: true });
       await (await queue.receive())!.ack();
@@ -191,7 +195,7 @@ describe("a cluster with a small disk", () => {
       for (const send of [
         () => app.lease.acquire("new", { data }),
         () => lease.proclaim(data),
-        () => app.kv.txn().if({ key: "first", value }).then({ delete: "first" }).commit(),
+        () => app.kv.txn({ if: [{ key: "first", value }], then: [{ delete: "first" }] }),
         () => app.roles.add("role", { read: prefixes }),
         () => app.machine(list).propose("x"),
       ])

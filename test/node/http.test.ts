@@ -200,11 +200,7 @@ describe("a node's HTTP server", () => {
     const many = Array.from({ length: 1_100 }, (_, at) => `a/${at}`);
     const leases = ["b/x", "quorate/shards/b/x", "web"];
     const puts = [...many, "b/x", "web"].map((name) => ({ put: `quorate/schedule/${name}`, value: state }));
-    while (puts.length > 0)
-      await cluster.kv
-        .txn()
-        .then(...puts.splice(0, 128))
-        .commit();
+    while (puts.length > 0) await cluster.kv.txn({ then: puts.splice(0, 128) });
     await cluster.kv.put("quorate/schedule/b/large", { ...state, padding: " ".repeat(9_000) });
     await cluster.kv.put(`quorate/schedule/b/${"n".repeat(600)}`, state);
     await cluster.lease.acquire("web");

@@ -32,13 +32,12 @@ describe("join", () => {
   });
 });
 
-describe("leases, watches, transactions and the node", () => {
+describe("leases and watches", () => {
   it("reject unknown options and remain usable", async () => {
     await using cluster = await join({ id: "a" });
     await using lease = await cluster.lease.acquire("x");
     const watch = cluster.kv.watch({ key: "k" });
     const called: Readonly<Record<string, readonly unknown[]>> = {
-      "txn.commit": [],
       "watch.started": [],
       "lease.proclaim": [1],
       "lease.checkpoint": [1],
@@ -48,10 +47,10 @@ describe("leases, watches, transactions and the node", () => {
       "lease.downgrade": [],
       "lease.release": [],
     };
-    expect(Object.keys(clientOptions).filter((call) => /^(lease|txn|watch)\./.test(call))).toEqual(
+    expect(Object.keys(clientOptions).filter((call) => /^(lease|watch)\./.test(call))).toEqual(
       Object.keys(called),
     );
-    const objects = { lease, watch, txn: cluster.kv.txn() } as unknown as Record<string, Loose>;
+    const objects = { lease, watch } as unknown as Record<string, Loose>;
     for (const [call, before] of Object.entries(called)) {
       const [subject = "", method = ""] = call.split(".");
       await expect(objects[subject]?.[method]?.(...before, strange)).rejects.toMatchObject(
@@ -60,10 +59,6 @@ describe("leases, watches, transactions and the node", () => {
     }
     lease.check();
     await watch.return();
-    const handedOver = cluster.node.transferLeadership(strange as never);
-    await expect(handedOver).rejects.toMatchObject(
-      refused(" for node.transferLeadership(): valid options are "),
-    );
     const lock = (): unknown => (cluster.lock as (...given: unknown[]) => unknown)("x", strange);
     expect(lock).toThrow("Unknown option strangeOption for cluster.lock(): it accepts no options.");
   });

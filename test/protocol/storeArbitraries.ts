@@ -98,7 +98,7 @@ function operations({ keys, values, formats, ranges, counts }: Basics): fc.Arbit
 
 export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
   const { keys, values, naturals, counts, leasesAt } = basics;
-  const operator = fc.constantFrom("=", "!=", "<", ">");
+  const operator = fc.constantFrom("=", "!=", "<", ">", "<=", ">=");
   const compares: fc.Arbitrary<Compare> = fc.oneof(
     fc.record({
       kind: fc.constantFrom("version", "createRevision", "modRevision", "session"),
@@ -106,7 +106,9 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
       operator,
       number: fc.maxSafeInteger(),
     }),
-    fc.record({ kind: fc.constant("value" as const), key: keys, operator, value: values }),
+    withOptional(fc.record({ kind: fc.constant("value" as const), key: keys, operator, value: values }), {
+      format: fc.constantFrom("bytes", "text", "json"),
+    }),
     fc.record({ kind: fc.constant("alias" as const), key: keys, to: keys, operator, alias }),
     fc.record({ kind: fc.constant("holds" as const), lease: leasesAt }),
   );

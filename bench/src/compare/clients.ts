@@ -144,15 +144,11 @@ function clientOf(job: Job, cluster: Cluster): Client {
     },
     mix: () => (_, serial) => (serial % 10 === 0 ? put() : get()),
     probe: () => () => kv.put("probe", ""),
-    preload: () => (_, serial) =>
-      kv
-        .txn()
-        .then(...puts(job.keys - (serial + 1) * 100, 100))
-        .commit(),
+    preload: () => (_, serial) => kv.txn({ then: puts(job.keys - (serial + 1) * 100, 100) }),
     txn: () => async () => {
       const index = below(job.keys - 1);
-      const txn = kv.txn().if({ key: keyAt(index), is: ">", version: 0 });
-      assert((await txn.then(...puts(index, 2)).commit()).succeeded, missing);
+      const exists = { key: keyAt(index), is: ">", version: 0 } as const;
+      assert((await kv.txn({ if: [exists], then: puts(index, 2) })).succeeded, missing);
     },
     count: () => async () => assert.equal((await kv.count({ prefix: "key/" })).count, job.keys),
     lock: () => async (caller) => (await cluster.lock(`lock/${caller % job.keys}`).acquire()).release(),

@@ -106,14 +106,7 @@ const loads: Readonly<Record<string, (client: Cluster) => Promise<unknown>>> = {
     const batches = times(Math.ceil(puts.length / 128), (index) =>
       puts.slice(128 * index, 128 * (index + 1)),
     );
-    await Promise.all(
-      batches.map((batch) =>
-        kv
-          .txn()
-          .then(...batch)
-          .commit(),
-      ),
-    );
+    await Promise.all(batches.map((batch) => kv.txn({ then: batch })));
     await Promise.all([kv.count(range), ...times(4, () => kv.list(range, { limit: 10_000 }))]);
     await kv.deleteRange(range);
   },

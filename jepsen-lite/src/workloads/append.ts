@@ -70,11 +70,10 @@ async function transact({ kv }: Cluster, actions: Action[]): Promise<Completion>
     return [f, key, value];
   });
   if (written.size === 0) return { type: "ok", value: completed };
-  const { succeeded } = await kv
-    .txn()
-    .if(...actions.map(([, key]) => ({ key: prefix + key, modRevision: entryOf(key)?.modRevision ?? 0 })))
-    .then(...[...written].map(([key, value]) => ({ put: prefix + key, value })))
-    .commit();
+  const { succeeded } = await kv.txn({
+    if: actions.map(([, key]) => ({ key: prefix + key, modRevision: entryOf(key)?.modRevision ?? 0 })),
+    then: [...written].map(([key, value]) => ({ put: prefix + key, value })),
+  });
   return succeeded ? { type: "ok", value: completed } : { type: "fail", error: "conflict" };
 }
 

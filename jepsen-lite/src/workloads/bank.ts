@@ -21,14 +21,13 @@ async function transfer({ kv }: Cluster, { from, to, amount }: Transfer): Promis
   const [source, target] = await Promise.all([kv.get(prefix + from), kv.get(prefix + to)]);
   if (source === undefined || target === undefined) return { type: "fail", error: "missing account" };
   if ((source.value as number) < amount) return { type: "fail", error: "insufficient funds" };
-  const { succeeded } = await kv
-    .txn()
-    .if(...[source, target].map(({ key, modRevision }) => ({ key, modRevision })))
-    .then(
+  const { succeeded } = await kv.txn({
+    if: [source, target].map(({ key, modRevision }) => ({ key, modRevision })),
+    then: [
       { put: source.key, value: (source.value as number) - amount },
       { put: target.key, value: (target.value as number) + amount },
-    )
-    .commit();
+    ],
+  });
   return succeeded ? { type: "ok" } : { type: "fail", error: "conflict" };
 }
 

@@ -79,7 +79,7 @@ function openWorker({ client, random, worker }: WorkerContext): Worker {
     }
     const condition = { put: {}, create: { ifAbsent: true }, conflict: { ifRevision: 1 } } as const;
     const { revision } = await (kind === "transaction"
-      ? kv.txn().then({ put: key, value: id }).commit(options)
+      ? kv.txn({ then: [{ put: key, value: id }] }, options)
       : kv.put(key, id, { ...options, ...condition[kind] }));
     written.push(id);
     return { revision };

@@ -38,10 +38,10 @@ export const counter: Workload = {
         const [key] = value as Value;
         const name = `counter/${key}`;
         if (f === "read") return { type: "ok", value: [key, (await kv.get(name))?.version ?? 0] };
-        const { results } = await kv
-          .txn()
-          .then({ get: name }, { put: name, value: "" })
-          .commit({ timeoutMs: incrementTimeoutMs });
+        const { results } = await kv.txn(
+          { then: [{ get: name }, { put: name, value: "" }] },
+          { timeoutMs: incrementTimeoutMs },
+        );
         return { type: "ok", value: [key, (results[0]?.entry?.version ?? 0) + 1] };
       },
       final: () => [...keys.used].map((key) => ({ f: "read", value: [key, null] })),

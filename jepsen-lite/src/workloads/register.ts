@@ -88,5 +88,13 @@ export const register: Workload = registerWorkload(({ kv }) => ({
   read: async (key) => ((await kv.get(key))?.value as number | undefined) ?? null,
   write: (key, value) => kv.put(key, value),
   cas: async (key, expected, value) =>
-    (await kv.txn().if({ key, value: expected }).then({ put: key, value }).commit()).succeeded,
+    (
+      await kv.txn({
+        if: [
+          { key, is: ">", version: 0 },
+          { key, value: expected },
+        ],
+        then: [{ put: key, value }],
+      })
+    ).succeeded,
 }));

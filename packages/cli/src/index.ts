@@ -18,7 +18,6 @@ export {
   type BarrierSetting,
   type CacheChange,
   type ChangeEvent,
-  type Clock,
   type Cluster,
   type ClusterHealth,
   type ClusterMember,

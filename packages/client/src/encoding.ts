@@ -108,6 +108,21 @@ export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
   };
 }
 
+/**
+ * Makes a result throw if it is used as a number or a string. Redis clients return bare values, and in JavaScript
+ * `(await kv.increment(key)) > limit` would otherwise always be false.
+ */
+export function refusingConversion<Result extends object | undefined>(result: Result): Result {
+  return result && Object.defineProperty(result, Symbol.toPrimitive, { value: refuseConversion });
+}
+
+function refuseConversion(this: object): never {
+  const field = "count" in this ? "count" : "value";
+  throw invalidArgument(
+    `This result is an object, not a number or a string. Read its \`${field}\` property.`,
+  );
+}
+
 function bytesOfKey(key: unknown, label: string): ByteString {
   if (types.isUint8Array(key)) return byteStringOf(key);
   throw invalidArgument(`The ${label} is of type ${typeof key}; pass a string or a Uint8Array.`);

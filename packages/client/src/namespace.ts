@@ -4,7 +4,7 @@ import type { Namespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
 import { mapAsync } from "./iterators.ts";
 import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
-import type { DerivedPorts } from "./kv/store.ts";
+import type { NamespacePorts } from "./kv/store.ts";
 import { checkOptions } from "./options.ts";
 
 type Scoped = Omit<Namespace, "namespace">;
@@ -15,12 +15,17 @@ type Recipe = (names: Names, ...rest: unknown[]) => unknown;
  * Adds the `namespace` method. Every member of `scoped` except `kv` and `lease` must be a function whose first argument
  * is a name.
  */
-export function withNamespaces(ports: DerivedPorts, scoped: Scoped): Namespace {
+export function withNamespaces(ports: NamespacePorts, scoped: Scoped): Namespace {
   const { kv, lease, ...recipes } = scoped;
   const namespace = (text: string): Namespace => {
     if (typeof text !== "string")
       throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
     const prefix = new KeyPrefix(text);
+    if (/[\p{L}\p{M}\p{N}]$/u.test(text))
+      throw invalidArgument(
+        `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +
+          `Otherwise it would contain the keys of ${JSON.stringify(`${text}0`)}.`,
+      );
     const prefixed = Object.entries(recipes).map(([method, recipe]): [string, Recipe] => [
       method,
       (names, ...rest) => (recipe as Recipe)(addToNames(prefix, names), ...rest),

@@ -68,7 +68,7 @@ import { AlarmScan } from "./jobs/jobAlarms.ts";
 import { NodeLifecycle, type NodeParts } from "./lifecycle.ts";
 import { MemberRequestSender } from "./memberRequests.ts";
 import { type NodeControl, nodeControl } from "./nodeControl.ts";
-import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
+import type { CloseOptions, NodeOptions } from "./options.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
 export interface NodePorts {
@@ -432,8 +432,6 @@ function inlineControl(ports: NodePorts, id: string, address: string, lifecycle:
       address,
       etcdUrl: ports.etcd?.urlFor(address),
       status: () => lifecycle.status(),
-      transferLeadership: async (options) =>
-        lifecycle.parts.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
       closed: lifecycle.closed,
     },
     ports,

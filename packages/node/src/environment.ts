@@ -39,3 +39,31 @@ export function withEnvironment(options: JoinOptions | EnvironmentOptions): Part
   if (merged.id === undefined) throw invalidArgument("Set either the id option or the QUORATE_ID variable");
   return merged;
 }
+
+/**
+ * A node without peers or a directory is a cluster of its own that forgets its data. That suits a test, so it is the
+ * default, unless the call or the process shows that something else was meant. `options` includes the variables.
+ */
+export function rejectLostSettings(
+  given: JoinOptions | EnvironmentOptions,
+  options: JoinOptions,
+  variables: Environment,
+): void {
+  const { id, dataDir, memory, peers, seeds } = options;
+  if (memory) return;
+  const readsVariables = "env" in given && given.env !== undefined;
+  if (dataDir === undefined && (readsVariables || "dataDir" in given || memory === false)) {
+    const remedy = readsVariables ? "Set QUORATE_DATA_DIR or dataDir" : "Set dataDir";
+    throw invalidArgument(
+      `Node ${id} has no data directory, so it would lose its data when it stops. ${remedy}. In tests, set memory: true`,
+    );
+  }
+  const members = peers ?? seeds;
+  const missed = { QUORATE_PEERS: members, QUORATE_SEEDS: members, QUORATE_DATA_DIR: dataDir };
+  const [name] =
+    Object.entries(missed).find(([name, option]) => option === undefined && variables[name]) ?? [];
+  if (name !== undefined && !readsVariables)
+    throw invalidArgument(
+      `${name} is set, but join() reads variables only from its env option. Pass env: process.env. In tests, set memory: true`,
+    );
+}

@@ -22,7 +22,7 @@ import { type AssembledNode, assembleNode, type NodeCluster, type NodePorts } fr
 import { RejoinArchives } from "./autopilot/archives.ts";
 import { withClaim } from "./claims.ts";
 import { processSupervision } from "./dashboard/supervision.ts";
-import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
+import { type EnvironmentOptions, rejectLostSettings, withEnvironment } from "./environment.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
 import { loadMachines } from "./hosting/runner.ts";
@@ -51,6 +51,7 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
     );
   const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
   const resolved = resolveJoinOptions(options);
+  rejectLostSettings(given, options, process.env);
   // A custom network has its own addresses.
   const address = options.network === undefined ? resolved.node.listen : undefined;
   const { dataDir } = resolved;

@@ -1,8 +1,8 @@
 /** `cluster.node`, through which an application observes and controls its embedded node. */
 
 import { AbortScope, type Cancel, type Clock, QuorateError, sleep } from "@quorate/base";
-import type { RequestOptions, TransferResult } from "@quorate/client";
-import type { NodeStatus, TransferOptions } from "@quorate/raft";
+import type { RequestOptions } from "@quorate/client";
+import type { NodeStatus } from "@quorate/raft";
 import { cloneStatus } from "./lifecycle.ts";
 import { checkNodeOptions } from "./options.ts";
 
@@ -29,8 +29,6 @@ export interface NodeControl {
    * every 50 ms and whenever the node responds to a call.
    */
   status(): NodeStatus;
-  /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
-  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
    * Resolves when the node is closed. Rejects with the cause if the node stops on its own. For example, the error is
    * `REMOVED` if an operator removed the node, and `NODE_CRASHED` if its thread or process died.

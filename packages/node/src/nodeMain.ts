@@ -50,7 +50,6 @@ const methods: NodeMethods = {
     hostMetrics = metrics;
   },
   setJobState: (state) => running.local.setJobState(state),
-  transferLeadership: (options) => running.node.transferLeadership(options),
   close: (departure) => running.local.close(departure),
 };
 

@@ -22,7 +22,6 @@ import {
   satisfying,
   setting,
   type TextFormat,
-  text,
   unchecked,
   withDefault,
 } from "@quorate/base/options";
@@ -41,7 +40,7 @@ import {
 import type { ServerLimits } from "@quorate/kv";
 import type { StoreThresholds } from "@quorate/kv/machine";
 import { maxStartRevision } from "@quorate/protocol";
-import { isNodeId, maxVoters, type NodeId, type RaftOptions, type TransferOptions } from "@quorate/raft";
+import { isNodeId, maxVoters, type NodeId, type RaftOptions } from "@quorate/raft";
 import { raftOptions } from "@quorate/raft/internal";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import {
@@ -102,7 +101,10 @@ export interface JoinOptions extends CredentialOptions {
    * `cluster.members`. Default true.
    */
   readonly autopilot?: boolean | AutopilotOptions | undefined;
-  /** The directory for the log and snapshots. If this option is omitted, a single-node cluster runs in memory. */
+  /**
+   * The directory for the log and snapshots. If this option and `env` are omitted, a single-node cluster runs in memory.
+   * An explicit `undefined` requires `memory`.
+   */
   readonly dataDir?: string;
   /**
    * How long to wait for `dataDir` if another node has it open, for example in a previous process that is still
@@ -117,7 +119,7 @@ export interface JoinOptions extends CredentialOptions {
    * - `"worker"`: a worker thread. The node keeps running while the application's event loop is blocked. The default
    *   for a node with peers.
    * - `"process"`: a child process, which also has its own thread pool for disk writes.
-   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `clock` cannot be
+   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `machines` cannot be
    *   copied to another thread.
    */
   readonly isolation?: Isolation | undefined;
@@ -196,9 +198,9 @@ export interface JoinOptions extends CredentialOptions {
   readonly followUnrelatedCluster?: boolean | undefined;
   /** Replaces the WebSocket network, for Quorate's own tests. @internal */
   readonly network?: Network;
-  /** Replaces the system clock, for tests. */
+  /** Replaces the system clock, for Quorate's own tests. @internal */
   readonly clock?: Clock;
-  /** Replaces the system's source of randomness, for tests. */
+  /** Replaces the system's source of randomness, for Quorate's own tests. @internal */
   readonly random?: Random;
 }
 
@@ -390,7 +392,6 @@ export const nodeOptions: OptionsByCall = {
   join: joinOptions,
   "cluster.close": optionSet<CloseOptions>({ ...stopOptions.entries, leave: boolean }),
   "node.waitUntilReady": stopOptions,
-  "node.transferLeadership": optionSet<TransferOptions>({ target: text, signal: abortSignal }),
 };
 
 /** Returns a frozen copy of the options, with their defaults. Throws `INVALID_ARGUMENT` if an option is invalid. */

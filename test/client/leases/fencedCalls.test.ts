@@ -10,9 +10,12 @@ const leaseTtlMs = 12_000;
 /** Longer than the request timeout and the client's shared session, but shorter than the lease. */
 const outageMs = 4_000;
 
-async function connected(script: (world: VirtualWorld, cluster: Cluster) => Promise<void>) {
+async function connected(
+  script: (world: VirtualWorld, cluster: Cluster) => Promise<void>,
+  ttlMs = sessionTtlMs,
+) {
   await virtualCluster({ seed: 81, withinMs: 30_000 }, async (world) => {
-    const cluster = world.connect("client", { sessionTtlMs, requestTimeoutMs });
+    const cluster = world.connect("client", { sessionTtlMs: ttlMs, requestTimeoutMs });
     await cluster.kv.put("k", 0);
     await script(world, cluster);
   });
@@ -36,7 +39,7 @@ function resultOf(call: Promise<unknown>): Promise<unknown> {
 describe.each<[string, string, (cluster: Cluster, lease: Lease) => Promise<unknown>]>([
   ["put", "unknown", ({ kv }, fence) => kv.put("k", 1, { fence })],
   ["delete", "unknown", ({ kv }, { name, term }) => kv.delete("k", { fence: { name, term } })],
-  ["txn", "unknown", ({ kv }, holds) => kv.txn().if({ holds }).then({ put: "k", value: 1 }).commit()],
+  ["txn", "unknown", ({ kv }, holds) => kv.txn({ if: [{ holds }], then: [{ put: "k", value: 1 }] })],
   ["checkpoint", "unknown", (_, lease) => lease.checkpoint(1)],
   ["proclaim", "unknown", (_, lease) => lease.proclaim(1)],
   ["lastCheckpoint", "none", (_, lease) => lease.lastCheckpoint()],
@@ -78,7 +81,7 @@ describe("a fenced write", () => {
     connected(async (_, cluster) => {
       const fence = await cluster.lease.acquire("x", { ttlMs: leaseTtlMs });
       await cluster.kv.put("a/1", 1, { fence, attached: true });
-      await cluster.kv.txn().if({ holds: fence }).then({ put: "a/2", value: 1, attached: true }).commit();
+      await cluster.kv.txn({ if: [{ holds: fence }], then: [{ put: "a/2", value: 1, attached: true }] });
       await fence.release();
       expect(await cluster.kv.count({ prefix: "a/" })).toMatchObject({ count: 2 });
     }));
@@ -107,8 +110,8 @@ it("once() survives an outage that starts when it gets its lease", () =>
   connected(async (world, cluster) => {
     const acquire = cluster.lease.acquire;
     cluster.lease.acquire = (...args) => acquire(...args).finally(() => world.partition(["client"]));
-    const result = resultOf(cluster.once("job", () => 1, { ttlMs: leaseTtlMs }));
+    const result = resultOf(cluster.once("job", () => 1));
     await world.sleep(outageMs);
     world.heal();
     expect(await result).toBe("ok");
-  }));
+  }, leaseTtlMs));

@@ -16,11 +16,11 @@ itUnderFaults(
         });
         while (!signal.aborted) {
           const { key = "", modRevision = 0 } = cache.entries()[0] ?? {};
-          const move = kv
-            .txn()
-            .if({ key, modRevision })
-            .then({ delete: key }, { put: `token/${random.uint32()}`, value: 0 });
-          const { succeeded, revision } = await move.commit({ timeoutMs: 30_000 });
+          const then = [{ delete: key }, { put: `token/${random.uint32()}`, value: 0 }];
+          const { succeeded, revision } = await kv.txn(
+            { if: [{ key, modRevision }], then },
+            { timeoutMs: 30_000 },
+          );
           await cache.waitFor(revision, { timeoutMs: 30_000 });
           expect(cache.get(key)).toBeUndefined();
           if (succeeded) progress();

@@ -55,7 +55,7 @@ it("refuses a nested run after a downgrade, until the shared lease is released",
 it("keeps the inherited fields of an operation in a namespace", async () => {
   await using cluster = await join({ id: "a" });
   const op = Object.assign(Object.create({ attached: true }), { put: "k", value: 1 });
-  await cluster.namespace("n/").kv.txn().then(op).commit();
+  await cluster.namespace("n/").kv.txn({ then: [op] });
   expect((await cluster.kv.get("n/k"))?.session).toEqual(expect.any(Number));
 });
 

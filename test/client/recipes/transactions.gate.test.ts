@@ -13,13 +13,12 @@ itUnderFaults(
         const key = `t/${random.below(4)}`;
         const toggle = {
           if: [{ key, version: 0 }],
-          onSuccess: [{ put: key, value: 1 }],
-          onFailure: [{ delete: key }],
+          then: [{ put: key, value: 1 }],
+          else: [{ delete: key }],
         };
-        const done = await kv
-          .txn()
-          .then(toggle, { list: all, ...options, count: true }, { increment: "n" })
-          .commit();
+        const done = await kv.txn({
+          then: [toggle, { list: all, ...options, count: true }, { increment: "n" }],
+        });
         if (!done.succeeded) throw new Error("A transaction without compares must succeed.");
         const {
           revision,
@@ -38,7 +37,7 @@ itUnderFaults(
         }
       },
       async check() {
-        const { results } = await observer.kv.txn().then({ get: "n" }, { list: all }).commit();
+        const { results } = await observer.kv.txn({ then: [{ get: "n" }, { list: all }] });
         expect(Number(results[0]?.entry?.value) % 2).toBe(Number(results[1]?.entries.length) % 2);
       },
     };

@@ -107,7 +107,7 @@ export class SharedNode implements AsyncDisposable {
     await using watch = other.kv.watch({ key: "other/key" });
     await watch.started();
     await other.kv.put("other/key", new Uint8Array(200_000), { fence: lease });
-    await other.kv.txn().then({ get: "other/key" }).commit();
+    await other.kv.txn({ then: [{ get: "other/key" }] });
     expect((await watch.next()).value?.key).toBe("other/key");
     const headers = { authorization: `Bearer ${this.#token}` };
     const body = JSON.stringify({ key: btoa("other/key"), value: "A".repeat(200_000) });

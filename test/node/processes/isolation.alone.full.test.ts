@@ -73,8 +73,8 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     const reads = await Promise.all(Array.from({ length: 40 }, () => cluster.kv.get("large")));
     expect(reads.every((read) => read?.value === value)).toBe(true);
     for (const options of [{ target: "b" }, { signal: AbortSignal.abort() }, { unknown: 1 } as never]) {
-      const { code, message } = await inline.node.transferLeadership(options).catch((error) => error);
-      const failure = cluster.node.transferLeadership(options);
+      const { code, message } = await inline.transferLeadership(options).catch((error) => error);
+      const failure = cluster.transferLeadership(options);
       await expect(failure).rejects.toBeInstanceOf(QuorateError);
       await expect(failure).rejects.toMatchObject({ code, message });
     }

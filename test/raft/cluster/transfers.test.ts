@@ -9,7 +9,7 @@ it("a transfer fails if another node wins the election that its target started",
     const target = world.nodes.find((name) => name !== world.leader)!;
     const outcome = world
       .node(world.leader!)
-      .node.transferLeadership({ target })
+      .transferLeadership({ target })
       .catch((error: unknown) => error);
     await metWithin(world, 100, () => world.node(target).node.status().role === "candidate");
     world.pause(target);

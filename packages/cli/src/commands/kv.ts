@@ -6,8 +6,7 @@ import type {
   KeySet,
   KeyValue,
   Page,
-  TxnCompare,
-  TxnOp,
+  Txn,
   Value,
   WatchOptions,
   WriteOptions,
@@ -200,12 +199,6 @@ function eventAsJson(event: ChangeEvent): string {
 /** The store's maximum transaction size, plus room for JSON overhead. */
 const maxDescriptionBytes: number = 8 * 1024 * 1024;
 
-interface Description {
-  readonly if: readonly TxnCompare[];
-  readonly then: readonly TxnOp[];
-  readonly else: readonly TxnOp[];
-}
-
 interface OpResult {
   readonly key?: string;
   readonly value?: number;
@@ -219,21 +212,14 @@ interface OpResult {
 }
 
 /**
- * `quorate txn` reads the arguments of `kv.txn()` from JSON. Strings are stored as text, and other values as
+ * `quorate txn` reads the argument of `kv.txn()` from JSON. Strings are stored as text, and other values as
  * JSON.
  */
 export async function runTxn(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [file = "-"] = positionals;
   const connection = connectionOptions(options);
   const description = parseDescription(await readDescription(file));
-  const done = await withCluster(connection, (cluster) =>
-    cluster.kv
-      .txn()
-      .if(...description.if)
-      .then(...description.then)
-      .else(...description.else)
-      .commit(),
-  );
+  const done = await withCluster(connection, (cluster) => cluster.kv.txn(description));
   const { succeeded, revision } = done;
   const results: readonly OpResult[] = done.results;
   if (options.json) {
@@ -254,8 +240,8 @@ async function readDescription(file: string): Promise<string> {
   }
 }
 
-/** Validates only the outer structure. `kv.txn()` validates the comparisons and operations. */
-export function parseDescription(text: string): Description {
+/** `kv.txn()` validates the transaction. */
+export function parseDescription(text: string): Txn {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -263,16 +249,7 @@ export function parseDescription(text: string): Description {
     throw new UsageError(`The transaction is not valid JSON: ${errorText(error)}.`);
   }
   requireExactIntegers(text);
-  const shape =
-    'The transaction must be an object {"if": […], "then": […], "else": […]}. Each field is optional.';
-  if (typeof value !== "object" || value === null || Array.isArray(value)) throw new UsageError(shape);
-  // biome-ignore lint/suspicious/noThenProperty: an array does not make the object thenable.
-  const parts: Record<string, unknown> = { if: [], then: [], else: [], ...value };
-  for (const [name, items] of Object.entries(parts)) {
-    const isList = Array.isArray(items) && items.every((item) => typeof item === "object" && item !== null);
-    if (!["if", "then", "else"].includes(name) || !isList) throw new UsageError(shape);
-  }
-  return parts as unknown as Description;
+  return value as Txn;
 }
 
 /** Throws if `JSON.parse` would round an integer in `text`, such as a 64-bit id. `text` must be valid JSON. */

@@ -32,8 +32,8 @@ export interface KeyValueCache<T = unknown> extends AsyncDisposable {
   /** How many times the cache has reloaded because it could not resume its watch. */
   readonly reloads: number;
   /**
-   * Returns the entry for a key. The key must include the prefix. Do not modify the entry, because all callers receive
-   * the same object.
+   * Returns the entry for a key, whose value is in `entry.value`. Throws `INVALID_ARGUMENT` unless the key includes the
+   * prefix. Do not modify the entry, because all callers receive the same object.
    */
   get(key: Key): KeyValue<T> | undefined;
   /** Returns all entries, sorted by key. */

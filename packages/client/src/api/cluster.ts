@@ -225,7 +225,8 @@ export interface Namespace {
   /**
    * Returns a view that adds `prefix` to every key, lease name and recipe name. The names in returned entries, events
    * and `LeaseInfo` objects omit the prefix. The `name` of an acquired `Lease` includes the prefix, so that the lease
-   * can also fence resources outside the namespace. Throws `INVALID_ARGUMENT` if the prefix is empty.
+   * can also fence resources outside the namespace. Throws `INVALID_ARGUMENT` unless the prefix ends with a separator,
+   * as `tenant1/` does. A separator is any character other than a letter or digit.
    */
   namespace(prefix: string): Namespace;
   readonly kv: KeyValueStore;
@@ -387,9 +388,9 @@ export interface ConnectOptions extends ClientOptions, CredentialOptions, TokenO
   readonly logger?: Logger;
   /** Replaces the WebSocket network, for Quorate's own tests. @internal */
   readonly network?: Network;
-  /** Replaces the system clock, for tests. */
+  /** Replaces the system clock, for Quorate's own tests. @internal */
   readonly clock?: Clock;
-  /** Replaces the system's source of randomness, for tests. */
+  /** Replaces the system's source of randomness, for Quorate's own tests. @internal */
   readonly random?: Random;
 }
 

@@ -171,7 +171,6 @@ export interface Semaphore extends Lock {
  * store the result for as long as the lease is held.
  */
 export interface OnceOptions extends RequestOptions {
-  readonly ttlMs?: LeaseOptions["ttlMs"];
   /**
    * How long the result is kept after the work has finished. The maximum is ten years. Once the result has expired, the
    * next call runs the work again. By default, the result is kept until its key is deleted.

@@ -17,7 +17,7 @@ import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protoc
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
-import { copyKey, formatKey, keyBytes } from "../encoding.ts";
+import { copyKey, formatKey, keyBytes, refusingConversion } from "../encoding.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 import type { SupervisedTask, Supervisor, TaskOptions } from "../supervision/supervisor.ts";
@@ -35,6 +35,7 @@ export class Cache<T> implements KeyValueCache<T> {
   readonly #loaded: Promise<void>;
   readonly #ports: CachePorts;
   readonly #prefix: Key;
+  readonly #prefixBytes: ByteString;
   readonly #maxBytes: number;
   readonly #request: RequestOptions;
   readonly #entries: Map<ByteString, KeyValue<T>> = new Map();
@@ -56,13 +57,14 @@ export class Cache<T> implements KeyValueCache<T> {
     const { maxBytes = defaultMaxBytes, signal, onError, ...request } = options;
     this.#ports = ports;
     this.#prefix = copyKey(prefix);
+    this.#prefixBytes = keyBytes(prefix, "prefix", 0);
     this.#maxBytes = maxBytes;
     this.#request = { ...request, signal: this.#end.signal };
     const abort = (): void =>
       this.#end.abort(new QuorateError("ABORTED", "The cache was aborted.", { cause: signal?.reason }));
     if (signal?.aborted) abort();
     const removeListener = onAbort(signal, abort);
-    const name = textOfByteString(keyBytes(this.#prefix, "prefix", 0));
+    const name = textOfByteString(this.#prefixBytes);
     const task = { recipe: "cache", name, onError, signal: this.#end.signal, isPassive: true };
     // The first load is a task too, because it can wait through an outage.
     this.#loaded = ports.supervisor.start({ ...task, isAwaited: true }, () => this.#load()).done;
@@ -80,7 +82,11 @@ export class Cache<T> implements KeyValueCache<T> {
 
   get(key: Key): KeyValue<T> | undefined {
     this.#end.signal.throwIfAborted();
-    return this.#entries.get(keyBytes(key, "key"));
+    const bytes = keyBytes(key, "key");
+    if (bytes.startsWith(this.#prefixBytes)) return refusingConversion(this.#entries.get(bytes));
+    throw invalidArgument(
+      `The key ${formatKey(bytes)} is outside the cache of ${formatKey(this.#prefixBytes)}. Include the prefix.`,
+    );
   }
 
   entries(): KeyValue<T>[] {

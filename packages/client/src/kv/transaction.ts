@@ -1,4 +1,4 @@
-/** The transaction builder behind `kv.txn()`. */
+/** Encodes the argument of `kv.txn()`, and decodes its results. */
 
 import {
   invalidArgument,
@@ -10,11 +10,13 @@ import {
 } from "@quorate/base";
 import { boolean, parseValue } from "@quorate/base/options";
 import {
-  type CommandResult,
   type Compare,
   type CompareOperator,
+  compareOperators,
   defaultListLimit,
   encodeProposal,
+  type Format,
+  isOrdering,
   maxRequestBytes,
   maxTransactionDepth,
   type Transaction,
@@ -28,7 +30,6 @@ import type {
   TxnCompare,
   TxnHolds,
   TxnList,
-  TxnNested,
   TxnNestedResult,
   TxnOp,
   TxnOpResult,
@@ -36,7 +37,7 @@ import type {
   TxnSequentialPut,
   TxnTouch,
 } from "../api/kv.ts";
-import type { Key, KeySet, RequestOptions, Value } from "../api/types.ts";
+import type { Key, KeySet, Value } from "../api/types.ts";
 import {
   encodeValue,
   keyBytes,
@@ -46,90 +47,35 @@ import {
   requireListOptions,
   selectionOf,
 } from "../encoding.ts";
-import { anyNumber, checkOptions, fence, filters } from "../options.ts";
-
-export type CommitTransaction = (
-  transaction: Transaction,
-  options: RequestOptions & { readonly clusterId: string | undefined },
-) => Promise<Extract<CommandResult, { readonly kind: "transacted" }>>;
+import { anyNumber, fence, filters } from "../options.ts";
 
 /**
- * The parts of a transaction that have been added so far. Each compare or operation is encoded when it is added, so the
- * caller can modify the objects that it passed without affecting `commit()`.
+ * Validates and copies a transaction. Also returns the id of the cluster that granted the leases in its `holds`
+ * conditions.
  */
-interface Parts extends Omit<Transaction, "kind"> {
-  /** The id of the cluster that granted the leases in the transaction's `holds` conditions. */
-  readonly clusterId?: string | undefined;
-  /** The error for the first invalid argument. `commit()` rejects with it. */
-  readonly failure?: { readonly error: unknown };
+export function encodeTransaction(given: Txn): {
+  readonly transaction: Transaction;
+  readonly clusterId: string | undefined;
+} {
+  if (!isRecord(given))
+    throw invalidArgument(`A transaction must be an object { if, then, else }, but is ${showValue(given)}.`);
+  const transaction = encodeLevel(given, 1);
+  const problem = transactionProblem(transaction);
+  if (problem !== undefined) throw invalidArgument(`Invalid transaction: ${problem}.`);
+  const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
+  if (length > maxRequestBytes - maxOriginBytes) {
+    const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
+    throw new QuorateError("TOO_LARGE", message);
+  }
+  return { transaction, clusterId: comparesOf(given).reduce(commonCluster, undefined) };
 }
 
-/** Each method changes the builder, so a condition counts even if the caller discards the method's result. */
-export function transactionBuilder(commit: CommitTransaction, given: readonly unknown[] = []): Txn {
-  if (given.length > 0)
-    throw invalidArgument("kv.txn() takes no arguments. Pass conditions to if(), and options to commit()");
-  let parts: Parts = { compares: [], onSuccess: [], onFailure: [] };
-  let isCommitted = false;
-  const extend = <Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
-    encode: () => Partial<Parts>,
-  ): Txn<Then, Else> => {
-    if (isCommitted)
-      throw invalidArgument("A transaction cannot change after commit(). Call kv.txn() for a new one");
-    try {
-      parts = { ...parts, ...encode() };
-    } catch (error) {
-      parts = { failure: { error }, ...parts };
-    }
-    return builder as never;
-  };
-  const builder: Txn = {
-    if: (...compares) =>
-      extend(() => ({
-        compares: [...parts.compares, ...compares.map(encodeCompare)],
-        clusterId: compares.reduce(commonCluster, parts.clusterId),
-      })),
-    // biome-ignore lint/suspicious/noThenProperty: etcd users expect if/then/else; see rejectAwait.
-    then: (...ops) => {
-      rejectAwait(ops);
-      return extend(() => ({
-        onSuccess: [...parts.onSuccess, ...ops.map((op) => encodeOp(op, 1))],
-        clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId),
-      }));
-    },
-    else: (...ops) =>
-      extend(() => ({
-        onFailure: [...parts.onFailure, ...ops.map((op) => encodeOp(op, 1))],
-        clusterId: nestedCompares(ops).reduce(commonCluster, parts.clusterId),
-      })),
-    commit: async (options = {}) => {
-      checkOptions("txn.commit", options);
-      const transaction = encodeTransaction(parts);
-      isCommitted = true;
-      const done = await commit(transaction, {
-        ...options,
-        clusterId: parts.clusterId,
-      });
-      const { succeeded, results } = branchResultOf(done, transaction);
-      return { succeeded, revision: done.revision, results } as never;
-    },
-  };
-  return builder;
+function isNested(op: TxnOp): op is Txn {
+  return "if" in op || "then" in op || "else" in op;
 }
 
-/**
- * Rejects an accidental `await` of the builder. The builder has a `then` method, so `await` treats it as a promise.
- * Without this check, that promise would never settle.
- */
-function rejectAwait(ops: readonly unknown[]): void {
-  const [, reject] = ops;
-  if (typeof reject !== "function") return;
-  reject(invalidArgument("Cannot await a transaction builder. Call commit() and await the result."));
-}
-
-function nestedCompares(ops: readonly TxnOp[] = []): TxnCompare[] {
-  return ops.flatMap((op) =>
-    "if" in op ? [...op.if, ...nestedCompares(op.onSuccess), ...nestedCompares(op.onFailure)] : [],
-  );
+function comparesOf({ if: compares = [], then = [], else: otherwise = [] }: Txn): TxnCompare[] {
+  return compares.concat([...then, ...otherwise].filter(isNested).flatMap(comparesOf));
 }
 
 function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
@@ -142,23 +88,9 @@ function commonCluster(known: string | undefined, compare: TxnCompare): string |
   );
 }
 
-function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transaction {
-  if (failure !== undefined) throw failure.error;
-  const transaction: Transaction = { kind: "transaction", ...parts };
-  const problem = transactionProblem(transaction);
-  if (problem !== undefined) throw invalidArgument(`Invalid transaction: ${problem}.`);
-  const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
-  if (length > maxRequestBytes - maxOriginBytes) {
-    const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
-    throw new QuorateError("TOO_LARGE", message);
-  }
-  return transaction;
-}
-
 /** Space for the fields that a session adds to a command: its id and three sequence numbers. */
 const maxOriginBytes = 33;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
-const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
 
 const putNames = { value: true, attached: true, ttlMs: true } as const;
 const opNames = {
@@ -177,15 +109,16 @@ const opNames = {
     sortBy: true,
     ...filters,
   },
-  if: { if: true, onSuccess: true, onFailure: true },
 } as const;
 const opKinds = Object.keys(opNames) as (keyof typeof opNames)[];
+const partNames: Record<keyof Txn, true> = { if: true, then: true, else: true };
 const holdsNames: Record<keyof TxnHolds, true> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
 
-const useIf = "conditions to if()";
+const useIf = "conditions in `if`";
 /** These options are valid only outside transactions. */
 const conditionRemedies = { ifRevision: useIf, ifAbsent: useIf, fence: useIf };
+const undefinedRemedies = { ...conditionRemedies, by: "the integer to add" };
 
 function hintFor(name: string): string | undefined {
   return Object.hasOwn(conditionRemedies, name) ? `pass ${useIf}` : undefined;
@@ -208,24 +141,33 @@ function encodeCompare(compare: TxnCompare): Compare {
   const { is: operator = "=" } = compare;
   const named = targets.filter((target) => target in compare);
   const [kind] = named;
-  if (kind === undefined || named.length > 1 || !operators.includes(operator)) {
+  if (kind === undefined || named.length > 1 || !compareOperators.includes(operator)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `A compare must have exactly one of ${targets.join(", ")}. Its \`is\` field must be one of ${operators.join(" ")}.`,
+      `A compare must have exactly one of ${targets.join(", ")}. Its \`is\` field must be one of ${compareOperators.join(" ")}.`,
     );
   }
   const wanted = (compare as Partial<Record<string, unknown>>)[kind];
-  if (kind === "value" && wanted === undefined)
-    throw invalidArgument(
-      "The value of a compare is undefined. To require a missing key, compare version: 0",
-    );
-  if (kind === "value") return { kind, ...keys, operator, value: encodeValue(wanted as Value).bytes };
+  if (kind === "value") return { kind, ...keys, operator, ...comparedValue(wanted as Value, operator) };
   // `KeyValue.session` is null for a key that is not attached.
   const number = kind === "session" && wanted === null ? 0 : wanted;
   if (typeof number === "number") return { kind, ...keys, operator, number };
   throw invalidArgument(
     `The ${kind} of a compare must be a number, but is ${showValue(wanted)}. For a missing key, it is 0.`,
   );
+}
+
+function comparedValue(wanted: Value, operator: CompareOperator): { value: Uint8Array; format: Format } {
+  if (wanted === undefined)
+    throw invalidArgument(
+      "The value of a compare is undefined. To require a missing key, compare version: 0",
+    );
+  const { bytes, format } = encodeValue(wanted);
+  if (isOrdering(operator) && format === "json" && typeof wanted !== "number")
+    throw invalidArgument(
+      `${operator} compares numbers, strings or bytes, but the value is ${showValue(wanted)}. Store a time as a number.`,
+    );
+  return { value: bytes, format };
 }
 
 function isKeySet(keys: Key | KeySet): keys is KeySet {
@@ -239,22 +181,16 @@ function isSet(op: object, name: "attached" | "prevKv" | "keepValue" | "keepSess
 }
 
 function encodeOp(op: TxnOp, depth: number): TransactionOp {
-  const names = opKinds.filter((name) => name in Object(op));
-  if (names.length !== 1) {
+  if (isRecord(op as unknown) && isNested(op)) return encodeLevel(op, depth + 1);
+  const [name, ...others] = opKinds.filter((name) => name in Object(op));
+  if (name === undefined || others.length > 0) {
     throw invalidArgument(
-      "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if }.",
+      "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if, then, else }.",
     );
   }
-  const [name = "get"] = names;
-  rejectUndefinedConditions(op, { call: "a transaction operation", names: {}, hintFor }, conditionRemedies);
-  rejectUnknownOptions(op, {
-    call:
-      name === "if"
-        ? "a nested transaction"
-        : `${name === "increment" ? "an" : "a"} ${name} in a transaction`,
-    names: opNames[name],
-    hintFor: hintFor,
-  });
+  const call = `${name === "increment" ? "an" : "a"} ${name} in a transaction`;
+  rejectUndefinedConditions(op, { call, names: opNames[name], hintFor }, undefinedRemedies);
+  rejectUnknownOptions(op, { call, names: opNames[name], hintFor });
   if ("put" in op || "putSequential" in op) return encodePut(op);
   if ("increment" in op) {
     const { increment, by = 1, ttlMs } = op;
@@ -266,20 +202,22 @@ function encodeOp(op: TxnOp, depth: number): TransactionOp {
     if (isKeySet(op.delete)) return { kind: "deleteRange", range: rangeOf(op.delete), ...previous };
     return { kind: "delete", key: keyBytes(op.delete, "key of a delete"), ...previous };
   }
-  return "if" in op ? encodeNested(op, depth + 1) : encodeList(op);
+  return encodeList(op as TxnList);
 }
 
-function encodeNested(
-  { if: compares, onSuccess = [], onFailure = [] }: TxnNested,
-  depth: number,
-): Transaction {
+function encodeLevel(given: Txn, depth: number): Transaction {
   if (depth > maxTransactionDepth)
     throw invalidArgument(`A transaction can have at most ${maxTransactionDepth} levels.`);
-  if (![compares, onSuccess, onFailure].every(Array.isArray)) {
-    throw invalidArgument(
-      "The fields `if`, `onSuccess` and `onFailure` of a nested transaction must be arrays.",
-    );
+  rejectUnknownOptions(given, { call: "a transaction", names: partNames, hintFor });
+  for (const name of Object.keys(partNames)) {
+    const part: unknown = Reflect.get(given, name);
+    // An undefined `if` would make the writes unconditional.
+    if (Array.isArray(part) || (name === "if" ? !(name in given) : part === undefined)) continue;
+    throw invalidArgument(`The \`${name}\` of a transaction must be an array, but is ${showValue(part)}.`);
   }
+  if (given.else !== undefined && given.if === undefined)
+    throw invalidArgument("A transaction with `else` requires `if`.");
+  const { if: compares = [], then: onSuccess = [], else: onFailure = [] } = given;
   const encode = (op: TxnOp): TransactionOp => encodeOp(op, depth);
   // Unlike `map`, `Array.from` does not skip the holes of a sparse array.
   return {
@@ -328,7 +266,7 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
   };
 }
 
-function branchResultOf(
+export function branchResultOf(
   { succeeded, results }: { readonly succeeded: boolean; readonly results: readonly TransactionOpResult[] },
   { onSuccess, onFailure }: Transaction,
 ): TxnNestedResult {

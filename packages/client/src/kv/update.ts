@@ -1,23 +1,32 @@
 /** Implements `kv.update`: reads a key, computes a new value, and writes it if the key has not changed. */
+import { isDeepStrictEqual, types } from "node:util";
 import {
   backoffMs,
   type Clock,
   invalidArgument,
   QuorateError,
   type Random,
+  showValue,
   sleep,
   within,
 } from "@quorate/base";
-import type { KeyValueStore, UnconditionalPutOptions, Updated, Updater } from "../api/kv.ts";
-import type { Key, Value } from "../api/types.ts";
-import { copyKey, formatKey, keyBytes } from "../encoding.ts";
+import type { KeyValueStore, PutOptions, UnconditionalPutOptions, Updated, Updater } from "../api/kv.ts";
+import type { Key, KeyValue, Value } from "../api/types.ts";
+import { copyKey, decodeValue, formatKey, keyBytes } from "../encoding.ts";
 import { ConflictError } from "../errors.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 
 const backoff = { firstMs: 2, capMs: 200 };
 
+interface UpdatePorts extends RequestPorts, Pick<KeyValueStore, "get"> {
+  /** Like `put`, but keeps the key's TTL and session unless the options replace them. */
+  replace(key: Key, value: Value, options: PutOptions): Promise<{ readonly revision: number }>;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
 export async function updateKey<T extends Value>(
-  ports: RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock; readonly random: Random },
+  ports: UpdatePorts,
   givenKey: Key,
   updater: Updater<T>,
   options: UnconditionalPutOptions,
@@ -26,13 +35,13 @@ export async function updateKey<T extends Value>(
   const key = copyKey(givenKey);
   if (typeof updater !== "function")
     throw invalidArgument("The second argument of kv.update() must be a function.");
-  const { kv, clock, random, retrier } = ports;
+  const { clock, random, retrier } = ports;
   return runCall(ports, options, async (call) => {
     let conflicts = 0;
     for (; call.ended === undefined; conflicts += 1) {
-      const entry = await kv.get<T>(key, { signal: options.signal, timeoutMs: call.remainingMs });
+      const entry = await ports.get<T>(key, { signal: options.signal, timeoutMs: call.remainingMs });
       const { clusterId } = retrier;
-      const value = await within(Promise.resolve(updater(entry?.value, entry)), call);
+      const value = await within(runUpdater(updater, entry, label), call);
       if (call.ended !== undefined) break;
       if (value === undefined)
         return { value: entry?.value, revision: entry?.modRevision ?? 0, updated: false };
@@ -40,7 +49,7 @@ export async function updateKey<T extends Value>(
       if (retrier.clusterId !== clusterId) continue;
       const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
       try {
-        const { revision } = await kv.put(key, value, {
+        const { revision } = await ports.replace(key, value, {
           ...options,
           ...condition,
           timeoutMs: call.remainingMs,
@@ -55,4 +64,34 @@ export async function updateKey<T extends Value>(
     const message = `Timed out after ${call.timeoutMs} ms updating key ${label} (conflicts: ${conflicts}).`;
     throw new QuorateError("TIMED_OUT", message, { retryable: true });
   });
+}
+
+/**
+ * Rejects an updater that changes its argument and returns something else. With `(list) => { list.push(item) }` the
+ * change would be lost, and with `(list) => list.push(item)` the length would replace the list.
+ */
+async function runUpdater<T>(
+  updater: Updater<T>,
+  entry: KeyValue<T> | undefined,
+  label: string,
+): Promise<T | undefined> {
+  if (entry === undefined) return updater(undefined, undefined);
+  const { value: given, format, bytes } = entry;
+  // A value that is stored as bytes shares its memory with `bytes`.
+  const stored = format === "bytes" ? Uint8Array.prototype.slice.call(bytes) : bytes;
+  const result = await updater(given, entry);
+  if (
+    kindOf(result) === kindOf(given) ||
+    isDeepStrictEqual(entry.value, decodeValue({ value: stored, format }))
+  )
+    return result;
+  throw invalidArgument(
+    `The updater of ${label} changed its argument, but returned ${showValue(result)}. Return the new value.`,
+  );
+}
+
+function kindOf(value: unknown): string {
+  if (value === null) return "null";
+  if (types.isUint8Array(value)) return "bytes";
+  return Array.isArray(value) ? "array" : typeof value;
 }

@@ -36,7 +36,7 @@ export async function runOnce<Result extends Json>(
   work: (lease: Lease) => Result | Promise<Result>,
   options: OnceOptions,
 ): Promise<OnceResult<Result>> {
-  const { ttlMs, retentionMs, ...request } = checkOptions("cluster.once", options);
+  const { retentionMs, ...request } = checkOptions("cluster.once", options);
   if (typeof key !== "string")
     throw invalidArgument(`The key of once() must be a string, but has type ${typeof key}.`);
   if (key === "") throw invalidArgument("The key of once() must not be empty.");
@@ -58,7 +58,7 @@ export async function runOnce<Result extends Json>(
   const before = await recorded();
   if (before !== undefined) return before;
   rejectNested(cluster.lease, key);
-  const lease = await cluster.lease.acquire(record, ttlMs === undefined ? request : { ...request, ttlMs });
+  const lease = await cluster.lease.acquire(record, request);
   const outcome = await runWithLease(
     cluster,
     lease,
@@ -107,11 +107,13 @@ async function recordResult(
   const options = { signal: lease.signal, timeoutMs: maxRequestTimeoutMs };
   const write = async (value: OnceRecord<Json>): Promise<void> => {
     // Delete the checkpoint. If the work runs again after the retention period, it must start from the beginning.
-    const { succeeded } = await kv
-      .txn()
-      .if({ holds: lease })
-      .then({ put: record, value, ...retention }, { delete: recipeKey("checkpoint", lease.name) })
-      .commit(options);
+    const { succeeded } = await kv.txn(
+      {
+        if: [{ holds: lease }],
+        then: [{ put: record, value, ...retention }, { delete: recipeKey("checkpoint", lease.name) }],
+      },
+      options,
+    );
     if (!succeeded)
       throw new StaleTermError(lease.name, lease.term, undefined, "the lease is not held in that term");
   };

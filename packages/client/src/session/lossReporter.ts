@@ -55,8 +55,9 @@ export class SessionLossReporter {
     for (const op of appliedOps(command, result)) {
       if (op.kind === "deleteRange") this.#forgetRange(op.range);
       if (op.kind !== "put" && op.kind !== "delete") continue;
-      this.#attached.delete(op.key);
       this.#missing.delete(op.key);
+      if (op.kind === "put" && op.keepSession) continue;
+      this.#attached.delete(op.key);
       this.#temporary.delete(op.key);
       if (op.kind !== "put" || !op.attached) continue;
       const isTemporary = "sequential" in op || "expiry" in op || "ttlMs" in op;

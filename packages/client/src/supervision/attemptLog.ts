@@ -151,7 +151,7 @@ export class AttemptLog {
         const write =
           value.term + value.failures + value.crashes === 0 ? { delete: key } : { put: key, value, ttlMs };
         const condition = { key, modRevision: entry?.modRevision ?? 0 };
-        isDone = (await kv.txn().if(condition).then(write).commit(request)).succeeded;
+        isDone = (await kv.txn({ if: [condition], then: [write] }, request)).succeeded;
       }
     } catch (error) {
       logger.debug({ lease: name, error: String(error) }, "Failed to record the end of an attempt.");

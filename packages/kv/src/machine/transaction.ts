@@ -16,6 +16,7 @@ import {
   type Compare,
   type CompareOperator,
   isInRange,
+  isOrdering,
   type KeyCompare,
   keyWeight,
   keyWeightBytes,
@@ -33,6 +34,7 @@ import {
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
+  textOfByteString,
 } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
 import { admitWrites } from "./headroom.ts";
@@ -216,22 +218,54 @@ function selectBranch(plan: Plan, { compares, onSuccess, onFailure }: Transactio
 function compareHolds(plan: Plan, compare: Compare): boolean {
   const { state } = plan;
   if (compare.kind === "holds") return holdsLease(state, compare.lease);
-  if (compare.to === undefined) return holdsFor(compare, state.pairs.record(compare.key));
+  if (compare.to === undefined) return holdsFor(plan, compare, state.pairs.record(compare.key));
   const valueBytes = compare.kind === "value" ? compare.value.length : 0;
   let isEmpty = true;
   for (const pair of state.pairs.records({ from: compare.key, to: compare.to })) {
     plan.visits += visitsFor(pair.key.length + Math.min(valueBytes, pair.value.length));
-    if (plan.visits > maxTransactionVisits || !holdsFor(compare, pair)) return false;
+    if (plan.visits > maxTransactionVisits || !holdsFor(plan, compare, pair)) return false;
     isEmpty = false;
   }
-  return !isEmpty || holdsFor(compare, undefined);
+  return !isEmpty || holdsFor(plan, compare, undefined);
 }
 
-function holdsFor(compare: KeyCompare, pair: PairRecord | undefined): boolean {
+function holdsFor(plan: Plan, compare: KeyCompare, pair: PairRecord | undefined): boolean {
   if (compare.kind === "alias") return isOrdered(Number(aliasOf(pair) - compare.alias), compare.operator);
   if (compare.kind !== "value")
     return isOrdered((pair?.[compare.kind] ?? 0) - compare.number, compare.operator);
-  return pair !== undefined && isOrdered(byteOrder(pair.value, compare.value), compare.operator);
+  const { value, format, operator } = compare;
+  const number = format === "json" ? numberIn(value) : undefined;
+  if (pair === undefined)
+    return number === undefined ? format !== undefined && operator === "!=" : isOrdered(-number, operator);
+  if (number !== undefined) {
+    const stored = numberIn(bytesOfValue(pair));
+    if (stored !== undefined) return isOrdered(stored - number, operator);
+    return refuseCompare(plan, pair, `with the number ${number}, because its value is not a number`);
+  }
+  if (format === "text" && isOrdering(operator) && pair.format === "json")
+    return refuseCompare(
+      plan,
+      pair,
+      `with a string using ${operator}, because its value is JSON. Pass a number`,
+    );
+  return isOrdered(byteOrder(pair.value, value), operator);
+}
+
+/** Longer than any number that JavaScript prints. */
+const maxNumberLength = 32;
+
+/** Returns the number that a value spells in decimal. A large integer that would be rounded is not a number. */
+function numberIn(value: Uint8Array): number | undefined {
+  const text = value.length > maxNumberLength ? "" : byteStringOf(value);
+  if (!/^-?\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text)) return undefined;
+  const number = Number(text);
+  return Math.abs(number) <= Number.MAX_SAFE_INTEGER || String(number) === text ? number : undefined;
+}
+
+function refuseCompare(plan: Plan, { key }: PairRecord, why: string): false {
+  const name = JSON.stringify(textOfByteString(key.slice(0, 100)));
+  plan.refusal ??= { kind: "malformed", reason: `Cannot compare the key ${name} ${why}.` };
+  return false;
 }
 
 /** `order` is the result of a comparator: negative, 0 or positive. */
@@ -245,6 +279,10 @@ function isOrdered(order: number, operator: CompareOperator): boolean {
       return order < 0;
     case ">":
       return order > 0;
+    case "<=":
+      return order <= 0;
+    case ">=":
+      return order >= 0;
     default:
       return unreachable(operator);
   }

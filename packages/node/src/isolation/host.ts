@@ -22,7 +22,7 @@ import type { NodeStatus } from "@quorate/raft";
 import { type NodeCluster, withLoopback } from "../assembleNode.ts";
 import { EmbeddedClient } from "../embeddedClient.ts";
 import { type DepartureOptions, stoppedMessage } from "../lifecycle.ts";
-import { type NodeControl, nodeControl } from "../nodeControl.ts";
+import { nodeControl } from "../nodeControl.ts";
 import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
 import type { HostMethods, NodeMethods, Started } from "./methods.ts";
@@ -123,9 +123,7 @@ class IsolatedNode {
     });
     // Avoid an unhandled rejection if the application does not await `closed`.
     closed.catch(() => {});
-    const transferLeadership: NodeControl["transferLeadership"] = (given) =>
-      holding(this.#link.call("transferLeadership", given));
-    const node = nodeControl({ id, address, etcdUrl, closed, status, transferLeadership }, this.#ports);
+    const node = nodeControl({ id, address, etcdUrl, closed, status }, this.#ports);
     return { ...embedded.publicMethods(), node };
   }
 

@@ -5,7 +5,6 @@ import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
 import type { JobState } from "@quorate/protocol";
 import type { NodeStatus } from "@quorate/raft";
 import type { DepartureOptions } from "../lifecycle.ts";
-import type { NodeControl } from "../nodeControl.ts";
 import type { JoinSettings } from "../options.ts";
 import type { Encoded } from "./link.ts";
 
@@ -23,7 +22,6 @@ export type NodeMethods = {
   /** Reports the metrics of the host's client, so that the node can include them in `/metrics`. */
   metrics(metrics: ClusterMetrics): void;
   setJobState(state: JobState): void;
-  transferLeadership: NodeControl["transferLeadership"];
   close(departure: DepartureOptions): Promise<void>;
 };
 

@@ -44,6 +44,10 @@ const put = {
   attached: flag,
   /** The key is deleted after this time, unless the key is written again first. */
   ttlMs: optional(keyTtlField),
+  /** Without `ttlMs`, keeps the key's current deadline. */
+  keepTtl: flag,
+  /** Without `attached`, keeps the key attached to its current session. */
+  keepSession: flag,
 };
 
 export type Put = Shape<typeof put>;

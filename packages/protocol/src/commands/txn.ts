@@ -48,8 +48,12 @@ import { expiryField, keyTtlField } from "./kv.ts";
 import { command } from "./row.ts";
 
 /** Each operator is stored as its index in this list, so add new operators only at the end. */
-const operators = ["=", "!=", "<", ">"] as const;
-export type CompareOperator = (typeof operators)[number];
+export const compareOperators = ["=", "!=", "<", ">", "<=", ">="] as const;
+export type CompareOperator = (typeof compareOperators)[number];
+
+export function isOrdering(operator: CompareOperator): boolean {
+  return operator !== "=" && operator !== "!=";
+}
 
 const comparedKeys = {
   key: rangeBound,
@@ -58,7 +62,7 @@ const comparedKeys = {
    * key.
    */
   to: optional(rangeBound),
-  operator: oneOf(operators),
+  operator: oneOf(compareOperators),
 };
 const numberCompare = { ...comparedKeys, number: signedInteger() };
 
@@ -68,8 +72,11 @@ const compareField = where(
     createRevision: numberCompare,
     modRevision: numberCompare,
     session: numberCompare,
-    /** Values are compared bytewise. */
-    value: { ...comparedKeys, value: byteArray(maxValueBytes) },
+    /**
+     * Without `format`, this is etcd's compare: it is bytewise, and false for a missing key. With `format`, it follows
+     * the rules of `TxnKeyCompare`.
+     */
+    value: { ...comparedKeys, value: byteArray(maxValueBytes), format: optional(valueFormat) },
     /** True if this grant of the lease is still current, and its holder has confirmed receiving it. */
     holds: { lease: leaseRef },
     /** Compares the alias (etcd lease id) of the session that the key is attached to. See `aliasOf`. */
@@ -83,10 +90,7 @@ const compareField = where(
 
 export type Compare = ValueOf<typeof compareField>;
 
-/**
- * For a missing key, the numeric properties are 0, and every compare of kind `value` is false. An unattached key has
- * session 0.
- */
+/** For a missing key, the numeric properties are 0. An unattached key has session 0. */
 export type KeyCompare = Exclude<Compare, { readonly kind: "holds" }>;
 
 const putOp = struct({

@@ -2,8 +2,10 @@
 
 import type { AppliedEntry } from "@quorate/kv/machine";
 import {
+  bytesOf,
   type Command,
   type Compare,
+  compareOperators,
   encodeProposal,
   type Proposal,
   sessionWindow,
@@ -26,9 +28,13 @@ const condition = fc.oneof(
   fc.record({ kind: fc.constant("revision" as const), revision: fc.nat(12) }),
 );
 const session = fc.integer({ min: 1, max: 4 });
-const value = fc.uint8Array({ maxLength: 3 });
+/** As text, these numbers have another order. */
+const number = fc
+  .constantFrom("0", "-0", "9", "10", "010", "9.5", "1e1", "-2", "-10")
+  .map((text) => bytesOf(text));
+const value = fc.oneof(number, fc.uint8Array({ maxLength: 3 }));
 const range = fc.constantFrom({ from: "a", to: "b" }, { from: "", to: "" }, { from: "a\0", to: "a" });
-const operator = fc.constantFrom("=", "!=", "<", ">");
+const operator = fc.constantFrom(...compareOperators);
 const compare: fc.Arbitrary<Compare> = fc.oneof(
   fc.record({
     kind: fc.constantFrom("version", "createRevision", "modRevision"),
@@ -36,7 +42,16 @@ const compare: fc.Arbitrary<Compare> = fc.oneof(
     operator,
     number: fc.integer({ min: -1, max: 6 }),
   }),
-  fc.record({ kind: fc.constant("value" as const), key, operator, value }),
+  withOptional(fc.record({ kind: fc.constant("value" as const), key, operator, value }), {
+    format: fc.constantFrom("bytes", "text", "json"),
+  }),
+  fc.record({
+    kind: fc.constant("value" as const),
+    key,
+    operator,
+    value: number,
+    format: fc.constant("json"),
+  }),
 );
 const previous = { previous: fc.constant(true) };
 const list = fc.record({
@@ -74,7 +89,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("put" as const),
       key,
-      value: fc.uint8Array({ maxLength: 3 }),
+      value,
       format: fc.constant("bytes" as const),
       condition,
     }),

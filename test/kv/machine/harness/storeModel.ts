@@ -5,6 +5,7 @@ import {
   type Command,
   type CommandResult,
   type Compare,
+  type CompareOperator,
   type KeyCompare,
   type OpOf,
   type Proposal,
@@ -13,10 +14,26 @@ import {
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
+  textOfByteString,
 } from "@quorate/protocol";
 
 type Pairs = ReadonlyMap<string, StoredKeyValue>;
 type Writes = Map<string, { value: Uint8Array; format: StoredKeyValue["format"] } | undefined>;
+
+const relations: Record<CompareOperator, (a: number, b: number) => boolean> = {
+  "=": (a, b) => a === b,
+  "!=": (a, b) => a !== b,
+  "<": (a, b) => a < b,
+  ">": (a, b) => a > b,
+  "<=": (a, b) => a <= b,
+  ">=": (a, b) => a >= b,
+};
+
+/** Returns NaN unless the value is a decimal number. */
+function numberOf(value: Uint8Array): number {
+  const text = Buffer.from(value).toString("latin1");
+  return /^-?\d([\d.eE+-]*\d)?$/.test(text) ? Number(text) : Number.NaN;
+}
 
 export class StoreModel {
   /** The state at each revision. */
@@ -25,6 +42,8 @@ export class StoreModel {
   /** The number of revisions to retain. */
   #historyRevisions = 100_000;
   oldestRevision = 0;
+  /** Why the current transaction is refused. */
+  #refusal: string | undefined;
 
   get revision(): number {
     return this.states.length - 1;
@@ -92,7 +111,9 @@ export class StoreModel {
 
   #transact(command: Transaction): CommandResult {
     const writes: Writes = new Map();
+    this.#refusal = undefined;
     const branch = this.#branch(command, writes);
+    if (this.#refusal !== undefined) return { kind: "malformed", reason: this.#refusal };
     if (writes.size > 0) this.#write(writes);
     return { kind: "transacted", revision: this.revision, ...branch };
   }
@@ -110,12 +131,20 @@ export class StoreModel {
 
   #holdsFor(compare: KeyCompare, pair: StoredKeyValue | undefined): boolean {
     if (compare.kind === "alias") throw new Error("The model does not support aliases");
-    const order =
-      compare.kind === "value"
-        ? Buffer.compare(pair?.value ?? Uint8Array.of(), compare.value)
-        : (pair?.[compare.kind] ?? 0) - compare.number;
-    if (compare.kind === "value" && pair === undefined) return false;
-    return { "=": order === 0, "!=": order !== 0, "<": order < 0, ">": order > 0 }[compare.operator];
+    const { operator } = compare;
+    if (compare.kind !== "value") return relations[operator](pair?.[compare.kind] ?? 0, compare.number);
+    const wanted = compare.format === "json" ? numberOf(compare.value) : Number.NaN;
+    const isNumeric = !Number.isNaN(wanted);
+    if (pair === undefined)
+      return isNumeric ? relations[operator](0, wanted) : compare.format !== undefined && operator === "!=";
+    const cannot = `Cannot compare the key ${JSON.stringify(textOfByteString(pair.key))} with`;
+    if (isNumeric && Number.isNaN(numberOf(pair.value)))
+      this.#refusal ??= `${cannot} the number ${wanted}, because its value is not a number.`;
+    if (compare.format === "text" && pair.format === "json" && /[<>]/.test(operator))
+      this.#refusal ??= `${cannot} a string using ${operator}, because its value is JSON. Pass a number.`;
+    return isNumeric
+      ? relations[operator](numberOf(pair.value), wanted)
+      : relations[operator](Buffer.compare(pair.value, compare.value), 0);
   }
 
   #op(op: TransactionOp, writes: Writes): TransactionOpResult {

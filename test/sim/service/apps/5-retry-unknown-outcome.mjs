@@ -31,9 +31,14 @@ export const buggy = ({ kv }, state, name) =>
 
 export const correct = ({ kv }, state, name) =>
   meter(state, name, (key, request, options) =>
-    kv
-      .txn()
-      .if({ key: `counted/${request}`, version: 0 })
-      .then({ put: `counted/${request}`, value: true }, { increment: key, by: 1 })
-      .commit(options),
+    kv.txn(
+      {
+        if: [{ key: `counted/${request}`, version: 0 }],
+        then: [
+          { put: `counted/${request}`, value: true },
+          { increment: key, by: 1 },
+        ],
+      },
+      options,
+    ),
   );

@@ -37,11 +37,13 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
     // Raise the store's revision before writing, so that no key gets a lower revision than it has in etcd.
     await kv.raiseRevision(Math.max(plan.sourceRevision + 1, options.minRevision ?? 0), { signal });
     for (const batch of plan.batches()) {
-      const { succeeded } = await kv
-        .txn()
-        .if(...batch.map(([key, , modRevision]) => ({ key: bytesOf(key), modRevision })))
-        .then(...batch.map(([key, value]) => ({ put: bytesOf(key), value })))
-        .commit({ signal });
+      const { succeeded } = await kv.txn(
+        {
+          if: batch.map(([key, , modRevision]) => ({ key: bytesOf(key), modRevision })),
+          then: batch.map(([key, value]) => ({ put: bytesOf(key), value })),
+        },
+        { signal },
+      );
       if (!succeeded)
         throw new QuorateError("CONFLICT", "Another client wrote a key that was being imported.");
       written += batch.length;

@@ -34,16 +34,18 @@ export function createBarrier(ports: RecipePorts, name: string): Barrier {
     name,
     async set(options = {}) {
       const { attached = false, ...request } = checkOptions("barrier.set", options);
-      const setting = kv.txn().if({ key, version: 0 }).then({ put: key, value: "", attached });
-      const { succeeded: created, revision } = await setting.commit(request);
+      const { succeeded: created, revision } = await kv.txn(
+        { if: [{ key, version: 0 }], then: [{ put: key, value: "", attached }] },
+        request,
+      );
       const clusterId = ports.clusterId();
       if (created) meter.count("set");
       return {
         created,
         async [Symbol.asyncDispose]() {
           if (ports.clusterId() !== clusterId) return;
-          const removal = kv.txn().if({ key, createRevision: revision }).then({ delete: key });
-          if (created && (await removal.commit()).succeeded) meter.count("removed");
+          const removal = { if: [{ key, createRevision: revision }], then: [{ delete: key }] };
+          if (created && (await kv.txn(removal)).succeeded) meter.count("removed");
         },
       };
     },
@@ -150,11 +152,11 @@ async function untilStarted(
     // If the transaction's conditions hold, they also prove that no other round has started, because starting a round
     // would have deleted this waiter's key.
     const keys = waiting.slice(0, parties).map((term) => keyOf(name, `waiting/${term}`));
-    const start = ports.kv
-      .txn()
-      .if(...keys.map((key) => ({ key, version: 1 })))
-      .then(...keys.map((key) => ({ delete: key })));
-    await retrying(ports, signal, () => start.commit({ signal }));
+    const start = {
+      if: keys.map((key) => ({ key, version: 1 })),
+      then: keys.map((key) => ({ delete: key })),
+    };
+    await retrying(ports, signal, () => ports.kv.txn(start, { signal }));
   }
   throw new LeaseLostError(lease.name, lease.term, "expired");
 }

@@ -338,10 +338,11 @@ class Member<Data> implements Registration<Data> {
       ...(key === undefined ? [] : [{ put: key, value, attached: true }]),
     ];
     if (ops.length === 0) return;
-    const transaction = this.#ports.kv.txn().if(...(lease === undefined ? [] : [{ holds: lease }]));
-    const { succeeded } = await transaction
-      .then(...ops)
-      .commit({ timeoutMs: maxRequestTimeoutMs })
+    const { succeeded } = await this.#ports.kv
+      .txn(
+        { if: lease === undefined ? [] : [{ holds: lease }], then: ops },
+        { timeoutMs: maxRequestTimeoutMs },
+      )
       .catch((error: unknown) => {
         if (key !== undefined && Object(error).outcome !== "none") this.#keys.set(key, clusterId);
         throw error;

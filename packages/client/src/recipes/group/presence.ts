@@ -44,13 +44,10 @@ export class Presence {
   write(value: Value): Promise<void> {
     const lease = this.#lease;
     const puts = this.#keys.map((put) => ({ put, value, attached: true }));
-    const transaction = this.#ports.kv
-      .txn()
-      .if({ holds: lease })
-      .then(...puts);
+    const transaction = { if: [{ holds: lease }], then: puts };
     const written = this.#writes.then(async () => {
       lease.check();
-      if (!(await transaction.commit(unlimited)).succeeded)
+      if (!(await this.#ports.kv.txn(transaction, unlimited)).succeeded)
         throw new LeaseLostError(lease.name, lease.term, "revoked");
     });
     this.#writes = Promise.allSettled([written]);
@@ -63,9 +60,9 @@ export class Presence {
     // If the cluster was replaced, do not delete the keys. The new cluster can issue the same terms again, so the keys
     // may belong to another holder.
     if ((this.#lease.signal.reason as LeaseLostError).reason === "cluster-changed") return;
-    const transaction = kv.txn().then(...this.#keys.map((key) => ({ delete: key })));
+    const deletes = this.#keys.map((key) => ({ delete: key }));
     try {
-      await retrying(this.#ports, undefined, () => transaction.commit(unlimited));
+      await retrying(this.#ports, undefined, () => kv.txn({ then: deletes }, unlimited));
     } catch (error) {
       // Ignore these two errors, because the keys are deleted when the session ends.
       if (!(error instanceof QuorateError && ["CLOSED", "SESSION_ENDED"].includes(error.code))) throw error;

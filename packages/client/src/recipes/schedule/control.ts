@@ -14,7 +14,7 @@ import {
   triggerKey,
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
-import type { TxnCompare } from "../../api/kv.ts";
+import type { TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { LeaseListOptions } from "../../api/lease.ts";
 import type { RunRecord, ScheduleControl, ScheduleInfo, TriggerOptions } from "../../api/schedule.ts";
 import type { LimitOptions, RequestOptions } from "../../api/types.ts";
@@ -60,14 +60,17 @@ async function infoOf(
 
 /** If `isReplica` returns true, a request is accepted even if the first runner has not written the state yet. */
 export function scheduleControl(ports: RecipePorts, name: string, isReplica: () => boolean): ScheduleControl {
-  const ifExists = () =>
-    ports.kv.txn().if(...(isReplica() ? [] : [{ key: scheduleKey(name), is: ">", version: 0 } as const]));
+  const ifExists = async <const Then extends readonly TxnOp[]>(then: Then, request: RequestOptions) => {
+    const exists = { key: scheduleKey(name), is: ">", version: 0 } as const;
+    const result = await ports.kv.txn({ if: isReplica() ? [] : [exists], then }, request);
+    if (!result.succeeded) throw notFound(name);
+    return result;
+  };
   const trigger = async (options: TriggerOptions = {}): Promise<string | RunRecord> => {
     const { wait = false, ...request } = checkOptions("schedule.trigger", options);
     const endMs = ports.clock.nowMs() + (request.timeoutMs ?? Number.POSITIVE_INFINITY);
     const key = triggerKey(name);
-    const result = await ifExists().then({ get: key }, { put: key, value: "" }).commit(request);
-    if (!result.succeeded) throw notFound(name);
+    const result = await ifExists([{ get: key }, { put: key, value: "" }], request);
     const id = manualRunId(result.results[0].entry?.createRevision ?? result.revision);
     if (!wait) return id;
     return awaitRecord(ports, name, id, result.revision, endMs, request.signal).catch((error: unknown) => {
@@ -84,14 +87,10 @@ export function scheduleControl(ports: RecipePorts, name: string, isReplica: () 
     history: async (options = {}) => history(ports, name, checkOptions("schedule.history", options)),
     trigger: trigger as ScheduleControl["trigger"],
     async pause(options = {}) {
-      const transaction = ifExists().then({ put: pauseKey(name), value: "" });
-      if (!(await transaction.commit(checkOptions("schedule.pause", options))).succeeded)
-        throw notFound(name);
+      await ifExists([{ put: pauseKey(name), value: "" }], checkOptions("schedule.pause", options));
     },
     async resume(options = {}) {
-      const transaction = ifExists().then({ delete: pauseKey(name) });
-      if (!(await transaction.commit(checkOptions("schedule.resume", options))).succeeded)
-        throw notFound(name);
+      await ifExists([{ delete: pauseKey(name) }], checkOptions("schedule.resume", options));
     },
     cancel: async (id, options = {}) => cancel(ports, name, id, checkOptions("schedule.cancel", options)),
     remove: async (options = {}) => remove(ports, name, checkOptions("schedule.remove", options)),
@@ -136,7 +135,7 @@ async function cancel({ kv }: Store, name: string, id: string, request: RequestO
   if (typeof id !== "string")
     throw invalidArgument(`The run id must be a string, but has type ${typeof id}.`);
   const put = async (condition: TxnCompare, key: string, value: string): Promise<boolean> =>
-    (await kv.txn().if(condition).then({ put: key, value }).commit(request)).succeeded;
+    (await kv.txn({ if: [condition], then: [{ put: key, value }] }, request)).succeeded;
   const key = triggerKey(name);
   const createRevision = (await kv.get(key, request))?.createRevision;
   const isWaiting = createRevision !== undefined && manualRunId(createRevision) === id;
@@ -182,16 +181,7 @@ async function remove({ kv, lease }: Store, name: string, request: RequestOption
       );
       const deletes = entries.map(({ keyBytes }) => ({ delete: keyBytes }));
       if (deletes.length === 0) break;
-      if (
-        !(
-          await kv
-            .txn()
-            .if({ holds: fence })
-            .then(...deletes)
-            .commit(request)
-        ).succeeded
-      )
-        break;
+      if (!(await kv.txn({ if: [{ holds: fence }], then: deletes }, request)).succeeded) break;
     }
     return (await kv.delete(scheduleKey(name), { ...request, fence })).deleted;
   } catch (error) {

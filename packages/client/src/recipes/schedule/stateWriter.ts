@@ -18,7 +18,7 @@ import {
   triggerKey,
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
-import type { TxnCompare, TxnNested, TxnOp } from "../../api/kv.ts";
+import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { ActiveRun, RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
 import type { RequestOptions, Value } from "../../api/types.ts";
@@ -258,8 +258,8 @@ export class StateWriter {
         const length = isFull ? Math.min(trimmedIfFull, this.state.nextRecord - 1 - firstRecord) : 0;
         const trims = Array.from({ length }, (_, at) => ({ delete: this.#recordKey(firstRecord + at) }));
         state = { ...planned, firstRecord: firstRecord + trims.length };
-        const onSuccess = [{ put: scheduleKey(this.#plan.name), value: state }, ...ops, ...trims];
-        return { if: conditions, onSuccess };
+        const then = [{ put: scheduleKey(this.#plan.name), value: state }, ...ops, ...trims];
+        return { if: conditions, then };
       });
       if (!results[0].succeeded) return false;
       this.#revision = revision;
@@ -274,7 +274,7 @@ export class StateWriter {
    * Retries while the cluster refuses the write. If the write that records a run's result were abandoned, the run
    * would still be stored as active, and the next runner would repeat it.
    */
-  async #commitEventually(opOf: (isFull: boolean) => TxnNested) {
+  async #commitEventually(opOf: (isFull: boolean) => Txn) {
     let isFull = false;
     const task = this.#task;
     const { signal } = this.#lease;
@@ -296,10 +296,8 @@ export class StateWriter {
     lease.check();
     // Finishing a run changes the revision of the schedule's state. This comparison therefore rejects a delayed
     // checkpoint that arrives after its run has finished.
-    const transaction = this.#ports.kv
-      .txn()
-      .if({ holds: lease }, { key: lease.name, modRevision: this.#revision });
-    const result = await transaction.then(op).commit(options);
+    const isCurrent = [{ holds: lease }, { key: lease.name, modRevision: this.#revision }];
+    const result = await this.#ports.kv.txn({ if: isCurrent, then: [op] }, options);
     if (!result.succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
     return result;
   }

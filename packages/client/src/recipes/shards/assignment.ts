@@ -181,11 +181,10 @@ export class AssignmentStore {
     const ids = [...next.owners, ...next.substitutes];
     const padding = " ".repeat(maxIdDigits * ids.length - ids.join("").length);
     const value = { total: next.keys.length, ...next, padding };
-    return this.#ports.kv
-      .txn()
-      .if({ key: this.key, modRevision })
-      .then({ put: this.key, value })
-      .commit(options);
+    return this.#ports.kv.txn(
+      { if: [{ key: this.key, modRevision }], then: [{ put: this.key, value }] },
+      options,
+    );
   }
 
   /** Deletes the checkpoints of all shards that are not in the set. */
@@ -211,11 +210,7 @@ export class AssignmentStore {
       const deletes = keys
         .slice(at, at + maxTransactionOps)
         .map((key) => ({ delete: this.checkpointPrefix + key }));
-      await this.#ports.kv
-        .txn()
-        .if({ key: this.key, modRevision })
-        .then(...deletes)
-        .commit(options);
+      await this.#ports.kv.txn({ if: [{ key: this.key, modRevision }], then: deletes }, options);
     }
   }
 }

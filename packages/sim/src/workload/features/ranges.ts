@@ -30,10 +30,7 @@ export class Ranges implements Feature<"ranges"> {
       put,
       value: String(random.below(1_000)).repeat(random.pick([1, 1, 2, 12])),
     }));
-    await kv
-      .txn()
-      .then(...puts)
-      .commit();
+    await kv.txn({ then: puts });
   }
 
   async remove({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {

@@ -456,7 +456,7 @@ function execute(
 ): Promise<{ readonly revision: number; readonly deleted?: boolean }> {
   const options = { timeoutMs, signal };
   if (kind === "delete") return kv.delete(key, options);
-  if (kind === "transaction") return kv.txn().then({ put: key, value: serial }).commit(options);
+  if (kind === "transaction") return kv.txn({ then: [{ put: key, value: serial }] }, options);
   const condition = revision === 0 ? ({ ifAbsent: true } as const) : { ifRevision: revision };
   return kv.put(key, serial, { ...options, ...(kind === "conditional" ? condition : fence && { fence }) });
 }

@@ -1,0 +1,158 @@
+/** Calls that are written by habit from Redis, etcd or Redux must do what they seem to, or fail loudly. */
+import type { KeyValueStore, TxnCompare, Value } from "@quorate/client";
+import { join, type NodeCluster } from "@quorate/node";
+import { virtualCluster } from "@quorate/sim";
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
+import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+
+let cluster: NodeCluster;
+beforeAll(async () => {
+  cluster = await join({ id: "a" });
+});
+afterEach(() => cluster.kv.deleteRange({ prefix: "" }));
+afterAll(() => cluster.close());
+
+const invalid = (text: string) => ({
+  code: "INVALID_ARGUMENT",
+  outcome: "none",
+  message: expect.stringContaining(text),
+});
+
+type Operator = "=" | "!=" | "<" | ">" | "<=" | ">=";
+
+describe.each([
+  ["a cluster", () => cluster.kv],
+  ["a namespace", () => cluster.namespace("app:").kv],
+])("in %s", (_, store: () => KeyValueStore) => {
+  async function compare(stored: Value | undefined, is: Operator, value: Value): Promise<boolean> {
+    if (stored !== undefined) await store().put("k", stored);
+    const conditions: TxnCompare[] = [{ key: "k", is, value }];
+    const mark = [{ put: "ran", value: true }];
+    return (await store().txn({ if: conditions, then: mark, else: mark })).succeeded;
+  }
+
+  it.each<[Value | undefined, Operator, Value, boolean]>([
+    [9, ">", 500, false],
+    [100, ">", 30, true],
+    [30, ">=", 30, true],
+    [30, "<=", 30, true],
+    [-10, "<", -2, true],
+    [9.5, "<", 10, true],
+    [1e21, ">", 9, true],
+    [-0, "=", 0, true],
+    ["010", "=", 10, true],
+    [undefined, "<", 100, true],
+    [undefined, ">=", 1, false],
+    [undefined, "=", 0, true],
+    [undefined, "!=", "done", true],
+    [undefined, "=", "", false],
+    ["9", ">", "500", true],
+    [9, ">", Buffer.from("500"), true],
+    [{ a: 1 }, "=", { a: 1 }, true],
+  ])("%j %s %j is %s", async (stored, is, value, expected) => {
+    expect(await compare(stored, is, value)).toBe(expected);
+  });
+
+  it.each<[Value, Operator, Value, string]>([
+    ["many", ">", 1, "not a number"],
+    ["", "=", 0, "not a number"],
+    [null, "!=", 0, "not a number"],
+    [{ balance: 9 }, "<", 500, "not a number"],
+    ["9007199254740993", "=", 2 ** 53, "not a number"],
+    [9, ">", "500", "Pass a number"],
+    [9, ">", [500], "numbers, strings or bytes"],
+    [9, "<", new Date(0), "numbers, strings or bytes"],
+  ])("%j %s %j is an error, and neither branch runs", async (stored, is, value, message) => {
+    await expect(compare(stored, is, value)).rejects.toMatchObject(invalid(message));
+    expect(await store().get("ran")).toBeUndefined();
+  });
+
+  it.each<[string, Value, (value: never) => unknown]>([
+    ["nothing", { n: 1 }, (value: { n: number }) => void value.n++],
+    ["a field", { n: 1 }, (value: { n: number }) => value.n++],
+    ["a length", [1], (list: number[]) => list.push(2)],
+    ["an item", [{}], async (list: object[]) => list.pop()],
+    ["nothing for bytes", Uint8Array.of(1), (bytes: Uint8Array) => void bytes.fill(2)],
+  ])("an updater that changes its argument and returns %s is rejected", async (_what, value, updater) => {
+    await store().put("k", value);
+    await expect(store().update("k", updater as never)).rejects.toMatchObject(
+      invalid("changed its argument"),
+    );
+    expect(await store().get("k")).toMatchObject({ value, version: 1 });
+  });
+
+  it("an updater may change and return its argument, replace it, or leave it", async () => {
+    await store().put("k", [2, 1]);
+    const update = (updater: (list: number[]) => unknown) => store().update("k", updater as never);
+    expect(await update(() => undefined)).toMatchObject({ value: [2, 1], updated: false });
+    expect(await update((list) => list.sort())).toMatchObject({ value: [1, 2], updated: true });
+    expect(await update((list) => list.length)).toMatchObject({ value: 2, updated: true });
+  });
+
+  it("a result cannot be mistaken for its value", async () => {
+    const counted = await store().increment("k");
+    await using cache = await store().cache("k");
+    const results = [counted, await store().get("k"), cache.get("k"), await store().count({ key: "k" })];
+    for (const result of results as unknown as number[]) {
+      expect(() => result > 100).toThrow("is an object");
+      expect(() => Number.parseInt(String(result), 10)).toThrow("is an object");
+    }
+    expect(structuredClone(counted)).toStrictEqual({ value: 1, revision: counted.revision });
+  });
+
+  it("a cache refuses a key without its prefix", async () => {
+    await using flags = await store().cache("flags/");
+    expect(flags.get("flags/dark")).toBeUndefined();
+    expect(() => flags.get("dark")).toThrow("Include the prefix");
+  });
+
+  it("a page says whether it left keys out", async () => {
+    await Promise.all([store().put("a", 1), store().put("b", 1)]);
+    expect(await store().list({ prefix: "" }, { limit: 1 })).toMatchObject({ more: true });
+    expect(await store().list({ prefix: "" }, { limit: 2 })).toMatchObject({ more: false });
+  });
+});
+
+it("an update keeps the deadline and the session of a key, unless it names others", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const [owner, { kv }] = [world.connect("owner"), world.connect("other")];
+    for (const key of ["timed", "extended"]) await kv.put(key, 1, { ttlMs: 2_000 });
+    for (const key of ["attached", "detached"]) await owner.kv.put(key, 1, { attached: true });
+    await world.sleep(1_500);
+    for (const key of ["timed", "attached"]) await kv.update(key, () => 2);
+    await kv.update("extended", () => 2, { ttlMs: 2_000 });
+    await kv.update("detached", () => 2, { attached: false });
+    await owner.close();
+    await world.sleep(1_000);
+    expect((await kv.list({ prefix: "" })).entries.map(({ key }) => key)).toEqual(["detached", "extended"]);
+  }));
+
+it.each(["tenant1", "tenant/é", "app/v2"])(
+  "the namespace %s is refused, because it contains others",
+  (prefix) => {
+    expect(() => cluster.namespace(prefix)).toThrow("must end with a separator");
+  },
+);
+
+it("once() refuses ttlMs, and names the option that limits the record", async () => {
+  const once = cluster.once("k", () => 1, { ttlMs: 1_000 } as never);
+  await expect(once).rejects.toMatchObject(invalid("use retentionMs"));
+});
+
+describe("join()", () => {
+  afterEach(() => void vi.unstubAllEnvs());
+
+  it.each([{ dataDir: undefined }, { env: {} }, { memory: false }])(
+    "does not run in memory with %o",
+    async (given) => {
+      await expect(join({ id: "b", ...given } as never)).rejects.toMatchObject(invalid("no data directory"));
+      await (await join({ id: "b", ...given, memory: true } as never)).close();
+    },
+  );
+
+  it.each(["QUORATE_PEERS", "QUORATE_SEEDS", "QUORATE_DATA_DIR"])("does not ignore %s", async (name) => {
+    vi.stubEnv(name, "set");
+    await expect(join({ id: "b" })).rejects.toMatchObject(invalid(`${name} is set`));
+    await (await join({ id: "b", peers: { b: "ws://127.0.0.1:0" }, dataDir: temporaryDirectory() })).close();
+  });
+});
