@@ -43,7 +43,7 @@ describe.each([
     [{ then: put }, "`then` of a transaction must be an array"],
     [{ then: [], else: [put] }, "requires `if`"],
     [{ fence: { name: "l", term: 1 }, then: [put] }, "conditions in `if`"],
-    [{ compare: [], success: [put] }, "Unknown option compare"],
+    [{ compare: [], then: [put] }, "Unknown option compare"],
     [{ if: [], put: "k", value: 1 }, "Unknown option put"],
   ])("rejects the transaction %j, also if it is nested", async (transaction, message) => {
     await expect(scope().kv.txn(transaction as never)).rejects.toMatchObject(invalid(message));

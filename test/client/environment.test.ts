@@ -18,7 +18,7 @@ it("connects with the environment of a node", async () => {
     QUORATE_LISTEN: "ws://127.0.0.1:0",
     QUORATE_SECRET: "correct horse battery",
   };
-  await using node = await join({ env });
+  await using node = await join({ env, memory: true });
   const QUORATE_ENDPOINTS = node.node.address?.replace("ws://", "");
   await using client = connect({ env: { ...env, QUORATE_ENDPOINTS } });
   await client.kv.put("k", 1);

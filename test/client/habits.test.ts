@@ -3,7 +3,6 @@ import type { KeyValueStore, TxnCompare, Value } from "@quorate/client";
 import { join, type NodeCluster } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
-import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 let cluster: NodeCluster;
 beforeAll(async () => {
@@ -153,6 +152,6 @@ describe("join()", () => {
   it.each(["QUORATE_PEERS", "QUORATE_SEEDS", "QUORATE_DATA_DIR"])("does not ignore %s", async (name) => {
     vi.stubEnv(name, "set");
     await expect(join({ id: "b" })).rejects.toMatchObject(invalid(`${name} is set`));
-    await (await join({ id: "b", peers: { b: "ws://127.0.0.1:0" }, dataDir: temporaryDirectory() })).close();
+    await (await join({ id: "b", memory: true })).close();
   });
 });

@@ -558,7 +558,7 @@ it("join() rejects an unsafe, malformed or occupied URL", async () => {
   for (const listen of ["http://0.0.0.0:0", "https://127.0.0.1:0", "ws://127.0.0.1:0", "2379"])
     await expect(join({ id: "a", etcd: { listen } })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
-  await expect(join({ env })).rejects.toMatchObject({ code: "IN_USE" });
+  await expect(join({ env, memory: true })).rejects.toMatchObject({ code: "IN_USE" });
 });
 
 it("revoking a lease needs write permission for its keys, and a denial does not name them", async () => {

@@ -67,6 +67,7 @@ export const commandExamples = examples<Command>({
     { ...stored, condition: { kind: "revision", revision }, fence: lease },
     { ...stored, condition: { kind: "none" }, attached: true, fence: lease },
     { ...stored, condition: { kind: "none" }, ttlMs: 60_000 },
+    { ...stored, condition: { kind: "none" }, keepTtl: true, keepSession: true },
   ],
   delete: [
     { key, condition: { kind: "absent" } },

@@ -363,7 +363,7 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [16, /format 16; this version reads up to format 15/],
+    [17, /format 17; this version reads up to format 16/],
     [1, /written by a pre-release build/],
     [13, /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
@@ -373,7 +373,7 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      const changed = json.toString("utf8").replace('"format":15', `"format":${format}`);
+      const changed = json.toString("utf8").replace('"format":16', `"format":${format}`);
       superblock.set(encodeChecked([Buffer.from(changed)]), copy);
     }
     writeFileSync(path, superblock);

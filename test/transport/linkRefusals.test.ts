@@ -100,7 +100,7 @@ describe("a refusal", () => {
     "an unknown protocol version": [
       { protocol: "7-9" },
       "VERSION",
-      /versions 7-9, but this node supports versions 5-5/,
+      /versions 7-9, but this node supports versions 6-6/,
     ],
     "a malformed version": [{ protocol: "one" }, "VERSION", /an invalid version range/],
     "a reversed version range": [{ protocol: "9-1" }, "VERSION", /an invalid version range/],

@@ -308,8 +308,8 @@ export interface Cluster extends Namespace, AsyncDisposable {
    * milliseconds.
    *
    * Besides the usual request errors, rejects with `INVALID_ARGUMENT` if the target is not a voter. Rejects
-   * with `TRANSFER_FAILED` if there is no other voter, or the target does not take over within an election
-   * timeout.
+   * with `TRANSFER_FAILED` if there is no other voter. If the target does not take over, the transfer is repeated
+   * until the call times out.
    */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
