@@ -192,7 +192,6 @@ for (const [suffix, root] of Object.entries(roots)) {
 covers("a lease", (client, name) => client.lease.acquire(name), {
   check: [],
   remainingMs: [],
-  run: [work],
   progress: [],
   onJeopardy: [work],
   onSafe: [work],

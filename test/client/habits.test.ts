@@ -133,6 +133,12 @@ it.each(["tenant1", "tenant/é", "app/v2"])(
   },
 );
 
+it("lease.list() is not cut short without a limit", async () => {
+  const names = (batch: number) => Array.from({ length: 16 }, (_, at) => `many/${batch}/${at}`);
+  await Promise.all(Array.from({ length: 63 }, (_, batch) => cluster.lease.acquire(names(batch))));
+  expect(await cluster.lease.list({ prefix: "many/" })).toHaveLength(1_008);
+});
+
 it("once() refuses ttlMs, and names the option that limits the record", async () => {
   const once = cluster.once("k", () => 1, { ttlMs: 1_000 } as never);
   await expect(once).rejects.toMatchObject(invalid("use retentionMs"));

@@ -178,9 +178,6 @@ describe("the outcome", () => {
 
   it("is unknown if the lease ends after the work started", async () => {
     const lost = { code: "LEASE_LOST", outcome: "unknown" };
-    const lease = await cluster.lease.acquire("lease");
-    await expect(lease.run(lose)).rejects.toMatchObject(lost);
-    await expect(lease.run(lose)).rejects.toMatchObject({ outcome: "none" });
     await expect(cluster.lock("lock").run(lose)).rejects.toMatchObject(lost);
     await expect(cluster.once("job", lose)).rejects.toMatchObject(lost);
     const stop = new AbortController();

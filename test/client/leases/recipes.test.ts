@@ -196,12 +196,11 @@ describe("a lock", () => {
     withLeases({ seed: 32 }, async ({ world, a }) => {
       const lease = await a.lease.acquire(["x", "y"], { ttlMs: 1_500 });
       expect(lease.names).toEqual(["x", "y"]);
-      await lease.run(() => world.sleep(4_000));
-      const lost = lease.run(({ signal }) => {
-        world.partition(["a"]);
-        return new Promise<boolean>((resolve) => signal.addEventListener("abort", () => resolve(true)));
-      });
-      await expect(lost).rejects.toMatchObject({ code: "LEASE_LOST" });
+      await world.sleep(4_000);
+      lease.check();
+      world.partition(["a"]);
+      await new Promise((resolve) => lease.signal.addEventListener("abort", resolve));
+      expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST" });
     }));
 
   it("supports `tryAcquire`, `await using` and a timeout", () =>

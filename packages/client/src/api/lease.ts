@@ -115,8 +115,6 @@ export interface Lease extends AsyncDisposable {
   check(): LeaseCheck;
   /** Returns the time until the deadline, or 0 if the lease is no longer held. */
   remainingMs(): number;
-  /** Calls `check()` before and after `fn`. Rejects with `LeaseLostError` if the lease was lost. */
-  run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result>;
   /** Reports that the work is making progress. See `progressMs`. */
   progress(): void;
   /**
@@ -154,7 +152,7 @@ export interface Lease extends AsyncDisposable {
    * If this lease is shared or has several names, it stays held and the call rejects with `INVALID_ARGUMENT`.
    */
   downgrade(options?: RequestOptions): Promise<Lease>;
-  /** The shared lease that `downgrade()` returned, if any. */
+  /** The shared lease that `downgrade()` returned, if any. @internal */
   readonly downgraded: Lease | undefined;
   /**
    * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call. If the lease
@@ -276,9 +274,12 @@ export interface LeaseStore {
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease | undefined>;
   /** Returns the current state of a lease. All lease reads are linearizable. */
   get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
-  /** Lists leases sorted by name. A result larger than 4 MiB is read in pages, which may have different revisions. */
+  /**
+   * Lists leases sorted by name. Without `limit`, it lists all. A large result is read in pages, which may have
+   * different revisions.
+   */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
-  /** Returns the holders, followed by the waiters in the order in which they would get the lease. */
+  /** Returns the holders, followed by the waiters in the order in which they would get the lease. Default limit: 10,000. */
   candidates(name: string, options?: LimitOptions): Promise<readonly LeaseCandidate[]>;
   /**
    * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or

@@ -18,7 +18,7 @@ import {
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
 import type { Lease, LeaseCheck, LeaseMode, LeaseStatus, Sequencer } from "../api/lease.ts";
 import type { RequestOptions, Value } from "../api/types.ts";
-import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
+import { LeaseLostError, type LossReason } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import type { ClientSession, LeaseSubscriber, SessionEnd } from "../session/session.ts";
 
@@ -152,18 +152,6 @@ export class HeldLease implements Lease, LeaseSubscriber {
   remainingMs(): number {
     if (this.loss !== undefined) return 0;
     return Math.max(0, (this.#deadlineMs ?? 0) - this.#clock.bootMs());
-  }
-
-  async run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result> {
-    requireFunction(fn, "The work");
-    this.check();
-    try {
-      const result = await fn(this);
-      this.check();
-      return result;
-    } catch (error) {
-      throw this.loss !== undefined && error === this.loss ? lostDuringWork(this.loss) : error;
-    }
   }
 
   progress(): void {

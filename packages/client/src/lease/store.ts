@@ -283,14 +283,15 @@ function candidateOf({ holder, term, fromMs, ...rest }: CandidateReport): LeaseC
   };
 }
 
-function limitIn({ limit = 1_000 }: Pick<LeaseListOptions, "limit">): number {
+function limitIn({ limit = maxListLimit }: Pick<LeaseListOptions, "limit">): number {
   if (Number.isInteger(limit) && limit >= 1 && limit <= maxListLimit) return limit;
   throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
 }
 
 async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<readonly LeaseInfo[]> {
   const { prefix = "" } = options;
-  return (await listReports(ports, keyBytes(prefix, "prefix", 0), limitIn(options), options)).map(infoOf);
+  const limit = options.limit === undefined ? Number.POSITIVE_INFINITY : limitIn(options);
+  return (await listReports(ports, keyBytes(prefix, "prefix", 0), limit, options)).map(infoOf);
 }
 
 async function listReports(

@@ -66,13 +66,15 @@ export async function runOnce<Result extends Json>(
       const existing = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
       if (existing !== undefined) return existing;
       await cluster.kv.put(record, { state: "started" }, { ...request, ...retention, fence: held });
-      const result = await held
-        .run(() => runEnclosed(cluster.lease, held, work))
-        .catch(async (error: unknown) => {
-          // Ignore a failed delete, so that the caller gets the work's error. The next call overwrites the record.
-          await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
-          throw error;
-        });
+      held.check();
+      let result: Result;
+      try {
+        result = await runEnclosed(cluster.lease, held, work);
+      } catch (error) {
+        // Ignore a failed delete, so that the caller gets the work's error. The next call overwrites the record.
+        await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
+        throw error;
+      }
       await recordResult(cluster, record, result, held, retention).catch((error: unknown) => {
         throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
       });
