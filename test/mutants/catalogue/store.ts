@@ -1,5 +1,5 @@
 /** Bugs in the store, its sessions and its clients. */
-import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
+import { leaseRuns, type Mutant, narrowRace, type Search, swarmRuns, unsearched } from "../mutant.ts";
 
 const sessions = "test/kv/machine/sessions.test.ts";
 const sessionExpirer = "test/kv/server/sessionExpirer.test.ts";
@@ -30,6 +30,16 @@ export const keyValueStore: readonly Mutant[] = [
     replace: "if (given[name] !== null) continue;",
     killedBy: "test/client/conditions.test.ts",
     search: unsearched("random runs pass only valid options"),
+  },
+  {
+    id: "numbers-compared-as-text",
+    name: "a transaction compares a number byte by byte",
+    source: "a number compares as increment counts it",
+    file: "packages/kv/src/machine/transaction.ts",
+    find: "isOrdered(stored - number, operator)",
+    replace: "isOrdered(byteOrder(pair.value, value), operator)",
+    killedBy: "test/kv/machine/model.test.ts",
+    search: swarmRuns("key expiry"),
   },
   {
     id: "watch-skips-revision",
