@@ -35,12 +35,12 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   await quorate("role add everything");
   await quorate("role grant everything read --all");
   expect(await quorate("role list")).toMatch(/everything +"" +-/);
-  await quorate("put any 1");
+  await quorate("put any v");
   await expect(quorate("delete any --all")).rejects.toThrow("Specify either");
   expect(await quorate("delete --all --json")).toContain('"deleted":1');
   const first = await quorate("user add app --roles app");
   expect(await quorate("health", first)).toBe("healthy");
-  await expect(quorate("put config/a 1", first)).rejects.toThrow(
+  await expect(quorate("put config/a v --format text", first)).rejects.toThrow(
     'The user "app" does not have write permission for "config/a".',
   );
 

@@ -56,7 +56,7 @@ describe("the CLI with a cluster", () => {
   it("deletes only the keys with the prefix", async () => {
     for (const key of ["jobs/1", "jobs/2", "jobs0"]) expect((await write("put", key, "v")).code).toBe(0);
     expect((await write("delete", "--prefix", "jobs/")).code).toBe(0);
-    expect(await quorate("list", "jobs")).toEqual(success("jobs0\tv\n"));
+    expect(await quorate("list", "jobs")).toEqual(success('jobs0\t"v"\n'));
   });
 
   it("reports a missing key as NOT_FOUND", async () => {

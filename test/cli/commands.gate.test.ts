@@ -61,7 +61,7 @@ describe("the basic commands", () => {
     expect((await quorate("put", "greeting", "x", "--if-revision", "7")).code).toBe(4);
     const again = await quorate("put", "greeting", "again", "--if-revision", "1", "--json");
     expect(JSON.parse(again.stdout)).toEqual({ revision: 2 });
-    expect((await quorate("list", "gre")).stdout).toBe("greeting\tagain\n");
+    expect((await quorate("list", "gre")).stdout).toBe('greeting\t"again"\n');
     const list = await quorate("list", "--json");
     const entry = {
       key: "greeting",

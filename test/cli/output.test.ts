@@ -3,13 +3,7 @@ import { join } from "@quorate/node";
 import { describe, expect, it, vi } from "vitest";
 import { nodeTable } from "../../packages/cli/src/cluster/reporters.ts";
 import { statusAsJson, statusLines } from "../../packages/cli/src/commands/admin.ts";
-import {
-  pageAsJson,
-  pairAsJson,
-  pairAsLine,
-  parseDescription,
-  valueFrom,
-} from "../../packages/cli/src/commands/kv.ts";
+import { pageAsJson, pairAsJson, pairAsLine, parseDescription } from "../../packages/cli/src/commands/kv.ts";
 import { runQueue } from "../../packages/cli/src/commands/queue.ts";
 import { textTable } from "../../packages/cli/src/textTable.ts";
 
@@ -52,12 +46,12 @@ describe("key-value output", () => {
   });
 
   it("escapes control characters to stay on one line", () => {
-    expect(pairAsLine(text, false)).toBe("greeting\thello");
+    expect(pairAsLine(text, false)).toBe('greeting\t"hello"');
     expect(pairAsLine(json, false)).toBe('job\t{"state":"new"}');
-    expect(pairAsLine(raw, false)).toBe("raw\t\u00ff\\u0000");
+    expect(pairAsLine(raw, false)).toBe('raw\tb"\\xff\\x00"');
     expect(pairAsLine(text, true)).toBe("greeting");
     const lines = pairOf("a\tb", "1\n2\u009b", "text", Buffer.from("1\n2\u009b"));
-    expect(pairAsLine(lines, false)).toBe("a\\tb\t1\\n2\\u009b");
+    expect(pairAsLine(lines, false)).toBe('a\\tb\t"1\\n2\\u009b"');
   });
 
   it("includes a page's cursor and revision, and omits values with --keys-only", () => {
@@ -66,16 +60,6 @@ describe("key-value output", () => {
       cursor: null,
       revision: 9,
     });
-  });
-});
-
-describe("a value from standard input", () => {
-  it("is text if it is valid UTF-8, including a byte order mark, and bytes otherwise", () => {
-    expect(valueFrom(Buffer.from("häl\n"))).toBe("häl\n");
-    expect(valueFrom(Buffer.from("\ufeffx"))).toBe("\ufeffx");
-    expect(valueFrom(new Uint8Array())).toBe("");
-    const bytes = Buffer.from([0xc3, 0x28]);
-    expect(valueFrom(bytes)).toBe(bytes);
   });
 });
 

@@ -59,8 +59,8 @@ describe("the store's commands", () => {
     await using cluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });
     const client = await cluster.client();
     const output = async (line: string) => (await quorate(cluster, line.split(" "))).stdout;
-    expect(await output("put long 1 --ttl 35d")).toBe("1\n");
-    expect(await output("put short 1 --ttl 50ms")).toBe("2\n");
+    expect(await output("put long v --ttl 35d")).toBe("1\n");
+    expect(await output("put short v --ttl 50ms")).toBe("2\n");
     await until("the key has expired", async () => (await client.kv.get("short")) === undefined);
     expect(await client.kv.get("long")).toBeDefined();
     const queue = client.queue("a", { maxAttempts: 1 });
@@ -130,7 +130,7 @@ describe("the store's commands", () => {
       '{"put": "config", "value": {"a": 1}}], "else": [{"get": "lock"}, {"list": {"prefix": "c"}}]}';
     expect(await quorate(cluster, ["txn", "-"], description)).toMatchObject({ code: 0, stdout: "then\t1\n" });
     const again = await quorate(cluster, ["txn", "-"], description);
-    expect(again).toMatchObject({ code: 4, stdout: 'else\t1\nlock\tme\nconfig\t{"a":1}\n' });
+    expect(again).toMatchObject({ code: 4, stdout: 'else\t1\nlock\t"me"\nconfig\t{"a":1}\n' });
     expect(await quorate(cluster, ["txn", "-"], '{"when": []}')).toMatchObject({ code: 2 });
     await quorate(cluster, ["put", "lock", "you"]);
     expect(await quorate(cluster, ["get", "lock", "--revision", "1"])).toMatchObject({
@@ -143,7 +143,7 @@ describe("the store's commands", () => {
       entries: [{ key: "config" }, { value: "me" }],
     });
     await until("the watch has printed both events", async () => watching.lines().length >= 2);
-    expect(watching.lines()).toEqual(["1\tput\tlock\tme", "2\tput\tlock\tyou"]);
+    expect(watching.lines()).toEqual(['1\tput\tlock\t"me"', '2\tput\tlock\t"you"']);
     const limited = await quorate(cluster, ["limits", "--history-revisions", "1", "--json"]);
     expect(JSON.parse(limited.stdout)).toMatchObject({ historyRevisions: 1 });
     const late = await quorate(cluster, ["watch", "lock", "--from", "1"]);

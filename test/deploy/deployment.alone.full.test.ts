@@ -42,6 +42,6 @@ it("Docker and systemd install the tarball, and run a node from it", async ({ on
     env: { ...env, QUORATE_ID: "a", QUORATE_PEERS: `a=${address}`, QUORATE_DATA_DIR: `${host}/data` },
   });
   onTestFinished(() => void node.child.kill("SIGKILL"));
-  const put = until("a put succeeds", () => runIn(quorate, ["put", "a", "1", "--endpoints", address], host));
+  const put = until("a put succeeds", () => runIn(quorate, ["put", "a", "v", "--endpoints", address], host));
   await Promise.all([node, put.then(() => node.child.kill())]);
 }, 300_000);

@@ -181,6 +181,7 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   const first = await get<Page<DeadLetterRow>>("dead?prefix=q%23");
   const second = await get<Page<DeadLetterRow>>(`dead?prefix=q%23&cursor=${first.next}`);
   expect([first.rows.length, first.rows[0]?.body.length, second.next]).toEqual([25, 1_025, undefined]);
+  expect(first.rows[0]?.format).toBe("text");
   expect(second.rows.map(({ reason }) => reason)).toEqual(["é25", "é26", "é27", "é28", "é29"]);
   expect((await get("dead?prefix=qq")).rows).toEqual([]);
   for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"])

@@ -23,6 +23,7 @@ const definitions = {
   ephemeral: { about: "use a temporary data directory and delete it on exit" },
   events: { value: "N", about: "stop injecting faults after N events per seed" },
   force: { about: "reassign the lease immediately, even if the holder still uses it" },
+  format: { value: "FORMAT", about: "store the value as text, json or bytes (default: the key's format)" },
   from: { value: "N", about: "start at revision N (default: the next change)" },
   "history-bytes": { value: "N", about: "maximum size of the history" },
   "history-limit": { value: "N", about: "number of results to keep (default: 100)" },

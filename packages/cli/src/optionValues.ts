@@ -25,6 +25,17 @@ export function integerOption(
   throw new UsageError(`--${name} must be an integer from ${bounds.from} to ${bounds.to}, but is "${text}".`);
 }
 
+export function choiceOption<T extends string>(
+  options: ParsedOptions,
+  name: OptionName,
+  values: readonly T[],
+): T | undefined {
+  const text = textOption(options, name);
+  const found = values.find((value) => value === text);
+  if (text === undefined || found !== undefined) return found;
+  throw new UsageError(`--${name} must be one of ${values.join(", ")}, but is "${text}".`);
+}
+
 export function minRevisionOption(options: ParsedOptions): number | undefined {
   return integerOption(options, "min-revision", { from: 0, to: maxStartRevision });
 }

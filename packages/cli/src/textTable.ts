@@ -29,11 +29,12 @@ export function printRows<Row>(
   rows: readonly Row[],
   columns: Readonly<Record<string, (row: Row) => unknown>>,
   { json }: { readonly json?: unknown },
+  asJson: (row: Row) => unknown = (row) => row,
 ): void {
   const cellsOf = (row: Row): string[] =>
     Object.values(columns).map((cell) => String(cell(row)).replace(/\p{Cc}/gu, " "));
   const lines = json
-    ? rows.map((row) => JSON.stringify(row))
+    ? rows.map((row) => JSON.stringify(asJson(row)))
     : textTable(Object.keys(columns), rows.map(cellsOf));
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
 }

@@ -9,6 +9,7 @@ export {
   type ClusterPorts,
   createCluster,
 } from "./client.ts";
+export { jsonSource } from "./encoding.ts";
 export {
   assign,
   endpointsIn,

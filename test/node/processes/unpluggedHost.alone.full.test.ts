@@ -67,7 +67,7 @@ describe("an unplugged leader", () => {
     const leader = await leaderAmong(network, cluster, ids);
     const others = ids.filter((id) => id !== leader);
     const endpoints = others.map(endpoint).join(",");
-    expect(quorate(network, "switch", "put", "k", "1", "--endpoints", endpoints).code).toBe(0);
+    expect(quorate(network, "switch", "put", "k", "v", "--endpoints", endpoints).code).toBe(0);
 
     network.unplug(leader);
     const alone = quorate(
@@ -85,7 +85,7 @@ describe("an unplugged leader", () => {
     const stale = quorate(network, leader, "get", "k", "--timeout", "2s", "--endpoints", endpoint(leader));
     expect(stale).toEqual({ code: 3, out: "" });
     await leaderAmong(network, cluster, others);
-    expect(quorate(network, "switch", "put", "k", "2", "--endpoints", endpoints).code).toBe(0);
+    expect(quorate(network, "switch", "put", "k", "w", "--endpoints", endpoints).code).toBe(0);
 
     network.plug(leader);
     await until("all three agree", () => {

@@ -1,8 +1,9 @@
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
-import { errorText } from "@quorate/base";
+import { errorText, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
+  Cluster,
   KeySet,
   KeyValue,
   Page,
@@ -13,10 +14,11 @@ import type {
 } from "@quorate/client";
 import { maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, integerOption, textOption } from "../optionValues.ts";
+import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
+import { formatOfNewValue, formats, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
 
 /** The store's maximum value size. */
 const valueBytesMax = 1536 * 1024;
@@ -25,11 +27,43 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
   const ttlMs = durationOption(options, "ttl", maxKeyTtlMs);
-  const putOptions = { ...writeCondition(options), ttlMs };
-  const value = given === "-" ? valueFrom(await readStandardInput("The value", valueBytesMax)) : given;
-  const { revision } = await withCluster(connection, (cluster) => cluster.kv.put(key, value, putOptions));
+  const condition = writeCondition(options);
+  const format = choiceOption(options, "format", formats);
+  const isPiped = given === "-";
+  const input = Buffer.from(isPiped ? await readStandardInput("The value", valueBytesMax) : given);
+  const replacing = (entry: KeyValue | undefined): Value => {
+    // In `quorate get KEY | quorate put KEY -`, a failure of `get` must not erase the value.
+    if (isPiped && input.length === 0 && entry?.bytes.length !== 0)
+      throw new UsageError("Standard input is empty. To store an empty value, add --format text or bytes.");
+    const kept = entry?.format ?? formatOfNewValue(input);
+    return valueIn(
+      kept,
+      input,
+      `The key has the format ${kept}. To change it, add --format text, json or bytes.`,
+    );
+  };
+  const { revision } = await withCluster(connection, async ({ kv }) => {
+    const put = (value: Value) => kv.put(key, value, { ...condition, ttlMs });
+    if (format !== undefined) return put(valueIn(format, input, "Correct it, or choose another --format."));
+    if (condition.ifAbsent) return put(replacing(undefined));
+    if (condition.ifRevision !== undefined)
+      return put(replacing(await entryAt(kv, key, condition.ifRevision)));
+    // The update starts again if the key changes between the read of its format and the write.
+    return kv.update(key, (_, entry) => replacing(entry), { ttlMs });
+  });
   process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
   return exitCodes.done;
+}
+
+/** Reads a key, and rejects with `CONFLICT` unless `revision` is its latest write. */
+async function entryAt(kv: Cluster["kv"], key: string, revision: number): Promise<KeyValue> {
+  const entry = await kv.get(key);
+  if (entry?.modRevision === revision) return entry;
+  const found = entry === undefined ? "does not exist" : `is at revision ${entry.modRevision}`;
+  throw new QuorateError(
+    "CONFLICT",
+    `The key ${JSON.stringify(key)} ${found}, but --if-revision is ${revision}. Read it again before retrying.`,
+  );
 }
 
 export function writeCondition(options: ParsedOptions): WriteOptions {
@@ -39,15 +73,6 @@ export function writeCondition(options: ParsedOptions): WriteOptions {
   }
   if (options["if-absent"]) return { ifAbsent: true };
   return ifRevision === undefined ? {} : { ifRevision };
-}
-
-/** Decodes valid UTF-8 as text, keeping any byte order mark. Returns other input as bytes. */
-export function valueFrom(bytes: Uint8Array): Value {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return bytes;
-  }
 }
 
 export async function runGet(positionals: readonly string[], options: ParsedOptions): Promise<number> {
@@ -144,9 +169,7 @@ function printLines(page: Page, keysOnly: boolean): void {
 export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
   const key = escapeControls(pair.key);
   if (keysOnly) return key;
-  const text = pair.format === "bytes" ? Buffer.from(pair.bytes).toString("latin1") : undefined;
-  if (text !== undefined) return `${key}\t${escapeControls(text)}`;
-  return `${key}\t${escapeControls(Buffer.from(pair.bytes).toString("utf8"))}`;
+  return `${key}\t${valueAsLine(pair.value, pair.bytes)}`;
 }
 
 export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {
@@ -250,17 +273,6 @@ export function parseDescription(text: string): Txn {
   }
   requireExactIntegers(text);
   return value as Txn;
-}
-
-/** Throws if `JSON.parse` would round an integer in `text`, such as a 64-bit id. `text` must be valid JSON. */
-function requireExactIntegers(text: string): void {
-  const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  for (const [literal] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
-    if (/\D/.test(literal) || String(Number(literal)) === literal) continue;
-    throw new UsageError(
-      `The integer ${literal} would be stored as ${Number(literal)}. Write it as a string.`,
-    );
-  }
 }
 
 function resultAsJson(result: OpResult): object {

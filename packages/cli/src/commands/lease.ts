@@ -6,6 +6,7 @@ import type { ParsedOptions } from "../program.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { acquireLease, waitingOptions, withLeases } from "./lock.ts";
+import { withBase64 } from "./values.ts";
 
 export async function runLease(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = ""] = positionals;
@@ -74,7 +75,7 @@ async function show(cluster: Cluster, name: string, options: ParsedOptions): Pro
     ...(candidates.length < 2 ? [] : ["", ...candidateLines(candidates)]),
     ...(history.length === 0 ? [] : ["", ...historyLines(history)]),
   ];
-  const details = { ...info, candidates, history };
+  const details = { ...withBase64(info, "data"), candidates, history };
   process.stdout.write(options.json ? `${JSON.stringify(details)}\n` : `${lines.join("\n")}\n`);
   return exitCodes.done;
 }
@@ -110,7 +111,8 @@ function parseTime(text: string, nowMs: number): number {
 async function list(cluster: Cluster, prefix: string, options: ParsedOptions): Promise<number> {
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
   const found = await cluster.lease.list({ prefix, limit });
-  if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
+  if (options.json)
+    for (const info of found) process.stdout.write(`${JSON.stringify(withBase64(info, "data"))}\n`);
   else process.stdout.write(`${leaseLines(found).join("\n")}\n`);
   if (found.length === limit && !options.json) {
     process.stderr.write(

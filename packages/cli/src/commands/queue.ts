@@ -1,5 +1,5 @@
 /** `quorate queue` inspects and controls queues. */
-import { errorText, isBytes, showTime } from "@quorate/base";
+import { showTime } from "@quorate/base";
 import type { Cluster, MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
 import { listQueues } from "@quorate/client/internal";
 import { maxKeyTtlMs } from "@quorate/protocol";
@@ -9,6 +9,7 @@ import type { ParsedOptions } from "../program.ts";
 import { printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { readStandardInput } from "./kv.ts";
+import { valueAsLine, valueIn, withBase64 } from "./values.ts";
 
 const maxInputBytes = 1024 * 1024;
 
@@ -70,13 +71,8 @@ function sendOptions(options: ParsedOptions): SendOptions {
 }
 
 async function readBody(given: string): Promise<Value> {
-  const text =
-    given === "-" ? new TextDecoder().decode(await readStandardInput("BODY", maxInputBytes)) : given;
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    throw new UsageError(`BODY must be JSON, such as '{"id": 1}' or '"text"': ${errorText(error)}`);
-  }
+  const input = Buffer.from(given === "-" ? await readStandardInput("BODY", maxInputBytes) : given);
+  return valueIn("json", input, `BODY must be JSON, such as '{"id": 1}' or '"text"'.`);
 }
 
 async function printStats(cluster: Cluster, names: readonly string[], options: ParsedOptions): Promise<void> {
@@ -106,11 +102,7 @@ async function printMessages(
   limit: number,
   options: ParsedOptions,
 ): Promise<void> {
-  const messages = (await queue.peek(state, { limit })).map(({ body, ...rest }) =>
-    isBytes(body)
-      ? { ...rest, body: Buffer.from(body).toString("base64"), format: "bytes" }
-      : { ...rest, body },
-  );
+  const messages = await queue.peek(state, { limit });
   printRows(
     messages,
     {
@@ -119,8 +111,9 @@ async function printMessages(
       ATTEMPTS: ({ attempts }) => attempts,
       HOLDER: ({ holder }) => holder ?? "",
       REASON: ({ reason }) => reason ?? "",
-      BODY: ({ body }) => JSON.stringify(body).slice(0, 200),
+      BODY: ({ body }) => valueAsLine(body).slice(0, 200),
     },
     options,
+    (message) => withBase64(message, "body"),
   );
 }

@@ -2,7 +2,7 @@ import type { Schedule } from "@quorate/sim";
 import type { Layer, ProfileName } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
-import { durationOption, integerOption, textOption } from "../optionValues.ts";
+import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
 export interface SimOptions {
@@ -40,9 +40,9 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
   return {
     from,
     to,
-    nodes: Number(oneOf(options, "nodes", ["3", "5", "7"]) ?? 5),
-    profile: oneOf(options, "profile", profiles) ?? "swarm",
-    layer: oneOf(options, "layer", ["store", "raft"]) ?? "store",
+    nodes: Number(choiceOption(options, "nodes", ["3", "5", "7"]) ?? 5),
+    profile: choiceOption(options, "profile", profiles) ?? "swarm",
+    layer: choiceOption(options, "layer", ["store", "raft"]) ?? "store",
     durationMs: durationOption(options, "time") ?? 8_000,
     maxEvents: integerOption(options, "events", { from: 1, to: 1_000_000_000 }),
     replay: textOption(options, "replay"),
@@ -73,15 +73,4 @@ function seedRange(text: string): readonly [from: number, to: number] {
   throw new UsageError(
     `--seeds must be a range of at most a million seeds, such as 1..1000, but is "${text}".`,
   );
-}
-
-function oneOf<T extends string>(
-  options: ParsedOptions,
-  name: OptionName,
-  values: readonly T[],
-): T | undefined {
-  const text = textOption(options, name);
-  const found = values.find((value) => value === text);
-  if (text === undefined || found !== undefined) return found;
-  throw new UsageError(`--${name} must be one of ${values.join(", ")}, but is "${text}".`);
 }

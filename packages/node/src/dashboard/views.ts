@@ -315,9 +315,9 @@ export const deadLettersView: View<DeadLetterRow> = {
     const query = { name, state: "dead", from: Number(from.slice(prefix.length)) || 0, limit: 1 } as const;
     const [message] = peekMessages(store, query).messages;
     if (message === undefined) return undefined;
-    const { id, attempts, atMs } = message;
+    const { id, attempts, atMs, format } = message;
     const [reason, body] = [textOfByteString(message.reason), preview(message, maxErrorLength)];
-    const row = () => ({ id, attempts, atMs, reason, body, isWritable: mayWrite(prefix) });
+    const row = () => ({ id, attempts, atMs, reason, body, format, isWritable: mayWrite(prefix) });
     return { next: `${prefix}${id + 1}`, row };
   },
 };

@@ -190,4 +190,5 @@ export interface DeadLetterRow {
   readonly reason: string;
   /** The start of the body. Binary bodies are in hexadecimal. */
   readonly body: string;
+  readonly format: string;
 }

@@ -49,6 +49,7 @@ export function Queues({ prefix, name, perform, depths }: Props): VNode {
               Attempts: (row) => number(row.attempts),
               Reason: (row) => <code class="text bad">{row.reason}</code>,
               Body: (row) => <code class="text">{row.body}</code>,
+              Format: (row) => row.format,
               Actions: actions,
             }}
           />

@@ -1,0 +1,73 @@
+/** Converts between the store's values and the input and output of commands, without changing a value's type. */
+import { isUtf8 } from "node:buffer";
+import { errorText, isBytes } from "@quorate/base";
+import type { KeyValue, Value } from "@quorate/client";
+import { jsonSource } from "@quorate/client/internal";
+import { UsageError } from "../errors.ts";
+import { escapeControls } from "../textTable.ts";
+
+export type Format = KeyValue["format"];
+
+export const formats: readonly Format[] = ["text", "json", "bytes"];
+
+/** Returns the format for a new key. Input that could be meant as JSON or as text is an error, and not a guess. */
+export function formatOfNewValue(input: Buffer): Format {
+  if (!isUtf8(input)) return "bytes";
+  const text = input.toString().trim();
+  if (!/^[[{]/.test(text) && jsonProblem(text) !== undefined) return "text";
+  throw new UsageError(
+    "The value of a new key looks like JSON, so its type is ambiguous. " +
+      "Add --format json to store a number, boolean or other JSON value, or --format text to store a string.",
+  );
+}
+
+/** Returns a value that is stored as `input` in `format`. If the input does not fit, the error ends with `remedy`. */
+export function valueIn(format: Format, input: Buffer, remedy: string): Value {
+  if (format === "bytes") return input;
+  if (!isUtf8(input)) throw new UsageError(`The value is not valid UTF-8. ${remedy}`);
+  const text = input.toString();
+  if (format === "text") return text;
+  const problem = jsonProblem(text);
+  if (problem !== undefined) throw new UsageError(`The value is not valid JSON (${problem}). ${remedy}`);
+  requireExactIntegers(text);
+  // `echo 5` adds a newline, but `increment` and comparisons expect only the digits.
+  return jsonSource(/^\s*[[{]/.test(text) ? text : text.trim());
+}
+
+function jsonProblem(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+    return undefined;
+  } catch (error) {
+    return errorText(error);
+  }
+}
+
+/** Throws if `JSON.parse` would round an integer in `text`, such as a 64-bit id. `text` must be valid JSON. */
+export function requireExactIntegers(text: string): void {
+  const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  for (const [literal] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
+    const number = Number(literal);
+    if (/\D/.test(literal) ? Number.isFinite(number) : String(number) === literal) continue;
+    throw new UsageError(`The integer ${literal} would be stored as ${number}. Write it as a string.`);
+  }
+}
+
+/** Formats a value on one line: text in quotes, JSON as it is, and bytes as `b"…"` with hexadecimal escapes. */
+export function valueAsLine(value: unknown, source?: Uint8Array): string {
+  if (isBytes(value)) {
+    const escapeByte = (char: string): string => `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`;
+    const characters = Buffer.from(value).toString("latin1");
+    return `b"${characters.replace(/[^ -~]|["\\]/g, escapeByte)}"`;
+  }
+  if (typeof value === "string" || source === undefined) return escapeControls(JSON.stringify(value));
+  // JSON has tabs and line breaks only between its tokens.
+  const json = Buffer.from(source).toString();
+  return escapeControls(json.replace(/[\t\n\r]\s*/g, ""));
+}
+
+/** If the field `name` holds bytes, encodes it as base64 and adds `format: "bytes"`. */
+export function withBase64<Row extends object>(row: Row, name: keyof Row): object {
+  const value = row[name];
+  return isBytes(value) ? { ...row, [name]: Buffer.from(value).toString("base64"), format: "bytes" } : row;
+}

@@ -1,0 +1,155 @@
+/** Runs the commands that take or print values in this process, against a real node. */
+import { Readable } from "node:stream";
+import type { Cluster, Value } from "@quorate/client";
+import { join } from "@quorate/node";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import * as connection from "../../packages/cli/src/commands/connection.ts";
+import { runGet, runList, runPut } from "../../packages/cli/src/commands/kv.ts";
+import { runLease } from "../../packages/cli/src/commands/lease.ts";
+import { runQueue } from "../../packages/cli/src/commands/queue.ts";
+import type { ParsedOptions } from "../../packages/cli/src/program.ts";
+
+let cluster: Awaited<ReturnType<typeof join>>;
+
+beforeAll(async () => {
+  cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" });
+});
+
+afterAll(() => cluster.close());
+
+/** Returns the standard output of a command. */
+async function run(
+  command: typeof runPut,
+  positionals: readonly string[],
+  options: ParsedOptions = {},
+  input: Uint8Array | string = "",
+): Promise<Buffer> {
+  using _stdin = vi
+    .spyOn(process, "stdin", "get")
+    .mockReturnValue(Readable.from([Buffer.from(input)]) as never);
+  using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  await command(positionals, { ...options, endpoints: cluster.node.address, timeout: "1m" });
+  return Buffer.concat(write.mock.calls.map(([chunk]) => Buffer.from(chunk)));
+}
+
+async function stored(key: string): Promise<string | undefined> {
+  const entry = await cluster.kv.get(key);
+  return entry && `${entry.format} ${Buffer.from(entry.bytes).toString("latin1")}`;
+}
+
+describe("quorate put", () => {
+  it.each<[Value, string, string]>([
+    [true, "false", "json false"],
+    [1, "5\n", "json 5"],
+    [1, '"five"', 'json "five"'],
+    [{}, '{ "2": 1.10, "1": 1e3 }\n', 'json { "2": 1.10, "1": 1e3 }\n'],
+    ["1.9", "1.10", "text 1.10"],
+    [Uint8Array.of(1), "false", "bytes false"],
+  ])("keeps the format of %j for the input %j", async (before, input, after) => {
+    await cluster.kv.put("kept", before);
+    await run(runPut, ["kept", "-"], {}, input);
+    expect(await stored("kept")).toBe(after);
+    const { revision } = await cluster.kv.put("kept", before);
+    await run(runPut, ["kept", input], { "if-revision": String(revision) });
+    expect(await stored("kept")).toBe(after);
+  });
+
+  it.each<[Value, Uint8Array | string, RegExp]>([
+    [true, "off", /not valid JSON.*format json.*--format/],
+    ["text", Uint8Array.of(0xff), /not valid UTF-8.*format text.*--format/],
+    ["text", "", /Standard input is empty.*--format/],
+    [1, "9007199254740993", /Write it as a string/],
+    [1, "1e999", /Write it as a string/],
+  ])("does not replace %j with %j", async (before, input, message) => {
+    const { revision } = await cluster.kv.put("refused", before);
+    await expect(run(runPut, ["refused", "-"], {}, input)).rejects.toThrow(message);
+    expect((await cluster.kv.get("refused"))?.modRevision).toBe(revision);
+  });
+
+  it.each(["false", "5\n", "1.10", '"a"', "{a:1}", "\ufeff[]"])(
+    "needs --format for a new %j",
+    async (value) => {
+      for (const options of [{}, { "if-absent": true } as const])
+        await expect(run(runPut, ["new", value], options)).rejects.toThrow(/--format json.*--format text/);
+      expect(await stored("new")).toBeUndefined();
+    },
+  );
+
+  it.each(["hello", "01234", "1.2.3", ""])("stores a new %j as text", async (value) => {
+    await run(runPut, [`new/${value}`, value]);
+    expect(await stored(`new/${value}`)).toBe(`text ${value}`);
+  });
+
+  it("changes the format on request", async () => {
+    for (const format of ["json", "text", "bytes"]) {
+      await run(runPut, ["chosen", "5"], { format });
+      expect(await stored("chosen")).toBe(`${format} 5`);
+    }
+    await expect(run(runPut, ["chosen", "5"], { format: "yaml" })).rejects.toThrow("text, json, bytes");
+  });
+
+  it.each<[Value]>([
+    [{ a: [1e21, -0] }],
+    [null],
+    ["false"],
+    ["\ufeffline\n"],
+    [""],
+    [Uint8Array.of()],
+    [Uint8Array.of(0x35)],
+    [Uint8Array.of(0xff, 0, 10)],
+  ])("keeps %j if the output of get is its input", async (value) => {
+    await cluster.kv.put("piped", value);
+    const before = await stored("piped");
+    await run(runPut, ["piped", "-"], {}, await run(runGet, ["piped"]));
+    expect(await stored("piped")).toBe(before);
+  });
+
+  it("reports a conflict before a value that does not fit", async () => {
+    const { revision } = await cluster.kv.put("conflict", 1);
+    for (const options of [{ "if-revision": String(revision + 1) }, { "if-absent": true } as const])
+      await expect(run(runPut, ["conflict", "x"], options)).rejects.toMatchObject({ code: "CONFLICT" });
+  });
+
+  it("uses the format of a write that comes between its read and its write", async () => {
+    await cluster.kv.put("race", "text");
+    const { kv } = cluster;
+    const { get } = kv;
+    using _get = vi.spyOn(kv, "get").mockImplementationOnce(async (key) => {
+      const entry = await get(key);
+      await kv.put(key, true);
+      return entry;
+    });
+    using _connection = vi
+      .spyOn(connection, "withCluster")
+      .mockImplementation((_, use) => use(cluster as Cluster));
+    await run(runPut, ["race", "false"]);
+    expect(await stored("race")).toBe("json false");
+  });
+});
+
+it("quorate list shows the type of each value", async () => {
+  const values = [false, "false", Buffer.from("false"), 5, "5"];
+  await Promise.all(values.map((value, at) => cluster.kv.put(`typed/${at}`, value)));
+  await run(runPut, ["typed/5", '{\n  "a": 1.10\n}\n'], { format: "json" });
+  const printed = String(await run(runList, ["typed/"])).match(/(?<=\t).*/g);
+  expect(printed).toEqual(["false", '"false"', 'b"false"', "5", '"5"', '{"a": 1.10}']);
+});
+
+it("quorate queue changes no body, and tells bytes from text", async () => {
+  await expect(run(runQueue, ["send", "q", "9007199254740993"])).rejects.toThrow("Write it as a string");
+  await expect(run(runQueue, ["send", "q", "-"], {}, Uint8Array.of(34, 0xff, 34))).rejects.toThrow("UTF-8");
+  await run(runQueue, ["send", "q", '"YQ=="']);
+  await cluster.queue("q").send(Buffer.from("a"));
+  expect(String(await run(runQueue, ["peek", "q"]))).toMatch(/ "YQ=="\n.* b"a"\n$/);
+  expect(String(await run(runQueue, ["peek", "q"], { json: true }))).toMatch(
+    /"body":"YQ==".*"format":"bytes"/,
+  );
+});
+
+it("quorate lease prints binary data as base64", async () => {
+  await using _lease = await cluster.lease.acquire("binary", { data: Buffer.from("a") });
+  for (const action of ["show", "list"]) {
+    const printed = JSON.parse(String(await run(runLease, [action, "binary"], { json: true })));
+    expect(printed).toMatchObject({ data: "YQ==", format: "bytes" });
+  }
+});
