@@ -80,7 +80,7 @@ describe("--help", () => {
 
   it("shows options before -- and the child command after it", () => {
     expect(helpText(undefined)).toContain("lock <NAME> -- <CMD...>");
-    expect(helpText("elect")).toContain("Usage: quorate elect [options] <NAME> -- <CMD...>\n");
+    expect(helpText("lock")).toContain("Usage: quorate lock [options] <NAME> -- <CMD...>\n");
     expect(helpText("member move")).toContain("Usage: quorate member move [options] <ID> <ENDPOINT>\n");
   });
 });

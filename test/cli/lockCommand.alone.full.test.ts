@@ -1,5 +1,5 @@
 /**
- * Tests `quorate lock`, `elect` and `lease` as real processes. If the cluster becomes unreachable, the
+ * Tests `quorate lock`, `schedule` and `lease` as real processes. If the cluster becomes unreachable, the
  * wrapped command must be dead before another client gets the lock.
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -113,10 +113,10 @@ describe("quorate schedule", () => {
   it("resumes the run of a killed replica, retries a failure and shows the result", async () => {
     const script = `echo "$QUORATE_RUN_ID" $$; [ -e ${folder}/run ] || { echo $$ > ${folder}/run; exec sleep 100; }
       [ -e ${folder}/failed ] || { : > ${folder}/failed; exit 3; }`;
-    // The schedule has the name of a subcommand.
     const replica = () =>
       quorate(
         "schedule",
+        "run",
         "list",
         "0 0 29 2 *",
         "--ttl=3s",
@@ -145,13 +145,16 @@ describe("quorate schedule", () => {
     expect(await contender.schedule("list").info()).toMatchObject({ isPaused: true });
     expect(await finished("schedule", "cancel", "list", String(id))).toMatch(/^5: .*no active run/);
     expect(await finished("schedule", "remove", "list")).toBe("0: ");
-    expect(await finished("schedule", "list", "61 * * * *", "--", "true")).toMatch(/^2: .*Invalid cron/);
+    expect(await finished("schedule", "run", "list", "61 * * * *", "--", "true")).toMatch(
+      /^2: .*Invalid cron/,
+    );
     expect(await finished("schedule", "show", "list")).toContain("does not exist");
   });
 
   it("lets a running command finish after SIGTERM", async () => {
     const replica = quorate(
       "schedule",
+      "run",
       "drain",
       "0 0 29 2 *",
       "--",
@@ -169,7 +172,16 @@ describe("quorate schedule", () => {
   });
 
   it("stops a command at its timeout, and reports the failure to a waiting trigger", async () => {
-    const replica = quorate("schedule", "slow", "0 0 29 2 *", "--run-timeout=200ms", "--", "sleep", "100");
+    const replica = quorate(
+      "schedule",
+      "run",
+      "slow",
+      "0 0 29 2 *",
+      "--run-timeout=200ms",
+      "--",
+      "sleep",
+      "100",
+    );
     await until("the schedule exists", () => contender.schedule("slow").info());
     expect(await finished("schedule", "trigger", "slow", "--wait=1m")).toMatch(
       /^1: .* failed .*within 200 ms/s,
@@ -351,10 +363,10 @@ describe("quorate lock", () => {
   });
 });
 
-describe("quorate elect", () => {
+describe("quorate lock --reacquire", () => {
   it("campaigns again after losing the lease, and returns the command's exit code", async () => {
     const script = `echo "$QUORATE_TERM" >> ${folder}/terms; test $(wc -l < ${folder}/terms) = 2 && exit 5; sleep 60`;
-    const { ended, out } = quorate("elect", "again", "--ttl", "2s", "--", "sh", "-c", script);
+    const { ended, out } = quorate("lock", "again", "--reacquire", "--ttl", "2s", "--", "sh", "-c", script);
     const terms = (): number[] => readFileSync(join(folder, "terms"), "utf8").trim().split("\n").map(Number);
     await until("the command is elected", () => existsSync(join(folder, "terms")) && terms().length === 1);
     await contender.lease.break("again");
@@ -363,9 +375,29 @@ describe("quorate elect", () => {
     expect(second).toBeGreaterThan(first);
   });
 
+  it("exits with 121 if it is stopped while it waits again, because the command has run", async () => {
+    const { child, ended, out } = quorate(
+      "lock",
+      "ousted",
+      "--reacquire",
+      "--",
+      "sh",
+      "-c",
+      "echo held; exec cat",
+    );
+    await until("the lease is held", () => out().includes("held"));
+    const acquiring = contender.lease.acquire("ousted");
+    await until("the contender waits", async () => (await contender.lease.get("ousted")).waiting === 1);
+    await contender.lease.requestHandover("ousted");
+    await using _lease = await acquiring;
+    await until("the command waits again", () => out().includes("waiting for it again"));
+    child.kill("SIGTERM");
+    expect(await within("the end", ended), out()).toBe(121);
+  });
+
   it("does not campaign again after SIGTERM, even if it lost the lease at the same time", async () => {
     const script = `trap 'echo asked >> ${folder}/ending; sleep 0.5; exit 0' TERM; echo $$ > ${folder}/stopping; while :; do sleep 0.05; done`;
-    const { child, ended, out } = quorate("elect", "stopping", "--", "sh", "-c", script);
+    const { child, ended, out } = quorate("lock", "stopping", "--reacquire", "--", "sh", "-c", script);
     await pidIn("stopping");
     await contender.lease.requestHandover("stopping");
     await until("the command has received SIGTERM", () => existsSync(join(folder, "ending")));
@@ -376,10 +408,9 @@ describe("quorate elect", () => {
 
 describe("quorate lease", () => {
   it("holds a lease until stdin closes, and shows its state", async () => {
-    const holding = quorate("lease", "acquire", "shown", "--json");
+    const holding = quorate("lock", "shown", "--", "sh", "-c", "echo $QUORATE_TERM; exec cat");
     await until("the lease is held", () => holding.out().includes("\n"));
-    const { name, term } = JSON.parse(holding.out()) as { name: string; term: number };
-    expect(name).toBe("shown");
+    const term = Number(holding.out());
     const shown = quorate("lease", "show", "shown", "--json");
     expect(await within("the end", shown.ended), shown.out()).toBe(0);
     expect(JSON.parse(shown.out())).toMatchObject({
@@ -417,7 +448,7 @@ describe("quorate lease", () => {
       "25:00": 2,
     };
     for (const [at, code] of Object.entries(times)) {
-      const { ended, out } = quorate("lease", "history", "shown", "--at", at);
+      const { ended, out } = quorate("lease", "show", "shown", "--at", at);
       expect(await within("the end", ended), out()).toBe(code);
       expect(out().includes(String(row?.holder))).toBe(code === 0);
     }
@@ -432,10 +463,10 @@ describe("quorate lease", () => {
   });
 
   it("releases a lease on a handover request", async () => {
-    const holding = quorate("lease", "acquire", "wanted");
+    const holding = quorate("lock", "wanted", "--", "sh", "-c", "echo held; exec cat");
     await until("the lease is held", () => holding.out().includes("\n"));
-    await contender.lease.requestHandover("wanted");
-    expect(await within("the end", holding.ended), holding.out()).toBe(0);
+    expect(await finished("lease", "release", "wanted")).toMatch(/^0: /);
+    expect(await within("the end", holding.ended), holding.out()).toBe(121);
     expect((await contender.lease.get("wanted")).state).toBe("free");
   });
 

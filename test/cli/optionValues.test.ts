@@ -114,7 +114,6 @@ describe("a local cluster's options", () => {
       basePort: 7101,
       dataDir: "/d",
       json: false,
-      table: true,
       logLevel: "warn",
     });
   });

@@ -35,9 +35,9 @@ describe("the options of quorate sim", () => {
   });
 
   it.each<[ParsedOptions, RegExp]>([
-    [{ seeds: "9..1" }, /--seeds must be a range/],
-    [{ seed: "1", seeds: "1..2" }, /--seed cannot be used with --seeds/],
-    [{ html: "f" }, /--html requires --seed or --replay/],
+    [{ seed: "9..1" }, /--seed must be a seed or a range/],
+    [{ seed: "1..2", html: "f" }, /--html requires --seed with one seed/],
+    [{ html: "f" }, /--html requires --seed/],
     [{ nodes: "4" }, /--nodes must be one of 3, 5, 7, but is "4"/],
     [{ profile: "floods" }, /--profile must be one of swarm, healthy/],
     [{ replay: "f", nodes: "3" }, /--nodes cannot be used with --replay/],

@@ -23,7 +23,7 @@ async function linesOf(args: readonly string[]): Promise<readonly string[]> {
 
 describe("quorate sim", () => {
   it("runs seeds in threads, reports them in order and matches the in-process trace", async () => {
-    const lines = await linesOf(["--seeds", "1..3", "--nodes", "3", "--time", "500ms", "--json"]);
+    const lines = await linesOf(["--seed", "1..3", "--nodes", "3", "--time", "500ms", "--json"]);
     const objects = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
     expect(objects.slice(0, 3).map(({ seed }) => seed)).toEqual([1, 2, 3]);
     expect(Object.keys(objects[3] ?? {})).toEqual([

@@ -83,7 +83,11 @@ describe("the store's commands", () => {
     expect(await quorate(cluster, ["queue", "redrive", "a", id])).toMatchObject({ code: 5 });
     expect(await quorate(cluster, ["queue", "redrive", "a"])).toMatchObject({ code: 2 });
     expect(await output("queue redrive a --all")).toBe("0\n");
-    expect(JSON.parse(await output("queue show a --json"))).toMatchObject({ name: "a", ready: 1, dead: 0 });
+    expect(JSON.parse(await output("queue list a --limit 1 --json"))).toMatchObject({
+      name: "a",
+      ready: 1,
+      dead: 0,
+    });
     await output("queue pause a");
     expect(await queue.tryReceive()).toBeUndefined();
     await output("queue resume a");
@@ -100,7 +104,7 @@ describe("the store's commands", () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();
     await client.kv.put("jobs/0", 0);
-    await using watching = watch(cluster, "--prefix", "jobs/", "--from", "1", "--json");
+    await using watching = watch(cluster, "--all", "--from", "1", "--json");
     const expected: unknown[] = [0];
     for (const node of cluster.nodes) {
       await until(
@@ -118,6 +122,7 @@ describe("the store's commands", () => {
     await until("the watch has printed all events", async () => watching.lines().length >= expected.length);
     const events = watching.lines().map((line) => JSON.parse(line) as { value: unknown; revision: number });
     expect(events.map(({ value }) => value)).toEqual(expected);
+    expect(events[1]).toMatchObject({ key: "jobs/0", previous: { value: 0 } });
     const revisions = events.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
   });

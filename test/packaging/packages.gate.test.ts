@@ -82,7 +82,7 @@ it("connect() loads no server code", async () => {
 
 it("the CLI runs the simulator's threads and writes its page", async () => {
   const quorate = `${project}/node_modules/.bin/quorate`;
-  await run(quorate, ["sim", "--seeds", "1..2", "--layer", "raft"]);
+  await run(quorate, ["sim", "--seed", "1..2", "--layer", "raft"]);
   await run(quorate, ["sim", "--seed", "1", "--layer", "raft", "--html", "run.html"]);
   expect(readFileSync(`${project}/run.html`, "utf8")).toContain("Run of seed 1");
 });

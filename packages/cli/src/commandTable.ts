@@ -54,7 +54,6 @@ export const commandTable: readonly CommandSpec[] = [
       "ephemeral",
       "min-revision",
       "json",
-      "no-table",
       "log-level",
     ],
     example: "--nodes 5 --ephemeral",
@@ -102,8 +101,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "watch [KEY]",
     about: "Print changes to a key or prefix",
-    options: ["prefix", "from", "prev-kv", ...connection],
-    optionDescriptions: { prefix: 'select all keys with this prefix; "" selects every key' },
+    options: ["prefix", "all", "from", ...connection],
     example: "--prefix jobs/",
   },
   {
@@ -129,12 +127,6 @@ export const commandTable: readonly CommandSpec[] = [
         about: "List queues with their message counts",
         options: ["limit", ...connection],
         example: "--json",
-      },
-      {
-        usage: "show <NAME>",
-        about: "Show the message counts of a queue",
-        options: connection,
-        example: "mail",
       },
       {
         usage: "peek <NAME> [STATE]",
@@ -413,7 +405,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "lock <NAME> <CMD...>",
     about: "Run a command while holding a lease",
-    options: ["ttl", "try", "wait", ...connection],
+    options: ["ttl", "try", "wait", "reacquire", ...connection],
     example: "nightly -- ./job",
     notes:
       "CMD receives QUORATE_TERM and QUORATE_DEADLINE, and quorate exits with the exit code of CMD.\n" +
@@ -422,16 +414,9 @@ export const commandTable: readonly CommandSpec[] = [
       inheritedCredential,
   },
   {
-    usage: "elect <NAME> <CMD...>",
-    about: "Run a command while elected leader",
-    options: ["ttl", ...connection],
-    example: "scheduler -- ./scheduler",
-    notes: `Works like lock, but campaigns again if the lease is lost.\n${inheritedCredential}`,
-  },
-  {
     usage: "schedule",
     about: "Run a command on a cron schedule, or inspect schedules",
-    notes: 'You can omit "run", as in: quorate schedule NAME CRON -- CMD.',
+    notes: "To run a command, use quorate schedule run NAME CRON -- CMD.",
     subcommands: [
       {
         usage: "run <NAME> <CRON> <CMD...>",
@@ -518,13 +503,6 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Manage leases",
     subcommands: [
       {
-        usage: "acquire <NAME>",
-        about: "Acquire a lease and print its term",
-        options: ["ttl", "try", "wait", ...connection],
-        example: "nightly",
-        notes: "Holds the lease until a signal, a handover request or the end of standard input.",
-      },
-      {
         usage: "release <NAME>",
         about: "Ask the holder to release a lease",
         options: connection,
@@ -533,12 +511,6 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "show <NAME>",
         about: "Show the holder, waiters and history",
-        options: connection,
-        example: "nightly",
-      },
-      {
-        usage: "history <NAME>",
-        about: "Show who held a lease, and when",
         options: ["at", ...connection],
         example: "nightly --at 03:00",
         notes: "Without a zone, TIME is local. Without a date, it is the most recent such time of day.",
@@ -593,11 +565,9 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Simulate clusters with injected faults",
     options: [
       "seed",
-      "seeds",
       "nodes",
       "profile",
       "layer",
-      "events",
       "time",
       "replay",
       "minimize",
@@ -606,7 +576,7 @@ export const commandTable: readonly CommandSpec[] = [
       "json",
       "list",
     ],
-    example: "--seeds 1..20 --profile partitions",
+    example: "--seed 1..20 --profile partitions",
     notes: "A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
     optionDescriptions: { nodes: "number of nodes: 3, 5 or 7 (default: 5)" },
   },

@@ -48,12 +48,9 @@ export const exitCodeMeanings: readonly (readonly [code: number, meaning: string
   [exitCodes.notFound, "the key, lease, session or recipe does not exist"],
   [exitCodes.removed, "node: removed from the cluster"],
   [exitCodes.storageFault, "stopped by a storage fault, or by data that a newer release wrote"],
-  [exitCodes.notAcquired, "lock, lease acquire: the lease was not acquired"],
-  [
-    exitCodes.leaseLost,
-    "lock, elect, lease acquire: the lease was lost, or the command was stopped for a handover",
-  ],
-  [exitCodes.runnerFailed, "lock, elect: quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
+  [exitCodes.notAcquired, "lock: the lease was not acquired"],
+  [exitCodes.leaseLost, "lock: the lease was lost, or the command was stopped for a handover"],
+  [exitCodes.runnerFailed, "lock: quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
 ];
 
 const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
@@ -131,7 +128,7 @@ export function outcomeOf(error: unknown): Outcome {
 }
 
 /**
- * `lock` and `elect` use one exit code for their own failures, so that a script can distinguish those failures from
+ * `lock` uses one exit code for its own failures, so that a script can distinguish those failures from
  * failures of the child command.
  */
 export function runnerExitCodeOf(error: unknown): number {

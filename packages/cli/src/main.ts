@@ -92,8 +92,6 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
       return (await import("./commands/maintenance.ts")).runDoctor(positionals, options);
     case "lock":
       return (await import("./commands/lock.ts")).runLock(positionals, options);
-    case "elect":
-      return (await import("./commands/lock.ts")).runElect(positionals, options);
     case "schedule":
       return (await import("./commands/schedule.ts")).runSchedule(positionals, options);
     case "group":
@@ -121,9 +119,7 @@ function report(error: unknown, { command, json }: ErrorContext): void {
     const fields = quorateError(error);
     const code = errorCodeOf(error);
     const retryable = (error instanceof CommandFailure ? error : fields)?.retryable ?? false;
-    // Report an unknown outcome for `elect`, because it may have run its child command under an earlier grant of the
-    // lease.
-    const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);
+    const outcome = outcomeOf(error);
     process.stderr.write(`${JSON.stringify({ error: { code, message: message, retryable, outcome } })}\n`);
     return;
   }
@@ -141,7 +137,7 @@ async function main(args: readonly string[]): Promise<void> {
   if (errorContext.command === "node") setProcessTitle(["quorate", ...args]);
   // Make new files private, including those of LevelDB. Skip this step if quorate runs a child command, because the
   // child must inherit the user's umask.
-  if (!runsCommand(errorContext) && errorContext.command !== "schedule") process.umask(0o077);
+  if (errorContext.command !== "lock" && errorContext.command !== "schedule") process.umask(0o077);
   process.once("exit", detachClosedTerminal);
   // Handle output errors, so that a closed pipe (as with `| head`) does not count as a failure.
   process.stdout.on("error", onOutputError);
@@ -153,7 +149,7 @@ async function main(args: readonly string[]): Promise<void> {
     requireUtf8(args);
     process.exitCode = await run(parseInvocation(args, nodeFlags));
   } catch (error) {
-    process.exitCode = runsCommand(errorContext) ? runnerExitCodeOf(error) : exitCodeOf(error);
+    process.exitCode = errorContext.command === "lock" ? runnerExitCodeOf(error) : exitCodeOf(error);
     report(error, errorContext);
   } finally {
     clearInterval(alive);
@@ -176,11 +172,6 @@ function detachClosedTerminal(): void {
       // The descriptor is closed already.
     }
   }
-}
-
-/** Returns true for commands that exit with the exit code of their child process. */
-function runsCommand({ command }: ErrorContext): boolean {
-  return command === "lock" || command === "elect";
 }
 
 /** Sets the command line that `ps` shows, regardless of how the node was started. */

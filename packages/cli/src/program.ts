@@ -66,14 +66,9 @@ function commandFirst(args: readonly string[], nodeFlags: Flags): readonly strin
   const words = tokensOf(args, nodeFlags).filter((token) => token.kind === "positional");
   if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
   const group = commandTable.find((spec) => spec.subcommands && spec.usage === words[0]?.value);
-  // `schedule NAME CRON -- CMD` is short for `schedule run ...`, even if NAME is also the name of a subcommand.
-  const leading = words.filter(({ index }) => index < args.indexOf("--")).length;
-  const isNamed = group?.subcommands?.some(({ usage }) => usage.split(" ")[0] === words[1]?.value);
-  const implied = group?.usage === "schedule" && (isNamed ? leading === 3 : words.length > 2) ? ["run"] : [];
-  const path = words.slice(0, group === undefined ? 1 : 2 - implied.length);
+  const path = words.slice(0, group === undefined ? 1 : 2);
   return [
     ...path.map(({ value }) => value),
-    ...implied,
     ...args.filter((_, at) => !path.some(({ index }) => index === at)),
   ];
 }
@@ -113,14 +108,27 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
   return invocation ?? { kind: "help", text };
 }
 
-/** Returns advice for a usage error, or an empty string. Some of the advice is for users who know etcdctl. */
-function hintFor({ code }: CommanderError, [command, ...rest]: readonly string[]): string {
-  if (code === "commander.unknownCommand" && command === "endpoint")
-    return "Use quorate health or quorate status.";
-  if (code !== "commander.unknownOption") return "";
-  if (command === "get" && rest.includes("--prefix"))
-    return "To read all keys with a prefix, use quorate list PREFIX.";
-  return "Put -- before a key or value that starts with a dash.";
+/** The equivalents of commands and options that users of etcdctl, redis-cli or the library may try. */
+const equivalents: Readonly<Record<string, string>> = {
+  del: "Use quorate delete.",
+  elect: "Use quorate lock NAME --reacquire -- CMD.",
+  endpoint: "Use quorate health or quorate status.",
+  "get --prefix": "To read all keys with a prefix, use quorate list PREFIX.",
+  "lease acquire": "Use quorate lock NAME -- CMD.",
+  "lease history": "Use quorate lease show NAME.",
+  "queue show": "Use quorate queue list NAME.",
+  "watch --prev-kv": "Use --json, which includes the previous value.",
+};
+
+/** Returns advice for a usage error, or an empty string. */
+function hintFor({ code }: CommanderError, [command = "", ...rest]: readonly string[]): string {
+  if (code !== "commander.unknownCommand" && code !== "commander.unknownOption") return "";
+  const tried = [command, ...rest.map((word) => `${command} ${word}`)];
+  const [, hint] = Object.entries(equivalents).find(([words]) => tried.includes(words)) ?? [];
+  return (
+    hint ??
+    (code === "commander.unknownOption" ? "Put -- before a key or value that starts with a dash." : "")
+  );
 }
 
 function examplesOf(parent: string, spec: CommandSpec): readonly string[] {
@@ -171,8 +179,7 @@ function addOptions(command: Command, flags: Flags, args: readonly string[]): Pa
       if (name in given) command.error(`--${name} is given twice.`);
       // Reject a missing or empty value, which usually comes from an unset shell variable.
       const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
-      const mayBeEmpty = name === "prefix" && command.name() === "watch";
-      if (isOption || (text === "" && !mayBeEmpty)) command.error(`--${name} needs a value.`);
+      if (isOption || text === "") command.error(`--${name} needs a value.`);
       given[name] = text ?? true;
     });
   }

@@ -55,7 +55,7 @@ it("ends the sessions of replicas on their own hosts through a child process, a 
     startHolder(id, { ...kinds[id], id, peers, secret, dataDir: `${directory}/${id}` }, network.on(id)([]));
   const env = { ...process.env, QUORATE_SECRET: secret, QUORATE_ENDPOINTS: String(Object.values(peers)) };
   const history = async (name: string) => {
-    const command = network.on("switch")([process.execPath, quorateCommand, "lease", "history", name]);
+    const command = network.on("switch")([process.execPath, quorateCommand, "lease", "show", name]);
     return (await promisify(execFile)("env", command, { env })).stdout;
   };
   const [a, b, c] = await Promise.all([start("a"), start("b"), start("c")]);

@@ -1,6 +1,6 @@
 /**
  * The `autopilot` profile concentrates the faults of a deployment, which the default profile mixes with all others.
- * For a longer run, use `quorate sim --profile autopilot --nodes 5 --seeds 1..1000`.
+ * For a longer run, use `quorate sim --profile autopilot --nodes 5 --seed 1..1000`.
  */
 
 import {

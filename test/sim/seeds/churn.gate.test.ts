@@ -1,6 +1,6 @@
 /**
  * The `churn` profile combines membership changes, leadership transfers and snapshots with crashes at each
- * snapshot step. For a longer run, use `quorate sim --profile churn --seeds 1..1000`.
+ * snapshot step. For a longer run, use `quorate sim --profile churn --seed 1..1000`.
  */
 
 import { namedProfiles, readSchedule, simulate, writeSchedule } from "@quorate/sim";

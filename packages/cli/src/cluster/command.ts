@@ -84,7 +84,7 @@ async function supervise(
 async function openReporter(options: ClusterOptions): Promise<(event: SupervisorEvent) => void> {
   const { jsonReporter, lineReporter, liveTable, outWriter } = await import("./reporters.ts");
   if (options.json) return jsonReporter(serverStdout, serverStderr);
-  const isLive = options.table && process.stdout.isTTY === true;
+  const isLive = process.stdout.isTTY === true;
   const terminal = {
     write: (text: string) => serverStdout.write(text),
     get columns() {

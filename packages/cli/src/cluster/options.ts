@@ -22,7 +22,6 @@ export interface ClusterOptions {
   readonly dataDir: string | undefined;
   readonly minRevision: number | undefined;
   readonly json: boolean;
-  readonly table: boolean;
   readonly logLevel: string;
 }
 
@@ -45,7 +44,6 @@ export function clusterOptions(given: ParsedOptions): ClusterOptions {
     dataDir: given.ephemeral ? undefined : resolve(dataDir ?? defaultDataDir),
     minRevision: minRevisionOption(given),
     json: given.json === true,
-    table: given["no-table"] !== true,
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? "warn"),
   });
 }

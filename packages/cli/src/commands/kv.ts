@@ -117,11 +117,16 @@ export function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">)
   return isUtf8(keyBytes) ? { key } : { key, keyBase64: Buffer.from(keyBytes).toString("base64") };
 }
 
+/** Returns the prefix that `--prefix` or `--all` selects, or undefined if `key` is given instead. */
+function selectedPrefix(key: string | undefined, options: ParsedOptions): string | undefined {
+  if ([key, options.prefix, options.all].filter((given) => given !== undefined).length !== 1)
+    throw new UsageError("Specify either KEY or --prefix PREFIX, or --all for every key.");
+  return options.all ? "" : textOption(options, "prefix");
+}
+
 export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = ""] = positionals;
-  if ([positionals[0], options.prefix, options.all].filter((given) => given !== undefined).length !== 1)
-    throw new UsageError("Specify either KEY or --prefix PREFIX, or --all to delete every key.");
-  const prefix = options.all ? "" : textOption(options, "prefix");
+  const prefix = selectedPrefix(positionals[0], options);
   if (prefix !== undefined && options["if-revision"])
     throw new UsageError("--if-revision cannot be used with --prefix or --all.");
   const condition = writeCondition(options);
@@ -173,15 +178,16 @@ export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
 }
 
 export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [key] = positionals;
-  const keys = watchedKeys(key, textOption(options, "prefix"));
-  const advice = prefixAdvice(key ?? "", "--prefix PREFIX");
+  const [key = ""] = positionals;
+  const prefix = selectedPrefix(positionals[0], options);
+  const keys: KeySet = prefix === undefined ? { key } : { prefix };
+  const advice = prefixAdvice(key, "--prefix PREFIX");
   if (advice !== "")
     process.stderr.write(`quorate: Watching only the key ${JSON.stringify(key)}.${advice}\n`);
   const from = integerOption(options, "from", { from: 1, to: Number.MAX_SAFE_INTEGER });
   const readerGone = new AbortController();
   process.stdout.once("error", () => readerGone.abort());
-  const watching: WatchOptions = { from, prevKv: options["prev-kv"] === true, signal: readerGone.signal };
+  const watching: WatchOptions = { from, prevKv: options.json === true, signal: readerGone.signal };
   const print = options.json ? eventAsJson : eventAsLine;
   return withCluster(connectionOptions(options), async (cluster) => {
     try {
@@ -194,12 +200,6 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
     }
     return exitCodes.done;
   });
-}
-
-function watchedKeys(key: string | undefined, prefix: string | undefined): KeySet {
-  if (key !== undefined && prefix === undefined) return { key };
-  if (key === undefined && prefix !== undefined) return { prefix };
-  throw new UsageError('Specify either KEY or --prefix PREFIX. Use --prefix "" to watch every key.');
 }
 
 /** Formats an event as its revision, kind, key and value (if it has a value), separated by tabs. */

@@ -1,42 +1,22 @@
-import { AbortScope, showTime, whenAborted } from "@quorate/base";
+import { showTime } from "@quorate/base";
 import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
-import { acquireLease, waitingOptions, withLeases } from "./lock.ts";
 import { withBase64 } from "./values.ts";
 
 export async function runLease(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = ""] = positionals;
-  if (action === "acquire") return hold(name, options);
+  const atMs = typeof options.at === "string" ? parseTime(options.at, Date.now()) : undefined;
   return withCluster(connectionOptions(options), (cluster) => {
     if (action === "release") return requestHandover(cluster, name);
+    if (atMs !== undefined) return showHoldersAt(cluster, name, atMs, options);
     if (action === "show") return show(cluster, name, options);
-    if (action === "history") return showHistory(cluster, name, options);
     if (action === "break") return breakLease(cluster, name, options);
     if (action === "skip-grace-period") return skipGracePeriod(cluster);
     return list(cluster, name, options);
-  });
-}
-
-/** Holds the lease until a signal arrives, standard input ends, a handover is requested or the lease is lost. */
-function hold(name: string, options: ParsedOptions): Promise<number> {
-  const waiting = waitingOptions(options);
-  return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
-    const lease = await acquireLease(cluster, name, waiting, interruption);
-    const { term } = lease;
-    process.stdout.write(options.json ? `${JSON.stringify({ name, term })}\n` : `${term}\n`);
-    using over = new AbortScope(interruption.signal, lease.signal, lease.handoverSignal);
-    process.stdin.once("end", () => over.abort()).once("error", () => over.abort());
-    process.stdin.resume();
-    await whenAborted(over);
-    process.stdin.destroy();
-    if (lease.signal.aborted)
-      throw new CommandFailure(exitCodes.leaseLost, String(lease.signal.reason?.message));
-    await lease.release();
-    return exitCodes.done;
   });
 }
 
@@ -80,17 +60,18 @@ async function show(cluster: Cluster, name: string, options: ParsedOptions): Pro
   return exitCodes.done;
 }
 
-async function showHistory(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
-  const atMs = typeof options.at === "string" ? parseTime(options.at, Date.now()) : undefined;
-  const grants = await cluster.lease.history(name, atMs === undefined ? {} : { at: new Date(atMs) });
-  if (grants.length === 0) {
-    const when = atMs === undefined ? "" : ` at ${showTime(atMs)}`;
-    throw new CommandFailure(
-      exitCodes.notFound,
-      `Lease ${JSON.stringify(name)} has no recorded holder${when}.`,
-    );
+async function showHoldersAt(
+  cluster: Cluster,
+  name: string,
+  atMs: number,
+  options: ParsedOptions,
+): Promise<number> {
+  const history = await cluster.lease.history(name, { at: new Date(atMs) });
+  if (history.length === 0) {
+    const message = `Lease ${JSON.stringify(name)} has no recorded holder at ${showTime(atMs)}.`;
+    throw new CommandFailure(exitCodes.notFound, message);
   }
-  const lines = options.json ? grants.map((grant) => JSON.stringify(grant)) : historyLines(grants);
+  const lines = options.json ? [JSON.stringify({ name, history })] : historyLines(history);
   process.stdout.write(`${lines.join("\n")}\n`);
   return exitCodes.done;
 }

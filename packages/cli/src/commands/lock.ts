@@ -1,6 +1,6 @@
 /**
- * `quorate lock` and `quorate elect` run a command under a lease. They exit with the command's exit code. The following
- * codes are reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
+ * `quorate lock` runs a command under a lease, and exits with the command's exit code. The following codes are
+ * reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
 import { AbortScope, errorText } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
@@ -35,28 +35,27 @@ export interface WaitOptions {
 
 export async function runLock(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const waiting = waitingOptions(options);
+  if (options.reacquire && waiting.waitMs !== undefined)
+    throw new UsageError("--reacquire cannot be used with --try or --wait.");
   return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
     const [name = "", ...argv] = positionals;
-    const lease = await acquireLease(cluster, name, waiting, interruption);
-    return exitCodeOfResult(await runUnder(lease, argv, waiting.ttlMs, interruption));
-  });
-}
-
-export async function runElect(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const ttlMs = durationOption(options, "ttl") ?? defaultTtlMs;
-  return withLeases(ttlMs, options, async (cluster, interruption) => {
-    const [name = "", ...argv] = positionals;
-    for (;;) {
-      const lease = await acquireLease(cluster, name, { ttlMs, waitMs: undefined }, interruption);
-      const result = await runUnder(lease, argv, ttlMs, interruption);
-      // Do not campaign again after a termination signal, even if the lease was also lost.
-      const isOver = result.kind !== "lost" || interruption.signal.aborted;
-      if (isOver) return exitCodeOfResult(result);
+    const acquire = (): Promise<Lease> => acquireLease(cluster, name, waiting, interruption);
+    for (let lease = await acquire(); ; lease = await acquire().catch(rejectAfterRun)) {
+      const result = await runUnder(lease, argv, waiting.ttlMs, interruption);
+      // Do not wait again after a termination signal, even if the lease was also lost.
+      if (!options.reacquire || result.kind !== "lost" || interruption.signal.aborted)
+        return exitCodeOfResult(result);
       process.stderr.write(
-        `quorate: Released or lost lease ${JSON.stringify(name)} (term ${lease.term}); campaigning again.\n`,
+        `quorate: Released or lost lease ${JSON.stringify(name)} (term ${lease.term}); waiting for it again.\n`,
       );
     }
   });
+}
+
+/** Reports a failure to reacquire as a lost lease, because any other error would suggest that the command never ran. */
+function rejectAfterRun(error: unknown): never {
+  const message = `The lease was lost, and was not acquired again. ${errorText(error)}`;
+  throw new CommandFailure(exitCodes.leaseLost, message, quorateError(error));
 }
 
 export function waitingOptions(options: ParsedOptions): WaitOptions {
@@ -83,7 +82,7 @@ export async function withLeases(
 }
 
 /** Acquires the lease. If another client holds the lease for the whole wait, rejects with exit code 120. */
-export async function acquireLease(
+async function acquireLease(
   cluster: Cluster,
   name: string,
   { waitMs }: WaitOptions,

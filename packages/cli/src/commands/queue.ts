@@ -25,10 +25,8 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       process.stdout.write(`${options.json ? JSON.stringify(json) : text}\n`);
   };
   await withCluster(connectionOptions(options), async (cluster) => {
-    if (action === "list" || action === "show") {
-      const names = action === "show" ? [name] : await listQueues(cluster, { prefix: name, limit });
-      return printStats(cluster, names, options);
-    }
+    if (action === "list")
+      return printStats(cluster, await listQueues(cluster, { prefix: name, limit }), options);
     const queue = cluster.queue(name);
     if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);
     if (action === "send") return queue.send(body, sending).then((sent) => print(sent, sent.id));

@@ -1,5 +1,5 @@
 /**
- * The watchdog process of `quorate lock` and `quorate elect`. It kills the command's process group when the
+ * The watchdog process of `quorate lock` and `quorate schedule run`. It kills the command's process group when the
  * most recently received deadline passes. The command therefore does not outlive the lease, even if the lease holder is
  * killed, stopped or blocked.
  *

@@ -1,4 +1,4 @@
-/** The messages that the commands `quorate lock` and `quorate elect` exchange with their watchdog process. */
+/** The messages that `quorate lock` and `quorate schedule run` exchange with their watchdog process. */
 import { uptime } from "node:os";
 
 export interface GuardedCommand {

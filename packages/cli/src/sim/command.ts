@@ -20,11 +20,10 @@ export async function runSim(options: ParsedOptions): Promise<number> {
 
 async function runRange(settings: SimOptions): Promise<number> {
   const { requiredProbesFor } = await import("@quorate/sim/internal");
-  const { from, to, nodes, layer, durationMs, maxEvents, profile } = settings;
-  const limit = maxEvents === undefined ? {} : { maxEvents };
+  const { from, to, nodes, layer, durationMs, profile } = settings;
   const tasks = Array.from(
     { length: to - from + 1 },
-    (_, at): SeedTask => ({ seed: from + at, nodes, layer, durationMs, profile, ...limit }),
+    (_, at): SeedTask => ({ seed: from + at, nodes, layer, durationMs, profile }),
   );
   const tally = new SimTally(() => performance.now());
   const showsProgress = process.stderr.isTTY && !settings.json;

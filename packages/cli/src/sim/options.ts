@@ -2,7 +2,7 @@ import type { Schedule } from "@quorate/sim";
 import type { Layer, ProfileName } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
-import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
+import { choiceOption, durationOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
 export interface SimOptions {
@@ -12,7 +12,6 @@ export interface SimOptions {
   readonly profile: ProfileName;
   readonly layer: Layer;
   readonly durationMs: number;
-  readonly maxEvents: number | undefined;
   readonly replay: string | undefined;
   readonly minimize: boolean;
   readonly html: string | undefined;
@@ -25,18 +24,14 @@ const lastSeed = 0xffff_ffff;
 /** `profiles` lists the valid profile names. */
 export function simOptions(options: ParsedOptions, profiles: readonly ProfileName[]): SimOptions {
   if (options.replay !== undefined) {
-    const decided: OptionName[] = ["seed", "seeds", "nodes", "profile", "layer", "events", "time"];
+    const decided: OptionName[] = ["seed", "nodes", "profile", "layer", "time"];
     const given = decided.find((name) => options[name] !== undefined);
     if (given !== undefined) throw new UsageError(`--${given} cannot be used with --replay.`);
   }
-  const seed = integerOption(options, "seed", { from: 0, to: lastSeed });
-  if (seed !== undefined && options.seeds !== undefined) {
-    throw new UsageError("--seed cannot be used with --seeds.");
+  const [from, to] = seedRange(textOption(options, "seed") ?? "1..100");
+  if (options.html !== undefined && from !== to && options.replay === undefined) {
+    throw new UsageError("--html requires --seed with one seed, or --replay.");
   }
-  if (options.html !== undefined && seed === undefined && options.replay === undefined) {
-    throw new UsageError("--html requires --seed or --replay.");
-  }
-  const [from, to] = seed === undefined ? seedRange(textOption(options, "seeds") ?? "1..100") : [seed, seed];
   return {
     from,
     to,
@@ -44,7 +39,6 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
     profile: choiceOption(options, "profile", profiles) ?? "swarm",
     layer: choiceOption(options, "layer", ["store", "raft"]) ?? "store",
     durationMs: durationOption(options, "time") ?? 8_000,
-    maxEvents: integerOption(options, "events", { from: 1, to: 1_000_000_000 }),
     replay: textOption(options, "replay"),
     minimize: options.minimize === true,
     html: textOption(options, "html"),
@@ -66,11 +60,11 @@ export function requireBuiltInOperations(
 }
 
 function seedRange(text: string): readonly [from: number, to: number] {
-  const match = /^(\d{1,10})\.\.(\d{1,10})$/.exec(text);
+  const match = /^(\d{1,10})(?:\.\.(\d{1,10}))?$/.exec(text);
   const from = Number(match?.[1]);
-  const to = Number(match?.[2]);
+  const to = Number(match?.[2] ?? from);
   if (match !== null && from <= to && to <= lastSeed && to - from < 1_000_000) return [from, to];
   throw new UsageError(
-    `--seeds must be a range of at most a million seeds, such as 1..1000, but is "${text}".`,
+    `--seed must be a seed or a range of at most a million seeds, such as 7 or 1..1000, but is "${text}".`,
   );
 }

@@ -41,9 +41,8 @@ export function failureLines(
   seed: number,
   file: string,
 ): readonly string[] {
-  const { nodes, profile, layer, durationMs, maxEvents } = settings;
-  const events = maxEvents === undefined ? "" : ` --events ${maxEvents}`;
-  const again = `quorate sim --seed ${seed} --nodes ${nodes} --profile ${profile} --layer ${layer} --time ${durationMs}ms${events}`;
+  const { nodes, profile, layer, durationMs } = settings;
+  const again = `quorate sim --seed ${seed} --nodes ${nodes} --profile ${profile} --layer ${layer} --time ${durationMs}ms`;
   return [
     ...lastLines.slice(-shownLines),
     "",
