@@ -465,7 +465,7 @@ describe("quorate lease", () => {
   it("releases a lease on a handover request", async () => {
     const holding = quorate("lock", "wanted", "--", "sh", "-c", "echo held; exec cat");
     await until("the lease is held", () => holding.out().includes("\n"));
-    expect(await finished("lease", "release", "wanted")).toMatch(/^0: /);
+    expect(await finished("lease", "release", "wanted")).toMatch(/^0: .*keeps the lease until/);
     expect(await within("the end", holding.ended), holding.out()).toBe(121);
     expect((await contender.lease.get("wanted")).state).toBe("free");
   });

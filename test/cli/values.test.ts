@@ -4,8 +4,9 @@ import type { Cluster, Value } from "@quorate/client";
 import { join } from "@quorate/node";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import * as connection from "../../packages/cli/src/commands/connection.ts";
-import { runGet, runList, runPut } from "../../packages/cli/src/commands/kv.ts";
-import { runLease } from "../../packages/cli/src/commands/lease.ts";
+import { runGroup } from "../../packages/cli/src/commands/group.ts";
+import { runDelete, runGet, runList, runPut } from "../../packages/cli/src/commands/kv.ts";
+import { runLease, runSession } from "../../packages/cli/src/commands/lease.ts";
 import { runQueue } from "../../packages/cli/src/commands/queue.ts";
 import type { ParsedOptions } from "../../packages/cli/src/program.ts";
 
@@ -27,7 +28,10 @@ async function run(
   using _stdin = vi
     .spyOn(process, "stdin", "get")
     .mockReturnValue(Readable.from([Buffer.from(input)]) as never);
-  using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  using write = vi.spyOn(process.stdout, "write").mockImplementation((_, done: unknown) => {
+    if (typeof done === "function") done();
+    return true;
+  });
   await command(positionals, { ...options, endpoints: cluster.node.address, timeout: "1m" });
   return Buffer.concat(write.mock.calls.map(([chunk]) => Buffer.from(chunk)));
 }
@@ -151,5 +155,35 @@ it("quorate lease prints binary data as base64", async () => {
   for (const action of ["show", "list"]) {
     const printed = JSON.parse(String(await run(runLease, [action, "binary"], { json: true })));
     expect(printed).toMatchObject({ data: "YQ==", format: "bytes" });
+  }
+});
+
+it("quorate list prints every key, and delete prints their number", async () => {
+  await Promise.all(Array.from({ length: 1_001 }, (_, at) => cluster.kv.put(`many/${at}`, at)));
+  expect(String(await run(runList, ["many/"])).match(/\n/g)).toHaveLength(1_001);
+  expect(String(await run(runDelete, ["many/0"]))).toBe("1\n");
+  for (const count of ["1000\n", "0\n"])
+    expect(String(await run(runDelete, [], { prefix: "many/" }))).toBe(count);
+});
+
+it("a command says if it did less than it seems to", async () => {
+  await cluster.queue("noted").send(1, { deduplicationId: "d" });
+  await using _lease = await cluster.lease.acquire("noted");
+  await using _member = await cluster.group("noted").join();
+  const one = { limit: "1", json: true } as const;
+  const cases: [typeof runPut, string[], ParsedOptions, RegExp][] = [
+    [runQueue, ["list"], one, /More may exist/],
+    [runQueue, ["peek", "noted"], one, /More may exist/],
+    [runLease, ["list"], one, /More may exist/],
+    [runGroup, ["list"], one, /More may exist/],
+    [runSession, ["list"], one, /More may exist/],
+    [runQueue, ["send", "noted", "2"], { "deduplication-id": "d" }, /dropped/],
+    [runList, ["jobs/*"], {}, /not a wildcard/],
+    [runDelete, [], { prefix: "jobs/*" }, /not a wildcard/],
+  ];
+  for (const [command, positionals, options, notice] of cases) {
+    using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    await run(command, positionals, options);
+    expect(write.mock.calls.join()).toMatch(notice);
   }
 });

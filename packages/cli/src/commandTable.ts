@@ -90,12 +90,14 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Delete a key, or all keys with a prefix",
     options: ["prefix", "all", "if-revision", ...connection],
     example: "--prefix jobs/",
-    notes: "Prints the revision. With --prefix or --all, deletes up to 131,072 keys atomically.",
+    notes:
+      "Prints the number of deleted keys. With --prefix or --all, deletes up to 131,072 keys atomically.",
   },
   {
     usage: "list [PREFIX]",
     about: "List keys and values",
     options: ["limit", "cursor", "keys-only", "revision", ...connection],
+    optionDescriptions: { limit: "print one page of at most N keys, 1 to 10000 (default: all keys)" },
     example: "jobs/ --limit 100",
   },
   {

@@ -24,6 +24,12 @@ export function textTable(
   );
 }
 
+/** Tells the user on standard error if `--limit` may have cut off a list. */
+export function noteLimit(rows: readonly unknown[], limit: number): void {
+  if (rows.length < limit) return;
+  process.stderr.write(`quorate: Showing the first ${limit} results. More may exist. See --limit.\n`);
+}
+
 /** Prints a table, or one JSON object per line. Control characters in cells become spaces. */
 export function printRows<Row>(
   rows: readonly Row[],

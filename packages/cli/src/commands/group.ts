@@ -4,7 +4,7 @@ import { listGroups } from "@quorate/client/internal";
 import { CommandFailure, exitCodes } from "../errors.ts";
 import { integerOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { printRows } from "../textTable.ts";
+import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
 const memberColumns: Readonly<Record<string, (member: GroupMember) => unknown>> = {
@@ -15,11 +15,12 @@ const memberColumns: Readonly<Record<string, (member: GroupMember) => unknown>> 
 
 export async function runGroup(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = ""] = positionals;
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
+  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
   await withCluster(connectionOptions(options), async (cluster) => {
     if (action === "list") {
       const groups = await listGroups(cluster, { prefix: name, limit });
-      return printRows(groups, { NAME: (group) => group.name, MEMBERS: (group) => group.members }, options);
+      printRows(groups, { NAME: (group) => group.name, MEMBERS: (group) => group.members }, options);
+      return noteLimit(groups, limit);
     }
     const members = await cluster.group(name).members();
     if (members.length > 0) return printRows(members, memberColumns, options);

@@ -121,7 +121,15 @@ export function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">)
 function selectedPrefix(key: string | undefined, options: ParsedOptions): string | undefined {
   if ([key, options.prefix, options.all].filter((given) => given !== undefined).length !== 1)
     throw new UsageError("Specify either KEY or --prefix PREFIX, or --all for every key.");
-  return options.all ? "" : textOption(options, "prefix");
+  const prefix = options.all ? "" : textOption(options, "prefix");
+  notePattern(prefix ?? key ?? "");
+  return prefix;
+}
+
+/** Users of Redis expect `jobs/*` to match the keys that start with `jobs/`. */
+function notePattern(text: string): void {
+  if (text.endsWith("*"))
+    process.stderr.write("quorate: * is not a wildcard here. It matches only itself.\n");
 }
 
 export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<number> {
@@ -136,7 +144,7 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
   const { revision, deleted } = result;
   if (options.json) process.stdout.write(`${JSON.stringify({ revision, deleted })}\n`);
   if (deleted === false) throw notFound(key, "--prefix PREFIX");
-  if (!options.json) process.stdout.write(`${revision}\n`);
+  if (!options.json) process.stdout.write(`${Number(deleted)}\n`);
   return exitCodes.done;
 }
 
@@ -144,13 +152,21 @@ export async function runList(positionals: readonly string[], options: ParsedOpt
   const [prefix = ""] = positionals;
   const keysOnly = options["keys-only"] === true;
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
-  const cursor = textOption(options, "cursor");
-  const revision = revisionOption(options);
-  const page = await withCluster(connectionOptions(options), (cluster) =>
-    cluster.kv.list({ prefix }, { keysOnly, limit, cursor, ...revision }),
-  );
-  if (options.json) process.stdout.write(`${JSON.stringify(pageAsJson(page, keysOnly))}\n`);
-  else printLines(page, keysOnly);
+  let position = { cursor: textOption(options, "cursor"), ...revisionOption(options) };
+  notePattern(prefix);
+  await withCluster(connectionOptions(options), async ({ kv }) => {
+    do {
+      const page = await kv.list({ prefix }, { keysOnly, limit, ...position });
+      const lines = options.json
+        ? [JSON.stringify(pageAsJson(page, keysOnly))]
+        : page.entries.map((pair) => pairAsLine(pair, keysOnly));
+      const text = lines.map((line) => `${line}\n`).join("");
+      const readerGone = await new Promise((resolve) => process.stdout.write(text, resolve));
+      position = { cursor: readerGone ? undefined : page.cursor, revision: page.revision };
+    } while (position.cursor !== undefined && limit === undefined);
+  });
+  if (position.cursor !== undefined && !options.json)
+    process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${position.cursor}\n`);
   return exitCodes.done;
 }
 
@@ -161,13 +177,6 @@ export function pageAsJson(page: Page, keysOnly: boolean): object {
     return { ...keyAsJson(pair), createRevision, modRevision, version };
   });
   return { entries, cursor: page.cursor ?? null, revision: page.revision };
-}
-
-function printLines(page: Page, keysOnly: boolean): void {
-  const lines = page.entries.map((pair) => `${pairAsLine(pair, keysOnly)}\n`);
-  process.stdout.write(lines.join(""));
-  if (page.cursor === undefined) return;
-  process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${page.cursor}\n`);
 }
 
 /** Formats the key and value as one tab-separated line, with control characters escaped. */

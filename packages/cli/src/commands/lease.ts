@@ -3,7 +3,7 @@ import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { textTable } from "../textTable.ts";
+import { noteLimit, textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { withBase64 } from "./values.ts";
 
@@ -21,8 +21,11 @@ export async function runLease(positionals: readonly string[], options: ParsedOp
 }
 
 async function requestHandover(cluster: Cluster, name: string): Promise<number> {
-  if (await cluster.lease.requestHandover(name)) return exitCodes.done;
-  throw notHeld(name);
+  if (!(await cluster.lease.requestHandover(name))) throw notHeld(name);
+  process.stderr.write(
+    "quorate: Asked the holder, which keeps the lease until it releases it. To revoke it, use quorate lease break.\n",
+  );
+  return exitCodes.done;
 }
 
 async function breakLease(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
@@ -95,11 +98,7 @@ async function list(cluster: Cluster, prefix: string, options: ParsedOptions): P
   if (options.json)
     for (const info of found) process.stdout.write(`${JSON.stringify(withBase64(info, "data"))}\n`);
   else process.stdout.write(`${leaseLines(found).join("\n")}\n`);
-  if (found.length === limit && !options.json) {
-    process.stderr.write(
-      `quorate: Showing the first ${limit} leases. To see others, specify a PREFIX or a --limit up to 10000.\n`,
-    );
-  }
+  noteLimit(found, limit);
   return exitCodes.done;
 }
 
@@ -170,7 +169,7 @@ export async function runSession(positionals: readonly string[], options: Parsed
   if ((id === undefined) === (user === undefined))
     throw new UsageError("Specify either a session ID or --user.");
   if (user !== undefined)
-    return withCluster(connectionOptions(options), (cluster) => closeSessionsOf(cluster, user, force));
+    return withCluster(connectionOptions(options), (cluster) => closeSessionsOf(cluster, user, options));
   if (!/^[1-9]\d{0,15}$/.test(id ?? ""))
     throw new UsageError(`Invalid session ID "${id}". See quorate session list.`);
   return withCluster(connectionOptions(options), (cluster) => closeSession(cluster, Number(id), force));
@@ -192,6 +191,7 @@ async function listSessions(cluster: Cluster, options: ParsedOptions): Promise<n
     if (found.push(...page.slice(0, maxCount - found.length)) === maxCount) break;
   if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
   else process.stdout.write(`${sessionLines(found).join("\n")}\n`);
+  noteLimit(found, maxCount);
   return exitCodes.done;
 }
 
@@ -203,7 +203,8 @@ async function closeSession(cluster: Cluster, session: number, force: boolean): 
   );
 }
 
-async function closeSessionsOf(cluster: Cluster, user: string, force: boolean): Promise<number> {
+async function closeSessionsOf(cluster: Cluster, user: string, options: ParsedOptions): Promise<number> {
+  const force = options.force === true;
   // List first, because the user may open sessions as fast as they are closed.
   const found: SessionInfo[] = [];
   for await (const page of sessionPages(cluster, user)) found.push(...page);
@@ -221,7 +222,11 @@ async function closeSessionsOf(cluster: Cluster, user: string, force: boolean): 
     });
   for (let at = 0; at < closable.length; at += closesInFlight)
     await Promise.all(closable.slice(at, at + closesInFlight).map(close));
-  process.stdout.write(`Closed ${found.length - refused} of ${found.length} sessions.\n`);
+  const closed = found.length - refused;
+  const text = options.json
+    ? JSON.stringify({ closed, refused })
+    : `Closed ${closed} of ${found.length} sessions.`;
+  process.stdout.write(`${text}\n`);
   if (refused === 0) return exitCodes.done;
   throw new CommandFailure(
     exitCodes.failed,

@@ -6,7 +6,7 @@ import { maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { printRows } from "../textTable.ts";
+import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { readStandardInput } from "./kv.ts";
 import { valueAsLine, valueIn, withBase64 } from "./values.ts";
@@ -25,11 +25,15 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       process.stdout.write(`${options.json ? JSON.stringify(json) : text}\n`);
   };
   await withCluster(connectionOptions(options), async (cluster) => {
-    if (action === "list")
-      return printStats(cluster, await listQueues(cluster, { prefix: name, limit }), options);
+    if (action === "list") return printStats(cluster, name, limit, options);
     const queue = cluster.queue(name);
     if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);
-    if (action === "send") return queue.send(body, sending).then((sent) => print(sent, sent.id));
+    if (action === "send") {
+      const sent = await queue.send(body, sending);
+      if (sent.duplicate)
+        process.stderr.write("quorate: The message was dropped, because it is a duplicate.\n");
+      return print(sent, sent.id);
+    }
     if (action === "redrive") {
       const redriven = await queue.redrive(argument === undefined ? {} : { id: argument });
       if (redriven > 0 || argument === undefined) return print({ redriven }, redriven);
@@ -73,7 +77,13 @@ async function readBody(given: string): Promise<Value> {
   return valueIn("json", input, `BODY must be JSON, such as '{"id": 1}' or '"text"'.`);
 }
 
-async function printStats(cluster: Cluster, names: readonly string[], options: ParsedOptions): Promise<void> {
+async function printStats(
+  cluster: Cluster,
+  prefix: string,
+  limit: number,
+  options: ParsedOptions,
+): Promise<void> {
+  const names = await listQueues(cluster, { prefix, limit });
   const queues: (QueueStats & { name: string })[] = [];
   for (const name of names) queues.push({ name, ...(await cluster.queue(name).stats()) });
   printRows(
@@ -92,6 +102,7 @@ async function printStats(cluster: Cluster, names: readonly string[], options: P
     },
     options,
   );
+  noteLimit(names, limit);
 }
 
 async function printMessages(
@@ -114,4 +125,5 @@ async function printMessages(
     options,
     (message) => withBase64(message, "body"),
   );
+  noteLimit(messages, limit);
 }

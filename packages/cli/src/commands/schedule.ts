@@ -9,25 +9,27 @@ import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { printRows } from "../textTable.ts";
+import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
 
 export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = "", argument = "", ...argv] = positionals;
   if (action === "run") return runReplica(name, argument, argv, options);
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
+  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? (action === "show" ? 20 : 1_000);
   const waitMs = durationOption(options, "wait");
   await withCluster(
     connectionOptions(options),
     async (cluster) => {
       if (action === "list") {
-        return printRows(await listSchedules(cluster, { prefix: name, limit }), infoColumns, options);
+        const schedules = await listSchedules(cluster, { prefix: name, limit });
+        printRows(schedules, infoColumns, options);
+        return noteLimit(schedules, limit);
       }
       const schedule = cluster.schedule(name);
       if (action === "remove") return void ((await schedule.remove()) || notFound(name));
       const info = (await schedule.info()) ?? notFound(name);
-      if (action === "show") return show(schedule, info, limit ?? 20, options);
+      if (action === "show") return show(schedule, info, limit, options);
       if (action === "pause" || action === "resume") return schedule[action]();
       return action === "cancel" ? cancel(schedule, argument) : trigger(schedule, waitMs, options);
     },
