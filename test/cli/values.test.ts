@@ -108,6 +108,16 @@ describe("quorate put", () => {
     expect(await stored("piped")).toBe(before);
   });
 
+  it("updates a key, which keeps its session and deadline, unless --ttl is never", async () => {
+    const { kv } = cluster;
+    for (const options of [{}, { format: "json" }, { ttl: "never" }, { ttl: "never", format: "json" }]) {
+      await kv.put("attached", 1, { attached: true });
+      await run(runPut, ["attached", "2"], options);
+      const session = "ttl" in options ? null : expect.any(Number);
+      expect(await kv.get("attached")).toMatchObject({ value: 2, session });
+    }
+  });
+
   it("reports a conflict before a value that does not fit", async () => {
     const { revision } = await cluster.kv.put("conflict", 1);
     for (const options of [{ "if-revision": String(revision + 1) }, { "if-absent": true } as const])

@@ -72,12 +72,13 @@ export const commandTable: readonly CommandSpec[] = [
     usage: "put <KEY> <VALUE>",
     about: "Write a value and print the new revision",
     options: ["format", "if-revision", "if-absent", "ttl", ...connection],
-    optionDescriptions: { ttl: "delete the key after this time, such as 30s, 12h or 14d (default: never)" },
+    optionDescriptions: {
+      ttl: "delete the key after this time, such as 30s or 14d, or never (default: keep its expiry)",
+    },
     example: "greeting hello",
     notes:
       "If VALUE is -, the value is read from standard input.\n" +
-      "An existing key keeps its format. A new key holds text, but needs --format if VALUE looks like JSON.\n" +
-      "Each put replaces the key's TTL, so a put without --ttl makes the key permanent.",
+      "An existing key keeps its format. A new key holds text, but needs --format if VALUE looks like JSON.",
   },
   {
     usage: "get <KEY>",

@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { errorText, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
-  Cluster,
   KeySet,
   KeyValue,
   Page,
@@ -26,12 +25,16 @@ const valueBytesMax = 1536 * 1024;
 export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
-  const ttlMs = durationOption(options, "ttl", maxKeyTtlMs);
+  const isPermanent = options.ttl === "never";
+  const ttlMs = isPermanent ? undefined : durationOption(options, "ttl", maxKeyTtlMs);
   const condition = writeCondition(options);
   const format = choiceOption(options, "format", formats);
   const isPiped = given === "-";
   const input = Buffer.from(isPiped ? await readStandardInput("The value", valueBytesMax) : given);
+  const chosen = format && valueIn(format, input, "Correct it, or choose another --format.");
   const replacing = (entry: KeyValue | undefined): Value => {
+    requireCondition(key, entry, condition);
+    if (chosen !== undefined) return chosen;
     // In `quorate get KEY | quorate put KEY -`, a failure of `get` must not erase the value.
     if (isPiped && input.length === 0 && entry?.bytes.length !== 0)
       throw new UsageError("Standard input is empty. To store an empty value, add --format text or bytes.");
@@ -43,26 +46,27 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
     );
   };
   const { revision } = await withCluster(connection, async ({ kv }) => {
-    const put = (value: Value) => kv.put(key, value, { ...condition, ttlMs });
-    if (format !== undefined) return put(valueIn(format, input, "Correct it, or choose another --format."));
-    if (condition.ifAbsent) return put(replacing(undefined));
-    if (condition.ifRevision !== undefined)
-      return put(replacing(await entryAt(kv, key, condition.ifRevision)));
-    // The update starts again if the key changes between the read of its format and the write.
-    return kv.update(key, (_, entry) => replacing(entry), { ttlMs });
+    // An update keeps the key's TTL and session, and starts again if the key changes after it was read.
+    if (!isPermanent) return kv.update(key, (_, entry) => replacing(entry), { ttlMs });
+    if (chosen !== undefined) return kv.put(key, chosen, condition);
+    const entry = await kv.get(key);
+    return kv.put(key, replacing(entry), entry ? { ifRevision: entry.modRevision } : { ifAbsent: true });
   });
   process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
   return exitCodes.done;
 }
 
-/** Reads a key, and rejects with `CONFLICT` unless `revision` is its latest write. */
-async function entryAt(kv: Cluster["kv"], key: string, revision: number): Promise<KeyValue> {
-  const entry = await kv.get(key);
-  if (entry?.modRevision === revision) return entry;
+function requireCondition(
+  key: string,
+  entry: KeyValue | undefined,
+  { ifAbsent, ifRevision }: WriteOptions,
+): void {
+  if (ifAbsent ? entry === undefined : ifRevision === undefined || ifRevision === entry?.modRevision) return;
   const found = entry === undefined ? "does not exist" : `is at revision ${entry.modRevision}`;
+  const expected = ifAbsent ? "absent" : `at revision ${ifRevision}`;
   throw new QuorateError(
     "CONFLICT",
-    `The key ${JSON.stringify(key)} ${found}, but --if-revision is ${revision}. Read it again before retrying.`,
+    `The key ${JSON.stringify(key)} ${found}, but the write expected it to be ${expected}. Read it again before retrying.`,
   );
 }
 
