@@ -102,8 +102,8 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly autopilot?: boolean | AutopilotOptions | undefined;
   /**
-   * The directory for the log and snapshots. If this option and `env` are omitted, a single-node cluster runs in memory.
-   * An explicit `undefined` requires `memory`.
+   * The directory for the log and snapshots. If this option and `env` are omitted, a single-node cluster runs in
+   * memory. An explicit `undefined` requires `memory`.
    */
   readonly dataDir?: string;
   /**
@@ -119,8 +119,8 @@ export interface JoinOptions extends CredentialOptions {
    * - `"worker"`: a worker thread. The node keeps running while the application's event loop is blocked. The default
    *   for a node with peers.
    * - `"process"`: a child process, which also has its own thread pool for disk writes.
-   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `machines` cannot be
-   *   copied to another thread.
+   * - `"inline"`: the calling thread. The default for a single node. Also used if an option such as `machines` cannot
+   *   be copied to another thread.
    */
   readonly isolation?: Isolation | undefined;
   /**
