@@ -55,7 +55,7 @@ export class Database {
   async *snapshot({ resume }) {
     const copy = `${this.#path}.snapshot`;
     try {
-      await backup(this.#db, copy);
+      await backup(this.#db, copy); // The database's own file lacks the commits in the write-ahead log.
       resume(); // Later commands do not change the copy.
       yield* createReadStream(copy);
     } finally {
@@ -63,14 +63,13 @@ export class Database {
     }
   }
 
-  async restore(source, { position }) {
+  async restore(source) {
     const copy = `${this.#path}.restore`;
     await pipeline(source, createWriteStream(copy));
     // This is one transaction. Renaming the file would combine it with the old write-ahead log.
     const received = new DatabaseSync(copy);
     await backup(received, this.#path).finally(() => received.close());
     await rm(copy);
-    this.#db.prepare("REPLACE INTO raft VALUES (1, ?)").run(position);
   }
 
   close() {

@@ -32,11 +32,11 @@ async function start(
   const write = (letters: string, position?: string) =>
     writeFileSync(file, JSON.stringify({ letters, position }));
   if (!existsSync(file)) write("");
-  const restored = vi.fn(write);
+  const restored = vi.fn(({ letters, position }) => write(letters, position));
   const machine: StateMachine<void> = {
     apply: ({ data, position }) => write(read().letters + data.toString("utf8", 0, 1), position),
-    snapshot: () => read().letters.padEnd(1_500_000),
-    restore: async (source, { position }) => restored((await text(source)).trim(), position),
+    snapshot: () => JSON.stringify(read()).padEnd(1_500_000),
+    restore: async (source) => restored(JSON.parse(await text(source))),
     lastApplied: () => read().position,
   };
   const node = await startNode({ id, dataDir, peers, machine, ...options });
@@ -205,7 +205,7 @@ it("reads a snapshot that is deleted during the backup", full, async () => {
   await node.close();
   await withDirectoryLog(dataDir, async (log) => {
     rmSync(`${dataDir}/snapshots`, { recursive: true });
-    expect((await text(log.snapshot())).trim()).toBe("ab");
+    expect(await text(log.snapshot())).toContain('"letters":"ab"');
   });
 });
 

@@ -41,13 +41,13 @@ class Counter implements StateMachine<number> {
 
   async snapshot(_: SnapshotContext): Promise<SnapshotSource> {
     for (let n = 0; n < 20; n += 1) await turn();
-    return Readable.from([String(this.count)]);
+    return Readable.from([JSON.stringify([this.count, this.position])]);
   }
 
-  async restore(source: Readable, { index, position }: RestoreContext): Promise<void> {
+  async restore(source: Readable, { index }: RestoreContext): Promise<void> {
     this.restoredAt.push(index);
-    this.position = position;
-    this.count = (await json(source)) as number;
+    const [count, position] = (await json(source)) as [number, string | null];
+    Object.assign(this, { count, position: position ?? undefined });
   }
 }
 
@@ -193,7 +193,7 @@ describe("a snapshot", () => {
       for (const [at, size] of sizes.entries()) yield reused.fill(at).subarray(0, size);
     });
     const node = await ready(machine, { dataDir });
-    expect(await node.snapshot()).toEqual({ index: 1, bytes: 265_543 });
+    expect(await node.snapshot()).toEqual({ index: 1, bytes: 8 + 265_543 });
     await node.close();
     const restored = deferred<Buffer>();
     await ready({ ...machine, restore: (source) => buffer(source).then(restored.resolve) }, { dataDir });
@@ -204,7 +204,7 @@ describe("a snapshot", () => {
 
   it("keeps a character that is split between two strings", async () => {
     const node = await ready(withSnapshot(() => "😀".split("")));
-    expect((await node.snapshot()).bytes).toBe(4);
+    expect((await node.snapshot()).bytes).toBe(8 + 4);
   });
 
   it("lets commands continue after resume(), and is released if it is cancelled", async () => {
@@ -272,10 +272,11 @@ describe("a machine on disk", () => {
   });
 
   it("is restored again if a restore was interrupted after it had stored its position", async () => {
-    const { dataDir } = await history(new StoredCounter());
+    const { dataDir, positions } = await history(new StoredCounter());
     const machine = new StoredCounter();
     machine.restore = (_, context) => Counter.prototype.restore.call(machine, Readable.from(["{"]), context);
     await expect((await start(machine, { dataDir })).closed).rejects.toMatchObject(failed("restore()"));
+    machine.position = positions[10];
     machine.restore = Counter.prototype.restore;
     for (let n = 0; n < 2; n += 1) await (await ready(machine, { dataDir })).close();
     expect(machine).toMatchObject({ count: 15, restoredAt: [11, 11] });
@@ -283,19 +284,59 @@ describe("a machine on disk", () => {
 
   it("gets no command while it is half restored, even if the snapshot is lost", async () => {
     const dataDir = temporaryDirectory();
-    const first = await ready(new Counter(), { dataDir });
+    const stored = new StoredCounter();
+    const first = await ready(stored, { dataDir });
     await write(first, 3);
     await first.snapshot();
     await first.close();
     const torn = new StoredCounter();
     torn.restore = (_, context) => Counter.prototype.restore.call(torn, Readable.from(["{"]), context);
     await expect((await start(torn, { dataDir })).closed).rejects.toMatchObject(failed("restore()"));
+    torn.position = stored.position;
     rmSync(filesEnding(`${dataDir}/snapshots`, ".snapshot")[0]!);
     const node = await start(torn, { dataDir });
     await expect(within("the node to stop", node.closed)).rejects.toMatchObject({ code: "DATA_LOST" });
     const empty = new StoredCounter();
     await ready(empty, { dataDir });
     expect(empty.count).toBe(3);
+  });
+
+  it.each([
+    ["is behind", 1, "the position of entry 2"],
+    ["is ahead", 3, "the position of entry 4"],
+    ["has no position", 0, "no position"],
+  ])("stops at every start if its snapshot %s", async (_, count, found) => {
+    const dataDir = temporaryDirectory();
+    const machine = new StoredCounter();
+    const first = await ready(machine, { dataDir });
+    await write(first, 2);
+    const position = count === 0 ? null : machine.position?.replace(/^\d+/, String(count + 1));
+    machine.snapshot = async () => JSON.stringify([count, position]);
+    await first.snapshot();
+    await write(first);
+    await first.close();
+    const empty = new StoredCounter();
+    for (const _ of [1, 2]) {
+      const node = await start(empty, { dataDir });
+      await expect(node.readIndex()).rejects.toThrow();
+      await expect(within("the node to stop", node.closed)).rejects.toMatchObject(
+        failed(`returns ${found}, but returned the position of entry 3 when`),
+      );
+    }
+    expect(empty.count).toBe(count);
+  });
+
+  it.each([0, 2])("is restored from a snapshot of %i commands that ends with other entries", async (count) => {
+    const dataDir = temporaryDirectory();
+    const machine = new StoredCounter();
+    for (const commands of [count, 0]) {
+      await using node = await ready(machine, { dataDir });
+      await write(node, commands);
+      await node.snapshot();
+    }
+    const empty = new StoredCounter();
+    expect(await write(await ready(empty, { dataDir }))).toEqual([count + 1]);
+    expect(empty.restoredAt).toEqual([count + 2]);
   });
 
   it("causes a warning if it has no position although the log has commands", async () => {

@@ -9,7 +9,7 @@ import { createGunzip, createGzip } from "node:zlib";
 import { healthyProfile, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { checkSafety, type MachineStart, type SafetyOptions } from "@quorate/sim/property";
 import { Level } from "level";
-import type { CommandEntry, RestoreContext, SnapshotContext } from "quorate/raft";
+import type { CommandEntry, SnapshotContext } from "quorate/raft";
 import { describe, expect, it } from "vitest";
 import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
 import { type Bug, type Latency, Ledger, latencies } from "./ledger.ts";
@@ -189,10 +189,8 @@ describe("an asynchronous machine", () => {
           await writeFile(file, JSON.stringify([sum + decoded<Increment>(entry).by, entry.position]));
         },
         snapshot: () => createReadStream(file),
-        async restore(source: Readable, { position }: RestoreContext) {
+        async restore(source: Readable) {
           await pipeline(source, createWriteStream(`${file}.new`));
-          const [sum] = JSON.parse(await text(createReadStream(`${file}.new`)));
-          await writeFile(`${file}.new`, JSON.stringify([sum, position]));
           await rename(`${file}.new`, file);
         },
         close: () => load().then(() => open.delete(file)),

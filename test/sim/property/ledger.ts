@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { setImmediate, setTimeout } from "node:timers/promises";
-import type { CommandEntry, RestoreContext, SnapshotContext, StateMachine } from "quorate/raft";
+import type { CommandEntry, SnapshotContext, StateMachine } from "quorate/raft";
 import { decoded, type Increment } from "./machines.ts";
 
 export type Latency = () => Promise<unknown> | undefined;
@@ -61,23 +61,28 @@ export class Ledger implements StateMachine<number> {
   async snapshot({ resume }: SnapshotContext): Promise<Readable> {
     if (this.#bug === "lateCopy") resume();
     const copy = await this.totals();
+    const { position = "" } = this.saved;
     resume();
-    return Readable.from(this.#lines(copy));
+    return Readable.from(this.#lines(copy, position));
   }
 
-  async *#lines(copy: Saved["totals"]): AsyncGenerator<string> {
+  async *#lines(copy: Saved["totals"], position: string): AsyncGenerator<string> {
+    yield `${position}\n`;
     for (const row of Object.entries(this.#bug === "liveView" ? await this.totals() : copy)) {
       if (this.#bug !== "forgets" || row[0] !== "count") yield `${JSON.stringify(row)}\n`;
     }
   }
 
   /** Stores the position first, which is safe only because the node repeats an interrupted restore. */
-  async restore(input: Readable, { position }: RestoreContext): Promise<void> {
+  async restore(input: Readable): Promise<void> {
     const totals: Record<string, number> = this.#bug === "merges" ? { ...(await this.totals()) } : {};
-    await this.#save({ totals, position });
+    let position: string | undefined;
     for await (const line of createInterface({ input })) {
-      const [name, amount] = JSON.parse(line) as [string, number];
-      totals[name] = (totals[name] ?? 0) + amount;
+      if (position === undefined) position = line;
+      else {
+        const [name, amount] = JSON.parse(line) as [string, number];
+        totals[name] = (totals[name] ?? 0) + amount;
+      }
       await this.#save({ totals, position });
     }
   }

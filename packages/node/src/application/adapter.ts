@@ -28,7 +28,7 @@ import {
   type ViewPort,
 } from "@quorate/raft";
 import { type Call, type CallPorts, callFailure, PendingCalls } from "./calls.ts";
-import { checkPosition, formatPosition, type Position, parsePosition } from "./position.ts";
+import { checkPosition, checkRestored, formatPosition, type Position, parsePosition, snapshotPrefix, snapshotPrefixBytes } from "./position.ts";
 import type { StateMachine } from "./stateMachine.ts";
 import { chunksOf, restorationInto } from "./streams.ts";
 
@@ -101,7 +101,7 @@ export class MachineAdapter<Result> {
     return this.#calls.blockingWarning;
   }
 
-  /** Returns the position at which the machine starts. The machine is asked only once. */
+  /** Returns the position at which the machine starts. */
   lastApplied(signal?: AbortSignal): Promise<Position | undefined> {
     this.#lastApplied ??= this.#readPosition(signal);
     return this.#lastApplied;
@@ -135,7 +135,7 @@ export class MachineAdapter<Result> {
       close: () => this.close(),
       ...(machine.snapshot !== undefined && {
         view: (index, signal) => this.#view(index, signal),
-        restore: (lastIncluded) => this.#restoration(lastIncluded),
+        restore: ({ index }) => this.#restoration(index),
       }),
     };
     this.#opened = { log, port };
@@ -214,6 +214,8 @@ export class MachineAdapter<Result> {
       release();
     };
     try {
+      yield snapshotPrefix(parsePosition(await this.#machine.lastApplied?.()));
+      signal.throwIfAborted();
       const source = await this.#machine.snapshot?.({ index, signal, resume });
       // No command can change a string.
       if (typeof source === "string") resume();
@@ -234,12 +236,23 @@ export class MachineAdapter<Result> {
     }
   }
 
-  #restoration(lastIncluded: LastIncluded): RestorationPort {
-    return restorationInto((source) => this.#restore(source, lastIncluded), this.#stopping.signal);
+  #restoration(index: Index): RestorationPort {
+    const prefix = Buffer.alloc(snapshotPrefixBytes);
+    let filled = 0;
+    const content = restorationInto((source) => this.#restore(source, index, prefix), this.#stopping.signal);
+    return {
+      add(chunk) {
+        const head = chunk.subarray(0, prefix.length - filled);
+        prefix.set(head, filled);
+        filled += head.length;
+        return content.add(chunk.subarray(head.length));
+      },
+      finish: content.finish,
+    };
   }
 
-  async #restore(source: Readable, lastIncluded: LastIncluded): Promise<void> {
-    const { index } = lastIncluded;
+  /** `prefix` is complete by the end of `source`. */
+  async #restore(source: Readable, index: Index, prefix: Buffer): Promise<void> {
     const { signal } = this.#stopping;
     const isOnDisk = this.port.storedIndex !== undefined;
     await this.#calls.idle();
@@ -247,9 +260,10 @@ export class MachineAdapter<Result> {
     signal.throwIfAborted();
     await this.#run(`restore() at entry ${index}`, async (call) => {
       source.on("drain", call.progressed);
-      await this.#machine.restore?.(source, { index, position: this.#positionOf(lastIncluded), signal });
+      await this.#machine.restore?.(source, { index, signal });
       if (!source.readableEnded)
         throw new Error("It finished before it had read the whole snapshot. Await the end of the stream");
+      if (isOnDisk) checkRestored(parsePosition(await this.#machine.lastApplied?.()), prefix);
     });
     if (isOnDisk) await this.#log.setRestoring(false);
   }

@@ -26,6 +26,31 @@ export function parsePosition(value: unknown): Position | undefined {
   return { index: asIndex(Number(match[1])), term: asTerm(Number(match[2])), lineage: match[3] as string };
 }
 
+/**
+ * A snapshot starts with the index of the machine's position, or 0. The snapshot's own index cannot stand in for it,
+ * because a machine receives only the entries that are commands.
+ */
+export const snapshotPrefixBytes = 8;
+
+export function snapshotPrefix(position: Position | undefined): Uint8Array {
+  const prefix = Buffer.alloc(snapshotPrefixBytes);
+  prefix.writeBigUInt64BE(BigInt(position?.index ?? 0));
+  return prefix;
+}
+
+/** Throws unless a restored machine has the position that the machine had when it took the snapshot. */
+export function checkRestored(position: Position | undefined, prefix: Buffer): void {
+  const [found, expected] = [position?.index ?? 0, Number(prefix.readBigUInt64BE())];
+  if (found === expected) return;
+  const show = (index: number): string => (index === 0 ? "no position" : `the position of entry ${index}`);
+  throw new Error(
+    `lastApplied() now returns ${show(found)}, but returned ${show(expected)} when the snapshot was taken. ` +
+      "snapshot() must save the whole state with its position, including any write-ahead log, before it calls " +
+      "resume(). restore() must replace both. If snapshot() was wrong, correct it, call node.snapshot() on each " +
+      "node that still has its state, and replace this node with an empty one",
+  );
+}
+
 /** Throws `WRONG_DIRECTORY` unless the machine's state can have come from this log. */
 export function checkPosition(position: Position, lifecycle: Lifecycle): void {
   const problem = mismatch(position, lifecycle);

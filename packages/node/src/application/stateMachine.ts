@@ -33,8 +33,6 @@ export interface SnapshotContext {
 export interface RestoreContext {
   /** The index of the last entry that the snapshot covers. */
   readonly index: Index;
-  /** The position of that entry. A machine with `lastApplied` stores it with the restored state. */
-  readonly position: string;
   /** Aborts if the node stops. */
   readonly signal: AbortSignal;
 }
@@ -46,7 +44,8 @@ export interface RestoreContext {
 export interface StateMachine<Result> {
   /**
    * Applies a committed command. The result and the new state must depend only on the entry and the previous state. If
-   * this method throws or rejects, the node stops with `STATE_MACHINE_FAILED`.
+   * this method throws or rejects, the node stops with `STATE_MACHINE_FAILED`. Throw if only a later release knows the
+   * command, because a node that skips it differs from the others.
    */
   apply(entry: CommandEntry): Result | PromiseLike<Result>;
   /**
@@ -63,6 +62,9 @@ export interface StateMachine<Result> {
    * For a state that survives restarts. Returns the `position` that was stored last, or nothing if the state is empty.
    * Store each position atomically with the changes of its command. The node calls this method when it starts, and
    * continues after that position (Dissertation §5.2).
+   *
+   * The position is part of the state, so a snapshot must contain it. If this method returns another position after
+   * `restore` than it did before `snapshot`, the node stops with `STATE_MACHINE_FAILED`.
    */
   lastApplied?(): string | null | undefined | PromiseLike<string | null | undefined>;
 }

@@ -89,6 +89,7 @@ export class CheckedInstance {
       this.#machine = machine;
       storage.hasSnapshots = machine?.snapshot !== undefined;
       if (machine?.lastApplied === undefined) await this.#lastApplied();
+      let positionReads = 0;
       const methods: Required<StateMachine<unknown>> = {
         apply: (entry) => this.#step(() => this.#apply(entry)),
         snapshot: (context) => this.#snapshot(context),
@@ -96,7 +97,11 @@ export class CheckedInstance {
           const content = Buffer.concat(await source.toArray());
           await this.#step(() => this.#restore(content, context));
         },
-        lastApplied: () => (isRestoring ? this.#uncheckedPosition() : this.#step(() => this.#lastApplied())),
+        lastApplied: () => {
+          // The later calls belong to a snapshot or a restore, which have their own checks.
+          const isChecked = positionReads++ === 0 && !isRestoring;
+          return isChecked ? this.#step(() => this.#lastApplied()) : this.#uncheckedPosition();
+        },
       };
       // The adapter validates the machine's shape.
       for (const name of Object.keys(methods)) {
@@ -319,12 +324,11 @@ export class CheckedInstance {
     await this.#calls.advance(call);
   }
 
-  async #restore(content: Buffer, { index, position }: RestoreContext): Promise<void> {
+  async #restore(content: Buffer, { index }: RestoreContext): Promise<void> {
     const before = this.state;
     const name = `restore() at entry ${index}`;
     const source = Readable.from(slowly(cut(content, this.#random)), { objectMode: false, highWaterMark: 1 });
-    this.#instances.positions.set(position, index);
-    const context = { index, position, signal: this.#ending.signal };
+    const context = { index, signal: this.#ending.signal };
     await this.#change("restore", name, () => {
       const check = (): void => {
         if (!source.readableEnded)

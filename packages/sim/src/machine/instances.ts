@@ -110,7 +110,7 @@ export class CheckedInstances {
         ? `${node} starts with the state ${state}, but lastApplied() returns ` +
           `${index === 0 ? "nothing, and the empty state is" : `entry ${index}, after which the state was`} ` +
           `${first?.state}. ${interruption === undefined ? "" : `${node} was killed ${interruption}. `}` +
-          "Store the position and the data in one atomic write, and also store the position in restore()"
+          "Store the position and the data in one atomic write, and include the position in the snapshot"
         : `${node} starts with the state ${state}, but ${first?.by} started with ${first?.state}. The log is replayed ` +
           "after a restart, so either start empty, or implement lastApplied()",
     );
