@@ -4,6 +4,7 @@ import { websocketNetwork } from "@quorate/transport";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { type Entry, startNode } from "quorate/raft";
 import { describe, expect, it } from "vitest";
+import { toMessage } from "../harness/notices.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 const patiently = { timeout: 30_000 };
@@ -17,10 +18,14 @@ const freeAddress = async (): Promise<string> => `ws://127.0.0.1:${await freePor
 describe("startNode of quorate/raft", () => {
   it.each([
     [{ memory: false }, "either dataDir or memory"],
+    [{ memory: undefined, dataDir: undefined }, "dataDir is undefined"],
     [{ dataDir: "data" }, "either dataDir or memory"],
     [{ id: "b" }, "must include this node"],
     [{ listen: "ws://192.0.2.1:1" }, "can be reached from other machines"],
     [{ secrets: "" }, "Unknown option secrets for startNode():"],
+    [{ raft: { snapshotEntries: 1 } }, "diskStallMs, snapshots and maxCommandBytes directly"],
+    [{ heartbeatMs: 100 }, "at most half of electionTimeoutMs.min (150)"],
+    [{ maxCommandBytes: 2 ** 24 }, "maxCommandBytes must be an integer from 1 to"],
   ])("rejects the options %j", async (given, message) => {
     const options = { id: "a", peers: { a: "ws://127.0.0.1:1" }, machine, memory: true };
     await expect(startNode({ ...options, ...given })).rejects.toThrow(message);
@@ -55,6 +60,18 @@ describe("startNode of quorate/raft", () => {
       code: "UNAUTHENTICATED",
     });
   });
+
+  it("tells a node that has lost its data how to join again", async () => {
+    const options = { machine, memory: true, peers: { a: await freeAddress(), b: await freeAddress() } };
+    await using a = await startNode({ ...options, id: "a" });
+    await using b = await startNode({ ...options, id: "b" });
+    await expect.poll(() => a.status().commitIndex, patiently).toBeGreaterThan(0);
+    await b.close();
+    await using wiped = await startNode({ ...options, id: "b" });
+    await expect
+      .poll(() => wiped.status().warnings.map(toMessage).join(), patiently)
+      .toMatch(/as joins, and call changeMembers\(\) .*"replace"/);
+  });
 });
 
 it("rejects invalid commands and changes, and keeps running", async () => {
@@ -64,6 +81,7 @@ it("rejects invalid commands and changes, and keeps running", async () => {
     peers: { a: "ws://127.0.0.1:1" },
     listen: "ws://127.0.0.1:0",
     memory: true,
+    maxCommandBytes: 1,
     machine,
   });
   await expect.poll(() => node.status().role, { timeout: 20_000 }).toBe("leader");
@@ -80,6 +98,11 @@ it("rejects invalid commands and changes, and keeps running", async () => {
   await expect(node.changeMembers([], { ifIndex: undefined } as never)).rejects.toThrow(
     "ifIndex is undefined",
   );
+  await expect(node.changeMembers([], { prevIndex: 1 } as never)).rejects.toThrow("Unknown option prevIndex");
+  for (const target of ["b", { id: "b" }])
+    await expect(node.transferLeadership(target as never)).rejects.toMatchObject(invalid);
+  expect(() => node.observe("roleChanged" as never)).toThrow("must be a function");
+  await expect(node.propose(Uint8Array.of(1, 2))).rejects.toMatchObject({ code: "TOO_LARGE" });
   const data = Uint8Array.of(1);
   const proposed = node.propose(data);
   data.fill(2);

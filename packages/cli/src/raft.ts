@@ -14,13 +14,11 @@ export {
   type Entry,
   type Event,
   type Index,
-  type MemberChange,
   type MemberId,
   type NodeEvent,
-  type RaftOptions,
   type RaftStatus,
   type RestoredState,
   type Term,
 } from "@quorate/raft";
 export { createCore, type RaftCore, type RaftCoreOptions } from "./raft/core.ts";
-export { type RaftNode, type RaftNodeOptions, startNode } from "./raft/node.ts";
+export { type MemberChange, type RaftNode, type RaftNodeOptions, startNode } from "./raft/node.ts";

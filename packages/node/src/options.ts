@@ -40,8 +40,7 @@ import {
 import type { ServerLimits } from "@quorate/kv";
 import type { StoreThresholds } from "@quorate/kv/machine";
 import { maxStartRevision } from "@quorate/protocol";
-import { isNodeId, maxVoters, type NodeId, type RaftOptions } from "@quorate/raft";
-import { raftOptions } from "@quorate/raft/internal";
+import { isNodeId, maxVoters, type NodeId } from "@quorate/raft";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import {
   allowedHosts,
@@ -50,6 +49,13 @@ import {
   parseAddress,
   tlsOptions,
 } from "@quorate/transport/links";
+import {
+  type ResolvedTuning,
+  resolveTuning,
+  type TuningOptions,
+  type TuningSettings,
+  tuning,
+} from "./application/tuning.ts";
 import {
   type AutopilotOptions,
   type AutopilotSettings,
@@ -61,7 +67,7 @@ import type { MachineSource } from "./hosting/runner.ts";
 
 export type Isolation = "inline" | "worker" | "process";
 
-export interface JoinOptions extends CredentialOptions {
+export interface JoinOptions extends CredentialOptions, TuningOptions {
   /** The node's name, which must stay the same across restarts. It has 1 to 63 letters, digits, `-` or `_`. */
   readonly id: string;
   /**
@@ -148,15 +154,6 @@ export interface JoinOptions extends CredentialOptions {
   readonly signal?: AbortSignal | undefined;
   /** A pino-compatible logger. Default: no logging. */
   readonly logger?: Logger;
-  /** The interval between the leader's heartbeats. At most half of `electionTimeoutMs.min`. Default 50. */
-  readonly heartbeatMs?: number;
-  /** Each election timeout is chosen at random from [min, max). Default 150 to 300. */
-  readonly electionTimeoutMs?: { readonly min: number; readonly max: number };
-  /**
-   * The node's priority for leadership, from 1 to 100. The leader transfers leadership to a reachable, up-to-date node
-   * of higher priority. Default 1.
-   */
-  readonly priority?: number;
   /**
    * The leader raises the store revision to this value before the next write, so all new fencing tokens are
    * higher. Set this option on every node if tokens above the first revision are in use. The option has no
@@ -169,16 +166,6 @@ export interface JoinOptions extends CredentialOptions {
    * node, and only for demonstrations. Default false.
    */
   readonly smallRevisions?: boolean | undefined;
-  /**
-   * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more log
-   * entries. Any node with such a write is not ready. Default 2,000.
-   */
-  readonly diskStallMs?: number;
-  /**
-   * Controls snapshots and log compaction. The defaults suit most applications. A snapshot is not taken before the new
-   * entries reach half the size of the last snapshot. Voters stagger their snapshots in name order.
-   */
-  readonly snapshots?: SnapshotOptions;
   /**
    * The application-defined state machines that this node runs, at most 32. Each item is either a machine definition or
    * the URL of a module that has a definition as its default export. Functions cannot cross threads, so passing a
@@ -216,21 +203,6 @@ export interface CloseOptions extends StopOptions {
 /** The maximum number of nodes that a bootstrap message can list. */
 const maxPeers = 64;
 
-/** See the corresponding fields of `RaftOptions` for details. */
-export interface SnapshotOptions {
-  /** Takes a snapshot after this many log entries. Default 100,000. */
-  readonly everyEntries?: number | undefined;
-  /** Takes a snapshot after this many bytes of log entries. Default 64 MiB. */
-  readonly everyBytes?: number | undefined;
-  /**
-   * The number of entries that compaction keeps for slow followers. Entries since the previous snapshot are always
-   * kept. Default 10,000.
-   */
-  readonly trailingEntries?: number | undefined;
-  /** The rate limit for sending a snapshot to a follower. Default 64 MiB per second. */
-  readonly maxBytesPerSecond?: number | undefined;
-}
-
 const address = satisfying<string>("an address such as ws://10.0.0.1:7101", (value) => {
   try {
     return parseAddress(value as string) !== undefined;
@@ -257,20 +229,8 @@ const peersFormat: TextFormat = {
       : undefined;
   },
 };
-const rangeFormat: TextFormat = {
-  expected: "a range such as 150-300",
-  parse(value) {
-    const [, min, max] = /^(\d+)-(\d+)$/.exec(value) ?? [];
-    return min === undefined ? undefined : { min: Number(min), max: Number(max) };
-  },
-};
 
-const raft = raftOptions.entries;
 const client = clientSettings.entries;
-const timeoutRange = optionSet<{ min: number; max: number }>({
-  min: required(integer(1)),
-  max: required(integer(1)),
-});
 const autopilot = dependingOn<boolean | AutopilotOptions>((value) =>
   typeof value === "boolean" ? boolean : autopilotOptions,
 );
@@ -284,27 +244,11 @@ const tls = optionSet<TlsOptions>({
     "CA of node and client certificates; turns on mutual TLS (default: QUORATE_TLS_CA)",
   ),
 });
-const snapshots = optionSet<SnapshotOptions>({
-  everyEntries: setting(raft.snapshotEntries),
-  everyBytes: setting(raft.snapshotBytes),
-  trailingEntries: setting(raft.compactionTailEntries),
-  maxBytesPerSecond: setting(raft.maxSnapshotBytesPerSecond),
-});
 
-type Defaulted =
-  | "bootstrap"
-  | "autopilot"
-  | "directoryWaitMs"
-  | "heartbeatMs"
-  | "electionTimeoutMs"
-  | "priority"
-  | "diskStallMs"
-  | "snapshots";
+type Defaulted = "bootstrap" | "autopilot" | "directoryWaitMs" | keyof TuningOptions;
 
 /** The options of `join()` with their defaults. They are plain data if the given options are. */
-export type JoinSettings = Parsed<JoinOptions, Defaulted> & {
-  readonly snapshots: Parsed<SnapshotOptions, keyof SnapshotOptions>;
-};
+export type JoinSettings = Parsed<JoinOptions, Defaulted> & TuningSettings;
 
 export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, Defaulted> = optionSet({
   id: setting(required(nodeId), "--id ID", "node ID"),
@@ -361,13 +305,9 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
   etcd: etcdOptions,
   signal: abortSignal,
   logger: unchecked,
-  heartbeatMs: setting(raft.heartbeatMs),
-  electionTimeoutMs: setting({ ...withDefault(timeoutRange, { min: 150, max: 300 }), format: rangeFormat }),
-  priority: setting(
-    raft.priority,
-    "--priority N",
-    "leadership priority, 1 to 100; higher is preferred (default: 1)",
-  ),
+  heartbeatMs: tuning.heartbeatMs,
+  electionTimeoutMs: tuning.electionTimeoutMs,
+  priority: tuning.priority,
   minRevision: setting(
     withDefault(integer(0, maxStartRevision), 0),
     "--min-revision N",
@@ -378,8 +318,8 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
     "--small-revisions",
     "count a new cluster's revisions and fencing tokens from 1 (for development)",
   ),
-  diskStallMs: raft.diskStallMs,
-  snapshots: withDefault(snapshots, {}),
+  diskStallMs: tuning.diskStallMs,
+  snapshots: tuning.snapshots,
   machines: unchecked,
   requestTimeoutMs: client.requestTimeoutMs,
   sessionTtlMs: client.sessionTtlMs,
@@ -423,7 +363,7 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
         "In tests, set memory: true instead",
     );
   }
-  const raft = resolveRaft(options);
+  const raft = resolveTuning(options);
   const seeds = resolveSeeds(options);
   const listen = resolveListen(id, options, peers);
   const isListed = peers !== undefined && Object.hasOwn(peers, id);
@@ -586,34 +526,6 @@ function resolveListen(
   return listen;
 }
 
-function resolveRaft(options: JoinSettings): NodeOptions["raft"] {
-  const { heartbeatMs, electionTimeoutMs, priority, diskStallMs, snapshots } = options;
-  const { min, max } = electionTimeoutMs;
-  if (min >= max) {
-    throw invalidArgument(
-      `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` +
-        "because equal timeouts cause split votes",
-    );
-  }
-  if (heartbeatMs * 2 > min) {
-    throw invalidArgument(
-      `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` +
-        "Otherwise one late heartbeat starts an election",
-    );
-  }
-  return Object.freeze({
-    heartbeatMs,
-    electionTimeoutMinMs: min,
-    electionTimeoutMaxMs: max,
-    priority,
-    diskStallMs,
-    snapshotEntries: snapshots.everyEntries,
-    snapshotBytes: snapshots.everyBytes,
-    compactionTailEntries: snapshots.trailingEntries,
-    maxSnapshotBytesPerSecond: snapshots.maxBytesPerSecond,
-  });
-}
-
 function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): NodeOptions["client"] {
   const { endpoints: _, ...client } = resolveClientOptions({ ...options, endpoints: ["ws://in-process:1"] });
   const minTtlMs = 4 * electionTimeoutMaxMs;
@@ -633,10 +545,7 @@ export interface NodeOptions {
   readonly listen: string | undefined;
   /** Addresses by node id. If undefined, the node forms a single-node cluster at its bound address. */
   readonly peers: Readonly<Record<string, string>> | undefined;
-  readonly raft: Required<
-    Pick<RaftOptions, "heartbeatMs" | "electionTimeoutMinMs" | "electionTimeoutMaxMs">
-  > &
-    RaftOptions;
+  readonly raft: ResolvedTuning;
   readonly client: Omit<ResolvedClientOptions, "endpoints">;
   /** Members of a running cluster. An uninitialized node sends them a join request before it starts. */
   readonly seeds?: {

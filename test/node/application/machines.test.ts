@@ -81,7 +81,7 @@ const write = (node: RaftNode<unknown>, length = 1) =>
 /** Returns a directory with 15 commands, and snapshots after 5 and 10 of them. Its log starts at the first snapshot. */
 async function history(machine: Counter): Promise<{ dataDir: string; positions: (string | undefined)[] }> {
   const dataDir = temporaryDirectory();
-  await using node = await ready(machine, { dataDir, raft: { compactionTailEntries: 0 } });
+  await using node = await ready(machine, { dataDir, snapshots: { trailingEntries: 0 } });
   const positions = [machine.position];
   for (let count = 1; count <= 15; count += 1) {
     await write(node);
@@ -120,11 +120,13 @@ describe("an asynchronous machine", () => {
   it("is reported if it hangs, loses the leadership, and does not hold up close()", async () => {
     const base = await freePortBlock(2);
     const peers = { a: `ws://127.0.0.1:${base}`, b: `ws://127.0.0.1:${base + 1}` };
-    const raft = { diskStallMs: 100 };
     let hanging: RaftNode<unknown> | undefined;
     const nodes: RaftNode<unknown>[] = await Promise.all(
       Object.entries(peers).map(([id, listen], at) =>
-        ready({ apply: () => (nodes[at] === hanging ? never : "done") }, { id, peers, listen, raft }),
+        ready(
+          { apply: () => (nodes[at] === hanging ? never : "done") },
+          { id, peers, listen, diskStallMs: 100 },
+        ),
       ),
     );
     const leader = await until("a node leads", () => nodes.find((node) => node.status().role === "leader"));
@@ -151,7 +153,7 @@ describe("an asynchronous machine", () => {
   it("cannot be started again while a call of its previous node runs", async () => {
     const finish = deferred();
     const machine = { apply: () => finish.promise };
-    const node = await ready(machine, { raft: { diskStallMs: 20 } });
+    const node = await ready(machine, { diskStallMs: 20 });
     const pending = write(node).catch((error) => error);
     await until("apply has stalled", () => node.status().warnings.map(toMessage).join().includes("apply()"));
     await Promise.all([node.close(), pending]);
@@ -176,7 +178,7 @@ describe("a snapshot", () => {
 
   it("holds the state of one entry, even if it is taken during a backlog", async () => {
     const dataDir = temporaryDirectory();
-    const node = await ready(new Counter(), { dataDir, raft: { snapshotEntries: 60 } });
+    const node = await ready(new Counter(), { dataDir, snapshots: { everyEntries: 60 } });
     await write(node, 100);
     await until("the snapshot is durable", () => node.status().snapshot);
     await node.close();
@@ -326,18 +328,21 @@ describe("a machine on disk", () => {
     expect(empty.count).toBe(count);
   });
 
-  it.each([0, 2])("is restored from a snapshot of %i commands that ends with other entries", async (count) => {
-    const dataDir = temporaryDirectory();
-    const machine = new StoredCounter();
-    for (const commands of [count, 0]) {
-      await using node = await ready(machine, { dataDir });
-      await write(node, commands);
-      await node.snapshot();
-    }
-    const empty = new StoredCounter();
-    expect(await write(await ready(empty, { dataDir }))).toEqual([count + 1]);
-    expect(empty.restoredAt).toEqual([count + 2]);
-  });
+  it.each([0, 2])(
+    "is restored from a snapshot of %i commands that ends with other entries",
+    async (count) => {
+      const dataDir = temporaryDirectory();
+      const machine = new StoredCounter();
+      for (const commands of [count, 0]) {
+        await using node = await ready(machine, { dataDir });
+        await write(node, commands);
+        await node.snapshot();
+      }
+      const empty = new StoredCounter();
+      expect(await write(await ready(empty, { dataDir }))).toEqual([count + 1]);
+      expect(empty.restoredAt).toEqual([count + 2]);
+    },
+  );
 
   it("causes a warning if it has no position although the log has commands", async () => {
     const warnings: string[] = [];

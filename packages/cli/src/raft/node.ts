@@ -14,6 +14,8 @@ import {
 import {
   abortSignal,
   boolean,
+  callback,
+  integer,
   optionSet,
   parseOptions,
   parseValue,
@@ -24,20 +26,29 @@ import {
   unchecked,
   withMethods,
 } from "@quorate/base/options";
-import { MachineAdapter, type StateMachine, throwIfStartAborted } from "@quorate/node/application";
 import {
+  MachineAdapter,
+  resolveTuning,
+  type StateMachine,
+  type TuningOptions,
+  type TuningSettings,
+  throwIfStartAborted,
+  tuning,
+} from "@quorate/node/application";
+import {
+  type MemberChange as AnyMemberChange,
+  type ChangeOptions,
   isMemberId,
   isNodeId,
   type LogStore,
   type Member,
-  type MemberChange,
   type MemberId,
   type NodeId,
   type RaftNode as NodeOnPorts,
-  type RaftOptions,
   type RaftRequests,
   type RaftStatus,
   startNode as startOnPorts,
+  type TransferOptions,
   type WaitOptions,
 } from "@quorate/raft";
 import { resolveRaftOptions } from "@quorate/raft/internal";
@@ -52,7 +63,7 @@ import {
   tlsOptions,
 } from "@quorate/transport/links";
 
-export interface RaftNodeOptions<Result> extends CredentialOptions {
+export interface RaftNodeOptions<Result> extends CredentialOptions, TuningOptions {
   /** The node's name, which must stay the same across restarts. It has 1 to 63 letters, digits, `-` or `_`. */
   readonly id: string;
   /** The address of every node, including this one. A new cluster starts once all of them are running. */
@@ -69,15 +80,18 @@ export interface RaftNodeOptions<Result> extends CredentialOptions {
   readonly joins?: string | undefined;
   /** Turns authentication off, even on a non-loopback address, unless a secret is set. */
   readonly insecure?: boolean | undefined;
-  /** Timeouts, limits and the frequency of snapshots. */
-  readonly raft?: RaftOptions | undefined;
+  /** The size limit of a command, at most 15 MiB. `propose` rejects a larger one with `TOO_LARGE`. Default 2 MiB. */
+  readonly maxCommandBytes?: number | undefined;
   /** A pino-compatible logger. Default: none. Stalls and failures then become process warnings. */
   readonly logger?: Logger | undefined;
   /** Cancels the start. Has no effect once the node has started. */
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface RaftNode<Result> extends RaftRequests<Result>, AsyncDisposable {
+/** A change of the members. Each `id` is a member id, such as `node.member`, and not the id of a node. */
+export type MemberChange = Exclude<AnyMemberChange, { readonly kind: "setDirectives" }>;
+
+export interface RaftNode<Result> extends RaftRequests<Result, MemberChange>, AsyncDisposable {
   status(): RaftStatus;
 }
 
@@ -102,10 +116,17 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
   secretFile: text,
   tls: tlsOptions,
   insecure: boolean,
-  raft: unchecked,
+  ...tuning,
+  // A command must fit in one frame.
+  maxCommandBytes: integer(1, 15 * 1_048_576),
   logger: unchecked,
   signal: abortSignal,
 });
+
+type Settings<Result> = RaftNodeOptions<Result> & TuningSettings;
+
+const hintFor = (name: string): string | undefined =>
+  name === "raft" ? `pass ${Object.keys(tuning).join(", ")} and maxCommandBytes directly` : undefined;
 
 /**
  * Starts a Raft node that replicates `machine`. Resolves once the node listens, even if its peers do not. Rejects with
@@ -116,7 +137,7 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
  * on several nodes.
  */
 export async function startNode<Result>(options: RaftNodeOptions<Result>): Promise<RaftNode<Result>> {
-  const parsed = parseOptions(nodeOptions, options, "startNode()") as RaftNodeOptions<Result>;
+  const parsed = parseOptions(nodeOptions, options, "startNode()", hintFor) as Settings<Result>;
   const {
     id: nodeId,
     peers,
@@ -129,13 +150,16 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     tls,
     insecure,
   } = parsed;
-  if (memory === (dataDir !== undefined)) throw invalidArgument("Set either dataDir or memory");
+  if (memory === (dataDir !== undefined))
+    throw invalidArgument(
+      `dataDir is ${showValue(dataDir)} and memory is ${memory}. Set either dataDir or memory`,
+    );
   const address = peers[nodeId];
   if (typeof address !== "string") throw invalidArgument(`peers must include this node (${nodeId})`);
   for (const each of Object.values(peers)) parseAddress(each);
-  const { listen = address } = parsed;
+  const { listen = address, maxCommandBytes } = parsed;
   checkListenAddress(listen, parsed);
-  const raft = resolveRaftOptions(parsed.raft);
+  const raft = resolveRaftOptions({ ...resolveTuning(parsed), ...(maxCommandBytes && { maxCommandBytes }) });
 
   const [clock, random, logger] = [systemClock(), systemRandom(), guardLogger(parsed.logger)];
   const warn = (message: string): void => {
@@ -196,21 +220,26 @@ function publicNode<Result>(
   const close = (): Promise<void> => node.close().finally(() => ended);
   return {
     member: node.member,
-    propose: async (data, given) => node.propose(copyOfCommand(data), waitOptionsOf(given, "propose()")),
-    readIndex: async (given) => node.readIndex(waitOptionsOf(given, "readIndex()")),
+    propose: async (data, given) =>
+      node.propose(copyOfCommand(data), parseOptions(waitOptions, given, "propose()")),
+    readIndex: async (given) => node.readIndex(parseOptions(waitOptions, given, "readIndex()")),
     async changeMembers(changes, given) {
       const names = { ifIndex: "the index of the configuration" };
       rejectUndefinedConditions(given, { call: "changeMembers()", names }, names);
-      return node.changeMembers(copyOfChanges(changes), given);
+      return node.changeMembers(
+        copyOfChanges(changes),
+        parseOptions(changeOptions, given, "changeMembers()"),
+      );
     },
-    transferLeadership: (given) => node.transferLeadership(given),
-    snapshot: async (given) => node.snapshot(waitOptionsOf(given, "snapshot()")),
+    transferLeadership: async (given) =>
+      node.transferLeadership(parseOptions(transferOptions, given, "transferLeadership()")),
+    snapshot: async (given) => node.snapshot(parseOptions(waitOptions, given, "snapshot()")),
     status() {
       const status = node.status();
       const notReadyReason = status.notReadyReason ?? adapter.notReadyReason;
       return { ...status, notReadyReason, warnings: [...status.warnings, ...adapter.warnings] };
     },
-    observe: (onEvent) => node.observe(onEvent),
+    observe: (onEvent) => node.observe(parseValue(callback, onEvent, "The listener")),
     closed,
     close,
     [Symbol.asyncDispose]: close,
@@ -218,10 +247,11 @@ function publicNode<Result>(
 }
 
 const waitOptions = optionSet<WaitOptions>({ signal: abortSignal });
-
-function waitOptionsOf(given: WaitOptions | undefined, call: string): WaitOptions {
-  return parseOptions(waitOptions, given, call) as WaitOptions;
-}
+const changeOptions = optionSet<ChangeOptions>({
+  signal: abortSignal,
+  ifIndex: satisfying("the index of a configuration", Number.isSafeInteger),
+});
+const transferOptions = optionSet<TransferOptions>({ signal: abortSignal, target: text });
 
 /** The log keeps the bytes, so the caller must not be able to change them. */
 function copyOfCommand(data: Uint8Array): Uint8Array {
@@ -252,7 +282,6 @@ function copyOfChanges(changes: readonly MemberChange[]): MemberChange[] {
       case "move":
         return { kind: "move", ...memberOf(change, "change") };
       default:
-        // Only autopilot reads the directives.
         throw invalidArgument(
           "The kind of a change must be add, promote, demote, remove, replace, swap or move",
         );

@@ -28,7 +28,15 @@ import {
   type ViewPort,
 } from "@quorate/raft";
 import { type Call, type CallPorts, callFailure, PendingCalls } from "./calls.ts";
-import { checkPosition, checkRestored, formatPosition, type Position, parsePosition, snapshotPrefix, snapshotPrefixBytes } from "./position.ts";
+import {
+  checkPosition,
+  checkRestored,
+  formatPosition,
+  type Position,
+  parsePosition,
+  snapshotPrefix,
+  snapshotPrefixBytes,
+} from "./position.ts";
 import type { StateMachine } from "./stateMachine.ts";
 import { chunksOf, restorationInto } from "./streams.ts";
 

@@ -8,3 +8,4 @@ export type {
   StateMachine,
 } from "./stateMachine.ts";
 export { chunksOf } from "./streams.ts";
+export { resolveTuning, type TuningOptions, type TuningSettings, tuning } from "./tuning.ts";

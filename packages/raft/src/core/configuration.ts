@@ -35,7 +35,7 @@ export type MemberChange =
   /** Makes the learner `by` a voter and the voter `id` a learner, at once. `by` must have caught up already. */
   | { readonly kind: "swap"; readonly id: MemberId; readonly by: MemberId }
   | { readonly kind: "move"; readonly id: MemberId; readonly address: string }
-  /** Used by autopilot. A node from `startNode()` rejects this change. */
+  /** Used by autopilot. */
   | { readonly kind: "setDirectives"; readonly directives: Directives };
 
 export type MemberChangeRefusal =

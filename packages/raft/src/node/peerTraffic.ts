@@ -41,6 +41,15 @@ interface TrafficPorts {
   failed(error: unknown): void;
 }
 
+const manualJoin = (kind: string): string =>
+  `. To join, pass the cluster's id to startNode() as joins, and call changeMembers() on the leader with the kind "${kind}".`;
+
+/** The remedies for a node that cannot ask to join, by the code of the refusal. */
+const manualJoins: Readonly<Record<string, string>> = {
+  NOT_MEMBER: manualJoin("add"),
+  OTHER_INCARNATION: manualJoin("replace"),
+};
+
 export class PeerTraffic<Result> {
   readonly registry: PeerRegistry;
   readonly rollback: RollbackGuard;
@@ -301,7 +310,12 @@ export class PeerTraffic<Result> {
       this.#ports.warnings.metOtherCluster(refusal);
       return;
     }
-    this.#ports.warnings.add("REFUSED_BY_PEER", `${node} refused this node: ${refusal.reason}`, node);
+    const remedy = this.#options.membership === undefined ? (manualJoins[refusal.code] ?? "") : "";
+    this.#ports.warnings.add(
+      "REFUSED_BY_PEER",
+      `${node} refused this node: ${refusal.reason}${remedy}`,
+      node,
+    );
     if (refusal.code !== "ROLLED_BACK") return;
     this.rollback.reportedBy(node, refusal.reason);
     this.#ports.warnings.add("ROLLED_BACK", this.rollback.warning, this.#options.self);

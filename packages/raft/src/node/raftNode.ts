@@ -117,6 +117,7 @@ export interface RaftStatus {
   readonly clusterId: string | undefined;
   readonly role: Role;
   readonly term: Term;
+  /** The leader's member id, if it is known. Compare it with `member`, and not with the id of a node. */
   readonly leader: MemberId | undefined;
   /** The leader's advertised address. */
   readonly leaderAddress: string | undefined;
@@ -177,7 +178,7 @@ export type NodeEvent =
   | { readonly kind: "peerLost"; readonly peer: NodeId; readonly reason: string };
 
 /** The part of a node that `quorate/raft` makes public. */
-export interface RaftRequests<Result> {
+export interface RaftRequests<Result, Change = MemberChange> {
   readonly member: MemberId;
   /**
    * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
@@ -205,7 +206,7 @@ export interface RaftRequests<Result> {
    * Rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or `ABORTED`. The
    * last three can have the outcome `unknown`. With `ifIndex`, the call is safe to repeat.
    */
-  changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
+  changeMembers(changes: readonly Change[], options?: ChangeOptions): Promise<ConfigurationAt>;
   /**
    * Transfers leadership to another voter and resolves when the new leader is known (Dissertation §3.10).
    * Writes wait during the transfer.
