@@ -32,8 +32,12 @@ export class Database {
 
   /** The change and its position are one transaction, so a crash keeps both or neither. */
   apply({ data, position }) {
+    const command = JSON.parse(data);
+    // The node must stop, because the nodes of a later release apply this command.
+    if (command.kind !== "change")
+      throw new Error(`The command ${command.kind} is unknown. Start a later release`);
     this.#db.exec("BEGIN");
-    const result = this.#change(JSON.parse(data) ?? {});
+    const result = this.#change(command);
     this.#db.prepare("REPLACE INTO raft VALUES (1, ?)").run(position);
     this.#db.exec("COMMIT");
     return result;

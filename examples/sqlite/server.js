@@ -26,7 +26,7 @@ export async function serve(database, { id, peers, dataDir, joinUrl }) {
     "GET /status": () => node.status(),
     "GET /stock": (_, options) => node.readIndex(options).then(() => database.stock()),
     "POST /stock": async (body, options) =>
-      (await node.propose(Buffer.from(JSON.stringify(body)), options)).result,
+      (await node.propose(Buffer.from(JSON.stringify({ ...body, kind: "change" })), options)).result,
     "POST /snapshot": (_, options) => node.snapshot(options),
     "POST /members": (member, options) => {
       const { voters, learners } = node.status().configuration;
