@@ -11,6 +11,7 @@ import { root } from "../tidy/repoFiles.ts";
 const advice = `The public types have changed.
 - A patch release changes no type.
 - A minor release may add exports, optional options, and members of the types that only Quorate implements.
+- A minor release may change the core of quorate/raft, which is unstable. See docs/reference/compatibility.md.
 - Any other change needs a major release (before 1.0, a minor release) and an entry in CHANGELOG.md.
 To record an intended change, run: pnpm api -u
 `;

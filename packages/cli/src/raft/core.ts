@@ -16,13 +16,14 @@ import {
 } from "@quorate/raft";
 import { coreOptions, resolveRaftOptions } from "@quorate/raft/internal";
 
-/** The defaults are those of `RaftOptions`. */
+/** Unstable, like `createCore`. The defaults are those of a node from `startNode`. */
 export interface RaftCoreOptions extends Partial<CoreOptions> {
   readonly self: MemberId;
   /** Unsigned 32-bit seed of the election timeouts. Give each member a different seed. */
   readonly seed: number;
 }
 
+/** Unstable, like `createCore`. */
 export interface RaftCore {
   /** Handles one event. `nowMs` is the time on a monotonic clock. */
   step(event: Event, nowMs: number): void;
@@ -40,7 +41,11 @@ const member = satisfying<MemberId>(
   (value) => typeof value === "string" && isMemberId(value),
 );
 
-/** Creates a Raft core, which reads no clock and performs no I/O. Throws `INVALID_ARGUMENT`. */
+/**
+ * Creates a Raft core, which reads no clock and performs no I/O. Throws `INVALID_ARGUMENT`.
+ *
+ * Unstable: this function, its types and the Raft messages can change in any minor release.
+ */
 export function createCore(options: RaftCoreOptions, restored: RestoredState, nowMs: number): RaftCore {
   const { self, seed, ...rest } = { ...options };
   const resolved = coreOptions(

@@ -265,7 +265,7 @@ function plainDirectives(directives: Directives): Record<string, unknown> {
   };
 }
 
-/** Returns undefined if the bytes are not a valid configuration. */
+/** Returns undefined if the bytes are not a valid configuration. Unstable, like `createCore`. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration | undefined {
   let text = "";
   for (const byte of bytes) {

@@ -69,7 +69,7 @@ export interface CoreOptions {
   readonly seed: number;
 }
 
-/** The persistent state from which a core starts. */
+/** The persistent state from which a core starts. Unstable, like `createCore`. */
 export interface RestoredState {
   readonly term: Term;
   readonly vote: MemberId | undefined;
@@ -98,6 +98,7 @@ export interface RestoredState {
   readonly bootCount: number;
 }
 
+/** An input of the core. Unstable, like `createCore`. */
 export type Event =
   /** The timer for `nextDeadlineMs` fired. Extra ticks are harmless. */
   | { readonly kind: "tick" }
@@ -284,6 +285,7 @@ export interface RoleChange {
   readonly leader: MemberId | undefined;
 }
 
+/** The work that the core asks of its driver. Unstable, like `createCore`. */
 export interface Effects {
   /** The write to start now. Undefined if nothing changed or an earlier write is outstanding. */
   readonly persist: Persist | undefined;

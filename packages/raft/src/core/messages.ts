@@ -153,6 +153,7 @@ export interface ReadRequestId {
   readonly counter: number;
 }
 
+/** A message between two cores. Unstable, like `createCore`. */
 export type Message =
   | PreVoteRequest
   | PreVoteResponse
