@@ -60,7 +60,7 @@ it("the client of a node fails only with a QuorateError", async () => {
 const store = { read: async () => 0, write: async () => {} };
 covers("quorate/fencing", () => fencing, {
   fileTermStore: ["term"],
-  termFrom: [{ [fencing.termHeader]: "1" }],
+  termFrom: [fencing.termHeaders(1)],
   termHeaders: [1],
   termRefusal: [anything(1)],
 });
@@ -113,18 +113,10 @@ covers("@quorate/sim", () => sim, {
   firstViolation: [schedule, made(() => undefined)],
   minimize: [schedule, optional(async () => undefined), o],
   renderPage: [recording],
-  createRandom: [1, "a"],
   checkLinearizability: [model, history, o],
   assertLinearizable: [model, history, o],
-  explain: [model, made(() => sim.checkLinearizability(sim.registerModel(), []))],
-  resolveOutcomes: [history, work],
-  perKey: [model],
   registerModel: [{ initial: anything(1) }],
-  appendListModel: [],
-  fencedResourceModel: [],
   keyValueModel: [],
-  lockModel: [],
-  sessionCounterModel: [],
 });
 
 covers("a recorder", () => ({ create: (options?: object) => new sim.RunRecorder(options) }), { create: [o] });
@@ -146,10 +138,7 @@ covers(
       { machine: made(() => machine), commands, nodes: 1, runs: 1, durationMs: 10, maxFaults: 0 },
     ],
     checkService: [{ replica: work, nodes: 1, replay: "1/1", timeline: false }],
-    clusters: [{ nodes: [1] }],
-    faultLists: [{ kinds: ["crash"] }],
-    commandWorkloads: [commands, o],
-    schedules: [o],
+    schedules: [{ nodes: [1], faults: ["crash"], commands }],
   },
   (result) =>
     "generate" in Object(result) && fc.sample(result as fc.Arbitrary<unknown>, { seed: 1, numRuns: 2 }),

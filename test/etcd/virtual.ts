@@ -3,7 +3,8 @@
 import { guardLogger, QuorateError, type Steps, type WorkQueue } from "@quorate/base";
 import { type Message, methods, protobuf } from "@quorate/etcd/internal";
 import type { AssembledNode } from "@quorate/node/internal";
-import { createRandom, type VirtualWorld } from "@quorate/sim";
+import type { VirtualWorld } from "@quorate/sim";
+import { createRandom } from "@quorate/sim/internal";
 import { type EtcdError, toEtcdError } from "../../packages/etcd/src/errors.ts";
 import type { Call, Handler } from "../../packages/etcd/src/services/call.ts";
 import { Services } from "../../packages/etcd/src/services/services.ts";

@@ -1,4 +1,4 @@
-import type { DeterministicRandom } from "@quorate/sim";
+import type { DeterministicRandom } from "@quorate/sim/internal";
 
 interface Write {
   readonly offset: number;

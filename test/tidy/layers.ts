@@ -189,13 +189,13 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
 }
 
 /**
- * jepsen-lite is a black-box test: it may import the public API and the simulator's checkers. The only internal that it
- * may import finds free ports, which reveals nothing about a node.
+ * jepsen-lite is a black-box test: it may import the public API and the simulator's checkers. The only other internal
+ * that it may import finds free ports, which reveals nothing about a node.
  */
 function blackBoxViolations(file: RepoFile): string[] {
   return importsOf(mask(file.text))
     .filter(({ specifier }) =>
-      /^@quorate\/(?!sim$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(specifier),
+      /^@quorate\/(?!sim(\/internal)?$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(specifier),
     )
     .map(({ specifier }) => `${file.path}: imports ${specifier}: jepsen-lite may use only the public API`);
 }

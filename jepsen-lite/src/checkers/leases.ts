@@ -1,6 +1,11 @@
 /** The checkers for locks and elections: mutual exclusion, rising fencing tokens and fenced writes. */
 
-import { type FencedInput, type FencedOutput, type FencedState, fencedResourceModel } from "@quorate/sim";
+import {
+  type FencedInput,
+  type FencedOutput,
+  type FencedState,
+  fencedResourceModel,
+} from "@quorate/sim/internal";
 import type { CheckResult, History, Step } from "../history.ts";
 import { checkLinearizable, type Specification } from "./linearizable.ts";
 import {

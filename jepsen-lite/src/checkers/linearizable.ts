@@ -2,11 +2,11 @@
 import {
   type CheckOptions,
   checkLinearizability,
-  type IllegalVerdict,
   type Model,
   type Operation as ModelOperation,
   noResponse,
 } from "@quorate/sim";
+import type { IllegalVerdict } from "@quorate/sim/internal";
 import type { CheckResult } from "../history.ts";
 import { groupBy, illegalStep, type Operation, resultOf, step, type Violation } from "./operations.ts";
 

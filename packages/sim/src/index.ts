@@ -4,31 +4,18 @@
  */
 
 export { assertLinearizable, type CheckOptions, checkLinearizability } from "./checker/linearizability.ts";
-export { type Model, type NoResponse, noResponse, perKey } from "./checker/model.ts";
-export { appendListModel, type ListValue } from "./checker/models/appendList.ts";
-export {
-  type FencedInput,
-  type FencedOutput,
-  type FencedState,
-  fencedResourceModel,
-} from "./checker/models/fencedResource.ts";
+export { type Model, type NoResponse, noResponse } from "./checker/model.ts";
 export { type KeyValueInput, type KeyValueOutput, keyValueModel } from "./checker/models/keyValue.ts";
-export { type LockInput, type LockOutput, lockModel } from "./checker/models/lock.ts";
 export {
   type RegisterInput,
   type RegisterOutput,
   type RegisterState,
   registerModel,
 } from "./checker/models/register.ts";
-export {
-  type CounterInput,
-  type CounterOutput,
-  sessionCounterModel,
-} from "./checker/models/sessionCounter.ts";
-export { type Operation, OperationRecorder, resolveOutcomes } from "./checker/operation.ts";
-export { explain, type IllegalVerdict, type Verdict } from "./checker/verdict.ts";
+export { type Operation, OperationRecorder } from "./checker/operation.ts";
+export type { Verdict } from "./checker/verdict.ts";
 export type { Fault, FaultKind, ScriptedFault } from "./faults/fault.ts";
-export { healthyProfile, namedProfiles, type Profile, type ProfileName } from "./faults/profile.ts";
+export { healthyProfile, type Profile, type ProfileName } from "./faults/profile.ts";
 export type { InvariantName, Violation } from "./invariants/history.ts";
 export { firstViolation, type MinimizeOptions, minimize } from "./minimize/minimize.ts";
 export type { ReplayOptions, SimulationOptions, WorldOptions } from "./options.ts";
@@ -45,4 +32,3 @@ export type { ProcessContext } from "./virtual/processes.ts";
 export type { Remote, RemoteOptions } from "./virtual/remote.ts";
 export { type VirtualClusterOptions, type VirtualRun, virtualCluster } from "./virtual/virtualCluster.ts";
 export type { Host, VirtualWorld } from "./virtual/virtualWorld.ts";
-export { createRandom, type DeterministicRandom } from "./world/random.ts";

@@ -8,7 +8,6 @@ import {
   StaleTermError,
   type TermStore,
   termFrom,
-  termHeader,
   termHeaders,
   termRefusal,
 } from "@quorate/client/fencing";
@@ -200,7 +199,7 @@ describe("a term over HTTP", () => {
     for (const wrong of [undefined, "", "0", "07", "-1", "1e3", "9007199254740992", ["1", "2"]]) {
       let refusal: unknown;
       try {
-        termFrom({ [termHeader]: wrong });
+        termFrom({ "quorate-term": wrong });
       } catch (error) {
         refusal = error;
       }

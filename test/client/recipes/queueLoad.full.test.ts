@@ -1,4 +1,5 @@
-import { createRandom, virtualCluster } from "@quorate/sim";
+import { virtualCluster } from "@quorate/sim";
+import { createRandom } from "@quorate/sim/internal";
 import { expect, it } from "vitest";
 import { isNightly } from "../../harness/settings.ts";
 

@@ -2,13 +2,8 @@
 
 import { type Clock, type Deferred, deferred, QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import {
-  createRandom,
-  type DeterministicRandom,
-  type VirtualClusterOptions,
-  type VirtualWorld,
-  virtualCluster,
-} from "@quorate/sim";
+import { type VirtualClusterOptions, type VirtualWorld, virtualCluster } from "@quorate/sim";
+import { createRandom, type DeterministicRandom } from "@quorate/sim/internal";
 import { itWithSeeds } from "../seeds.ts";
 
 export const sessionTtlMs = 1_500;

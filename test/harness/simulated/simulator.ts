@@ -1,5 +1,6 @@
 /** The public simulator, and the internal parts that scripted tests use. Mutant tests load this file as one module. */
 export * from "@quorate/sim";
+export { createRandom, namedProfiles } from "@quorate/sim/internal";
 export { SimulatedCluster } from "../../../packages/sim/src/cluster/cluster.ts";
 export { SimulatedHost } from "../../../packages/sim/src/cluster/host.ts";
 export type { History } from "../../../packages/sim/src/invariants/history.ts";

@@ -6,13 +6,13 @@
 import {
   type Fault,
   healthyProfile,
-  namedProfiles,
   readSchedule,
   type Schedule,
   type SimulationResult,
   simulate,
   writeSchedule,
 } from "@quorate/sim";
+import { namedProfiles } from "@quorate/sim/internal";
 import { describe, expect, it } from "vitest";
 import type { AutopilotProfile } from "../../../packages/sim/src/cluster/deployment.ts";
 import { scheduleVersion } from "../../../packages/sim/src/schedule/schedule.ts";

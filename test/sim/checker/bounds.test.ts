@@ -2,11 +2,11 @@ import {
   assertLinearizable,
   checkLinearizability,
   type Operation,
-  perKey,
   type RegisterInput,
   type RegisterOutput,
   registerModel,
 } from "@quorate/sim";
+import { perKey } from "@quorate/sim/internal";
 import { describe, expect, it } from "vitest";
 
 type KeyedOperation = Operation<RegisterInput & { readonly key: string }, RegisterOutput>;

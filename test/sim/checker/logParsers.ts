@@ -2,10 +2,10 @@ import {
   type Model,
   noResponse,
   type Operation,
-  perKey,
   type RegisterInput,
   type RegisterOutput,
 } from "@quorate/sim";
+import { perKey } from "@quorate/sim/internal";
 import type { OperationEnd } from "../../../packages/sim/src/checker/operation.ts";
 
 /** A call that ends now, at line `at`. */

@@ -1,15 +1,11 @@
+import { keyValueModel, type Model, type NoResponse, noResponse, registerModel } from "@quorate/sim";
 import {
   appendListModel,
   fencedResourceModel,
-  keyValueModel,
   lockModel,
-  type Model,
-  type NoResponse,
-  noResponse,
   perKey,
-  registerModel,
   sessionCounterModel,
-} from "@quorate/sim";
+} from "@quorate/sim/internal";
 import { describe, expect, it } from "vitest";
 
 /** Returns the final state, or `undefined` if any step is illegal. */

@@ -5,8 +5,8 @@ import {
   type RegisterInput,
   type RegisterOutput,
   registerModel,
-  resolveOutcomes,
 } from "@quorate/sim";
+import { resolveOutcomes } from "@quorate/sim/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { KnownEffect } from "../../../packages/sim/src/checker/operation.ts";

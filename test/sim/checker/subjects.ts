@@ -1,6 +1,16 @@
 /** For each model: random inputs, a reference implementation, and random outputs that are usually wrong. */
 
 import {
+  type KeyValueInput,
+  type KeyValueOutput,
+  keyValueModel,
+  type Model,
+  type RegisterInput,
+  type RegisterOutput,
+  type RegisterState,
+  registerModel,
+} from "@quorate/sim";
+import {
   appendListModel,
   type CounterInput,
   type CounterOutput,
@@ -8,20 +18,12 @@ import {
   type FencedOutput,
   type FencedState,
   fencedResourceModel,
-  type KeyValueInput,
-  type KeyValueOutput,
-  keyValueModel,
   type ListValue,
   type LockInput,
   type LockOutput,
   lockModel,
-  type Model,
-  type RegisterInput,
-  type RegisterOutput,
-  type RegisterState,
-  registerModel,
   sessionCounterModel,
-} from "@quorate/sim";
+} from "@quorate/sim/internal";
 import fc from "fast-check";
 import type {
   AppendListInput,

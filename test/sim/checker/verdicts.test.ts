@@ -1,7 +1,6 @@
 import {
   assertLinearizable,
   checkLinearizability,
-  explain,
   type Model,
   noResponse,
   type Operation,
@@ -10,6 +9,7 @@ import {
   type RegisterOutput,
   registerModel,
 } from "@quorate/sim";
+import { explain } from "@quorate/sim/internal";
 import { describe, expect, it } from "vitest";
 
 type RegisterOperation = Operation<RegisterInput, RegisterOutput>;

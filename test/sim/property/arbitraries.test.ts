@@ -1,9 +1,10 @@
 import { readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { faultKinds } from "@quorate/sim/internal";
-import { clusters, commandWorkloads, faultLists, schedules } from "@quorate/sim/property";
+import { schedules } from "@quorate/sim/property";
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
 import { healthyLink } from "../../../packages/sim/src/network/paths.ts";
+import { clusters, commandWorkloads, faultLists } from "../../../packages/sim/src/property/arbitraries.ts";
 import { hasFixedSeeds } from "../../harness/settings.ts";
 import { increments } from "./machines.ts";
 

@@ -3,7 +3,8 @@
  * snapshot step. For a longer run, use `quorate sim --profile churn --seed 1..1000`.
  */
 
-import { namedProfiles, readSchedule, simulate, writeSchedule } from "@quorate/sim";
+import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
+import { namedProfiles } from "@quorate/sim/internal";
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { fullTag, hasFixedSeeds } from "../../harness/settings.ts";

@@ -7,7 +7,6 @@ export {
   StaleTermError,
   type TermStore,
   termFrom,
-  termHeader,
   termHeaders,
   termRefusal,
 } from "@quorate/client/fencing";

@@ -3,7 +3,7 @@ import { invalidArgument, isRecord, showValue } from "@quorate/base";
 import { InvalidTermError, requireTerm, StaleTermError } from "./term.ts";
 
 /** The name of the header. It is lowercase, because Node.js converts the names of request headers to lowercase. */
-export const termHeader = "quorate-term";
+const termHeader = "quorate-term";
 
 /** Returns the headers for a lease holder to send: `fetch(url, { headers: termHeaders(lease.term) })`. */
 export function termHeaders(term: number): Record<string, string> {

@@ -114,8 +114,7 @@ export type ProcessFault =
       readonly kind: "changedTimeouts";
       readonly node: string;
       readonly heartbeatMs: number;
-      readonly electionTimeoutMinMs: number;
-      readonly electionTimeoutMaxMs: number;
+      readonly electionTimeoutMs: { readonly min: number; readonly max: number };
       readonly forMs: number;
     };
 
@@ -393,7 +392,7 @@ function summarize(fault: Fault): string {
     case "starvation":
       return `${fault.node} is starved of CPU (${fault.eventMs} ms per event)`;
     case "changedTimeouts":
-      return `${fault.node} gets election timeouts of ${fault.electionTimeoutMinMs} to ${fault.electionTimeoutMaxMs} ms and stays down`;
+      return `${fault.node} gets election timeouts of ${fault.electionTimeoutMs.min} to ${fault.electionTimeoutMs.max} ms and stays down`;
     case "clockRate":
       return `the clock of ${fault.node} runs at ${fault.rate}`;
     case "clockBump":

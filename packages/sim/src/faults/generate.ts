@@ -139,9 +139,9 @@ function generateProcessFault(
     case "changedTimeouts": {
       const heartbeatMs = Math.round(scale * random.between(20, 50));
       // The election timeout must be at least twice the heartbeat interval of the other nodes.
-      const electionTimeoutMinMs = Math.round(scale * random.between(100, 200));
-      const electionTimeoutMaxMs = electionTimeoutMinMs + Math.round(scale * random.between(50, 100));
-      return { kind, node, heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, forMs };
+      const min = Math.round(scale * random.between(100, 200));
+      const max = min + Math.round(scale * random.between(50, 100));
+      return { kind, node, heartbeatMs, electionTimeoutMs: { min, max }, forMs };
     }
   }
 }

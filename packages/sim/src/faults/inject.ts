@@ -174,9 +174,9 @@ export const processInjectors: Injectors<ProcessFault["kind"]> = {
     });
   },
 
-  changedTimeouts(context, { kind: _, node, forMs, ...timeouts }) {
+  changedTimeouts(context, { node, heartbeatMs, electionTimeoutMs: { min, max }, forMs }) {
     const host = context.cluster.host(node);
-    host.timeouts = timeouts;
+    host.timeouts = { heartbeatMs, electionTimeoutMinMs: min, electionTimeoutMaxMs: max };
     crash(context, host, { silent: false, forMs });
   },
 };

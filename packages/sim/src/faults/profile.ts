@@ -39,11 +39,9 @@ export interface Profile {
   readonly faultsDuringBootstrap: boolean;
   readonly meanOperationGapMs: number;
   readonly readShare: number;
-  /**
-   * The fraction of runs for which no snapshot options are generated. Snapshot options in `options` still apply.
-   * Default: 1/3.
-   */
+  /** The fraction of runs for which no snapshot options are generated. Default: 1/3. */
   readonly noSnapshotShare?: number;
+  /** The limits of the Raft node, for Quorate's own tests. They take precedence over generated ones. @internal */
   readonly options: RaftOptions;
 }
 
@@ -143,8 +141,8 @@ export function withoutKinds(faults: Profile["faults"], kinds: readonly string[]
 }
 
 /** Returns the profile's heartbeat interval as a multiple of the default. */
-export function timeScale({ options }: Partial<Profile>): number {
-  return (options?.heartbeatMs ?? 50) / 50;
+export function timeScale(profile: Partial<Profile>): number {
+  return (profile.options?.heartbeatMs ?? 50) / 50;
 }
 
 function generateProfile(random: DeterministicRandom): Profile {

@@ -1,18 +1,9 @@
 /**
- * Property testing: `checkService` for applications, `checkSafety` for custom state machines, and arbitraries for
- * clusters, faults, workloads and schedules. This is the only entry point that requires fast-check.
+ * Property testing: `checkService` for applications, `checkSafety` for custom state machines, and an arbitrary for
+ * schedules. This is the only entry point that requires fast-check.
  */
 export type { AppliedCommand, MachineStart, MachineUnderTest } from "../machine/machineUnderTest.ts";
-export {
-  type ClusterConstraints,
-  clusters,
-  commandWorkloads,
-  type FaultConstraints,
-  faultLists,
-  type ScheduleConstraints,
-  schedules,
-  type WorkloadConstraints,
-} from "./arbitraries.ts";
+export { type ScheduleConstraints, schedules } from "./arbitraries.ts";
 export type { SafetyOptions } from "./checkSafety.ts";
 export { checkSafety, type SafetyReport } from "./checkSafety.ts";
 export { checkService, type ServiceReport } from "./checkService.ts";

@@ -207,8 +207,7 @@ function faultFields(nodes: readonly string[], host: Schema<string>): Readonly<R
     changedTimeouts: {
       node,
       heartbeatMs: number(1, 60_000),
-      electionTimeoutMinMs: number(2, 60_000),
-      electionTimeoutMaxMs: number(3, 60_000),
+      electionTimeoutMs: fields({ min: number(2, 60_000), max: number(3, 60_000) }),
       forMs,
     },
     clockRate: { node, rate: number(0.1, 10), forMs },

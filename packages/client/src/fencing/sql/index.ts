@@ -4,7 +4,7 @@
  */
 export type { FencedOperation } from "../term.ts";
 export { StaleTermError } from "../term.ts";
-export type { SqlDialect, SqlStatement } from "./dialects.ts";
+export type { SqlDialect } from "./dialects.ts";
 export type { SqlConnection } from "./driver.ts";
 export { type SqlFence, type SqlFenceOptions, sqlFence } from "./sqlFence.ts";
-export type { GuardStatements, RowUpdate, RowUpdateStatements } from "./statements.ts";
+export type { RowUpdate } from "./statements.ts";

@@ -56,9 +56,9 @@ export interface SqlFence {
   readonly dialect: SqlDialect;
   /** SQL that creates the guard table if it does not exist. */
   readonly createTable: string;
-  /** Returns the guard statements without running them. Run them at the start of your transaction. */
+  /** Returns the statements that `guard` runs, for Quorate's own tests. @internal */
   guardStatements(operation: FencedOperation): GuardStatements;
-  /** Returns the statements that `updateRow` uses, without running them. */
+  /** Returns the statements that `updateRow` runs, for Quorate's own tests. @internal */
   rowStatements(update: RowUpdate): RowUpdateStatements;
   /**
    * Checks the term inside your own transaction, and locks the guard row until that transaction ends. Call this method
