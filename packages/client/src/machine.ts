@@ -32,9 +32,16 @@ import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { unexpected, type Writer } from "./session/writer.ts";
 
+/** Makes a definition a type error if `apply` can only return values that are not JSON. */
+type JsonResult<Result> = [Result] extends [never]
+  ? unknown
+  : Result extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | PromiseLike<unknown>
+    ? "apply() must be synchronous, change the state in place, and return JSON or nothing"
+    : unknown;
+
 /** Validates a definition and returns it, with inferred types. Throws `INVALID_ARGUMENT`. */
-export function defineMachine<State, Command, Result, Queries = Record<never, never>>(
-  definition: MachineDefinition<State, Command, Result, Queries>,
+export function defineMachine<State extends object, Command, Result, Queries = Record<never, never>>(
+  definition: MachineDefinition<State, Command, Result, Queries> & NoInfer<JsonResult<Result>>,
 ): MachineDefinition<State, Command, Result, Queries> {
   resolveMachine(definition);
   return definition;

@@ -43,12 +43,12 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   /** Returns the state before the first command. This state must be the same in every version. */
   initial(): State;
   /**
-   * Changes `state` in place and returns the command's result. This function runs on every node, so it must be
-   * synchronous and deterministic. To reject a command, return a result that says so. If `apply` throws, its changes
-   * are not rolled back.
+   * Changes `state` in place and returns the command's result, not the next state. This function runs on every node,
+   * and may run several times for one command, so it must be synchronous and deterministic and have no other effects.
+   * To reject a command, return a result that says so. If `apply` throws, its changes are not rolled back.
    */
   apply(state: State, command: Command, context: CommandContext): Result;
-  /** Queries run on one node and must not change the state. A query may be called twice for one request. */
+  /** Queries run on one node and must not change the state. */
   readonly queries?: Queries & MachineQueries<State>;
 }
 
@@ -74,7 +74,7 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    *
    * Rejects with `UPGRADE_PENDING` unless a majority of the voters has this `version` or its `minVersion`, with
    * `UNSUPPORTED_VERSION` if this version is outdated (see `minVersion`), and with `STATE_MACHINE_FAILED` if `apply`
-   * throws or returns an invalid result.
+   * throws, returns an invalid result, or is found to be nondeterministic.
    */
   propose(command: Command, options?: RequestOptions): Promise<Result>;
   /**

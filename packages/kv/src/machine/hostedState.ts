@@ -30,11 +30,16 @@ export interface MachineCode {
    * starts from the initial state. Throws if the saved state is unreadable.
    */
   start(saved: readonly Uint8Array[]): Steps<MachineInstance>;
-  /** Reports that a running state differed from what its commands produce. */
-  reportChange(): void;
+  /** Reports that a running state differed from what its commands produce. If `wasQueried`, a query may be the cause. */
+  reportChange(wasQueried: boolean): void;
   /** Describes the trouble that the code has caused on this node. */
   warnings(): readonly Notice[];
 }
+
+/** Stands for `apply` among the names of queries, none of which can contain parentheses. */
+export const applyName = "apply()";
+/** A state whose image has at most this size is cheap to load and to compare. */
+export const smallImageBytes = 65_536;
 
 /** This node has no time for the query now. */
 export interface QueryRefusal {
@@ -55,7 +60,7 @@ export interface MachineInstance {
    * command fails, its result describes the failure. Throws if a command ran out of stack, memory or time, because
    * another node may complete that command. The instance is then unusable.
    */
-  apply(commands: readonly LoggedCommand[], results: MachineResult[]): void;
+  apply(commands: readonly StoredCommand[], results: MachineResult[]): void;
   /** Never throws. If the query fails, the result describes the failure. */
   query(name: string, argument: Uint8Array): MachineResult | QueryRefusal;
   /** Returns undefined and sets `saveFailure` if the state would not survive a snapshot unchanged. */
@@ -63,7 +68,7 @@ export interface MachineInstance {
   /** Returns the digests for the corruption check with the given number. Check 0 always hashes the state. */
   digest(check: number): Steps<MachineDigest>;
   /** The number of queries that could have changed the state unnoticed. */
-  readonly unguardedQueries: number;
+  readonly uncheckedQueries: number;
   /** True if a query is known to have changed the state. The instance is then unusable. */
   readonly isChanged: boolean;
   /** Why the state could not be saved when it was last examined. */
@@ -159,7 +164,7 @@ export function* piecesOf({ pieces }: Image, maxBytes: number): Iterable<Uint8Ar
     for (let at = 0; at < piece.length; at += maxBytes) yield piece.subarray(at, at + maxBytes);
 }
 
-export function bytesIn({ pieces }: Image): number {
+export function bytesIn({ pieces }: Pick<Image, "pieces">): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 

@@ -16,6 +16,7 @@ export { type Applied, applyEach, applyEntry, applyInSteps, applyWithEffects } f
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { isPendingResult, machineProblem, unknownResult } from "./hostedCommands.ts";
 export {
+  applyName,
   bytesIn,
   commandsUpTo,
   emptyMachine,
@@ -30,6 +31,7 @@ export {
   type QueryRefusal,
   replaceBase,
   type StoredCommand,
+  smallImageBytes,
 } from "./hostedState.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";

@@ -2,7 +2,7 @@
 
 import { type Clock, type Logger, limitLogger, type Notice, notices, type Steps } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
-import type { QueryRefusal } from "@quorate/kv/machine";
+import { applyName, type QueryRefusal } from "@quorate/kv/machine";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 
@@ -13,6 +13,13 @@ const backoffFactor = 20;
 const maxMessageLength = 200;
 /** As long as the warning about repeated elections, which a pause may explain. */
 const pauseWarningMs = 300_000;
+/** The checks of `apply`, and those of each query, may take `checkBurstMs` at once, and this share of the time. */
+const checkShare = 0.02;
+const checkBurstMs = 100;
+
+export const changeRefusal = "A query cannot change the state. Copy the data first, as in [...list].sort().";
+const determinismRemedy =
+  "Put times, random values and new ids in the command, and keep all data in the state.";
 
 export class MachineSupervisor {
   readonly definition: ResolvedMachine;
@@ -26,10 +33,13 @@ export class MachineSupervisor {
   readonly #refusedUntilMs = new Map<string, number>();
   readonly #longPauseMs: number;
   #pause: { readonly warning: string; readonly untilMs: number } | undefined;
-  readonly #unguardedQueries = new Set<string>();
+  readonly #uncheckedQueries = new Set<string>();
+  /** By the name of the function, the time at which its past checks no longer count. */
+  readonly #checkedUntilMs = new Map<string, number>();
   /** The queries that were seen to change the state. */
   readonly #changingQueries = new Set<string>();
   #changeWarning: string | undefined;
+  #hasRandomCommand = false;
   #strayErrors = 0;
   #strayWarning: string | undefined;
 
@@ -101,22 +111,59 @@ export class MachineSupervisor {
     return !this.#changingQueries.has(query);
   }
 
-  ranUnguarded(query: string): void {
-    this.#unguardedQueries.add(query);
+  ranUnchecked(query: string): void {
+    this.#uncheckedQueries.add(query);
   }
 
-  /** Reports that the state differs from what its commands produce. `query` is the cause, if that is known. */
-  reportChange(query?: string): void {
+  /** Returns true if the node has time to check a call of the query, or of `applyName`. */
+  mayCheck(name: string): boolean {
+    if (name === applyName && this.#hasRandomCommand) return true;
+    return (this.#checkedUntilMs.get(name) ?? 0) - this.clock.nowMs() < checkBurstMs / checkShare;
+  }
+
+  /** Counts the time of `fn` as a check. The cost is limited, because it may include a pause of the process. */
+  check<T>(name: string, fn: () => T): T {
+    const startMs = this.clock.nowMs();
+    const value = fn();
+    const costMs = Math.min(checkBurstMs, this.clock.nowMs() - startMs) / checkShare;
+    this.#checkedUntilMs.set(name, Math.max(startMs, this.#checkedUntilMs.get(name) ?? 0) + costMs);
+    return value;
+  }
+
+  /** Reports a command that had two different effects on the same state. Returns the message for its caller. */
+  reportRandomCommand(index: number): string {
+    const message = `apply() is not deterministic: two calls for entry ${index} gave different results or states. ${determinismRemedy}`;
+    if (!this.#hasRandomCommand) this.#report(message, { index });
+    this.#hasRandomCommand = true;
+    return message;
+  }
+
+  reportChangingQuery(query: string): void {
+    this.#changingQueries.add(query);
+    this.#report(`The query "${query}" changed the state, which this node has rebuilt. ${changeRefusal}`, {
+      query,
+    });
+  }
+
+  /** Reports that a replay gave other results or another state. */
+  reportChange(wasQueried: boolean): void {
+    const queries = wasQueried
+      ? `, or a query (${[...this.#uncheckedQueries].join(", ")}) changed the state`
+      : "";
+    const cause = `initial() or apply() is not deterministic${queries}`;
+    this.#report(
+      `A replay of its commands gave other results or another state, so ${cause}. ${determinismRemedy}`,
+    );
+  }
+
+  #report(problem: string, fields: object = {}): void {
     const machine = this.definition.name;
-    if (query !== undefined) this.#changingQueries.add(query);
-    const cause =
-      query === undefined
-        ? `Either apply() is not deterministic, or a query (${[...this.#unguardedQueries].join(", ")})`
-        : `The query "${query}"`;
-    this.#changeWarning =
-      `${cause} changed the state of the machine "${machine}". ` +
-      "This node has rebuilt the state from its commands. Correct the code and restart the node.";
-    this.logger.error({ machine, query }, this.#changeWarning);
+    const message = `The machine "${machine}" can lose writes. ${problem} Correct the code and restart the node.`;
+    this.logger.error({ machine, ...fields }, message);
+    // The default logger is silent.
+    if (this.#changeWarning === undefined)
+      process.emitWarning(message, { code: "QUORATE_MACHINE_STATE_CHANGED" });
+    this.#changeWarning ??= message;
   }
 
   /** Runs a query, unless queries that ran out of time have had their share of the node's time. */

@@ -52,7 +52,7 @@ function runnerOf(definition: AnyDefinitionUnderTest["machine"]): MachineRunner 
 }
 
 class DefinedMachine {
-  runner: MachineRunner;
+  readonly runner: MachineRunner;
   /**
    * If true, this replica saves and reloads its state after every command. If saving loses data, this replica diverges
    * from the others, which exposes the bug.
@@ -67,7 +67,7 @@ class DefinedMachine {
   apply({ data, index }: Entry): unknown {
     const { definition } = this.runner;
     const result = this.runner.apply(data, { index, version: definition.version }, definition.maxResultBytes);
-    if (this.#reloads) this.runner = new MachineRunner(definition, [this.runner.save()]);
+    if (this.#reloads) this.runner.reload();
     return decodeMachineValue(result);
   }
 }

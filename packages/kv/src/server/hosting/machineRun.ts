@@ -8,6 +8,7 @@
 import { type Cancel, errorText, type Steps } from "@quorate/base";
 import type { MachineResult } from "@quorate/protocol";
 import {
+  applyName,
   bytesIn,
   commandsUpTo,
   emptyMachine,
@@ -21,6 +22,7 @@ import {
   replaceBase,
   type StoredCommand,
   type StoreState,
+  smallImageBytes,
 } from "../../machine/index.ts";
 
 export interface RunPorts {
@@ -42,7 +44,7 @@ const fastGrowth = 1.5;
 const maxCommandsPerStep = 256;
 /** The steps that `takeImage` runs at once. They complete the image of a small state. */
 const immediateSteps = 4;
-/** The delays from an unguarded query to the image that checks it: for its first call, and for later ones. */
+/** The delays from a command or query to the image that checks it: for the first call of each, and for later ones. */
 const firstCheckMs = 5_000;
 const laterCheckMs = 300_000;
 
@@ -54,10 +56,14 @@ interface Waiter<Value = void> {
 interface Running {
   readonly instance: MachineInstance;
   position: number;
-  /** How many of the instance's unguarded queries are known to have changed nothing. */
+  /** How many of the instance's unchecked queries are known to have changed nothing. */
   harmlessQueries: number;
   /** The position of the last attempt to take an image. */
   triedPosition: number;
+}
+
+interface Found extends MachineDigest, Pick<MachineInstance, "uncheckedQueries"> {
+  readonly wasQueried: boolean;
 }
 
 export class MachineRun {
@@ -77,7 +83,7 @@ export class MachineRun {
   readonly #digests: (Waiter<MachineDigest | undefined> & { readonly check: number })[] = [];
   /** The position after which a command was last interrupted. */
   #interruptedAt = -1;
-  readonly #unguardedNames = new Set<string>();
+  readonly #checkedNames = new Set<string>();
   #cancelCheck: Cancel | undefined;
   #isGrowing = true;
   #isScheduled = false;
@@ -141,20 +147,20 @@ export class MachineRun {
   query(position: number, name: string, argument: Uint8Array): MachineResult | QueryRefusal | undefined {
     if (this.#running === undefined || this.position < position) return undefined;
     const { instance } = this.#running;
-    const { unguardedQueries } = instance;
+    const { uncheckedQueries } = instance;
     const result = instance.query(name, argument);
     if (instance.isChanged) {
       this.#discard();
       this.wake();
-    } else if (instance.unguardedQueries > unguardedQueries) this.#scheduleCheck(name);
+    } else if (instance.uncheckedQueries > uncheckedQueries) this.#scheduleCheck(name);
     return result;
   }
 
-  /** A machine that gets few commands would otherwise take no image, and never find the change that a query made. */
+  /** A machine that gets few commands would otherwise take no image, and never be compared with a replay. */
   #scheduleCheck(name: string): void {
-    const isFirst = !this.#unguardedNames.has(name);
+    const isFirst = !this.#checkedNames.has(name);
     if (!isFirst && this.#cancelCheck !== undefined) return;
-    this.#unguardedNames.add(name);
+    this.#checkedNames.add(name);
     this.#cancelCheck?.();
     this.#cancelCheck = this.#ports.after(isFirst ? firstCheckMs : laterCheckMs, () => {
       this.#cancelCheck = undefined;
@@ -219,6 +225,7 @@ export class MachineRun {
     const to = commandsUpTo(machine, digest?.position ?? machine.position);
     const commands = machine.commands.slice(from, Math.min(to, from + maxCommandsPerStep));
     const end = commands.findIndex(isTooNew);
+    if (bytesIn(machine.base) <= smallImageBytes) this.#scheduleCheck(applyName);
     return runCommands(running, end < 0 ? commands : commands.slice(0, end));
   }
 
@@ -239,37 +246,38 @@ export class MachineRun {
     while (this.#digests[0]?.position === position) this.#digests.shift()?.done(digest);
   }
 
+  /** The commands are replayed if a query may have changed the state, or if the previous image is small. */
   *#save(running: Running): Steps {
     const { instance, position } = running;
-    const isTrusted = (): boolean => instance.unguardedQueries === running.harmlessQueries;
+    const isTrusted = (): boolean => instance.uncheckedQueries === running.harmlessQueries;
     const pieces = isTrusted() && position > running.triedPosition ? yield* instance.save() : undefined;
-    // Queries also run between the steps.
-    if (isTrusted()) return this.#saved(running, position, pieces);
-    const { unguardedQueries } = instance;
     const { base, commands } = this.#machine;
+    const isSmall = pieces !== undefined && bytesIn(base) <= smallImageBytes;
+    // Queries also run between the steps.
+    const wasQueried = !isTrusted();
     const replayed = commands.slice(0, commandsUpTo(this.#machine, position));
+    if (!wasQueried) this.#saved(running, position, pieces);
+    if (!wasQueried && !isSmall) return;
+    const { uncheckedQueries } = instance;
     const digest = yield* instance.digest(0);
-    this.#copying = this.#saveCopy(running, base, replayed, { ...digest, unguardedQueries });
+    this.#copying = this.#replay(running, base, replayed, { ...digest, uncheckedQueries, wasQueried });
   }
 
   /**
-   * Takes the image from a state that no query has seen, so that a query's change never reaches a snapshot or another
-   * node. `found` describes the running state after the same commands.
+   * Replays the commands on a copy, and compares it with `found`, which describes the running state after the same
+   * commands. If `wasQueried`, takes the image from the copy, so that a query's change never reaches a snapshot or
+   * another node.
    */
-  *#saveCopy(
-    running: Running,
-    base: Image,
-    commands: readonly StoredCommand[],
-    found: MachineDigest & Pick<MachineInstance, "unguardedQueries">,
-  ): Steps {
+  *#replay(running: Running, base: Image, commands: readonly StoredCommand[], found: Found): Steps {
     const copy = { instance: yield* this.#code.start(base.pieces), position: base.position };
     yield* runCommands(copy, commands);
     const { results, state } = yield* copy.instance.digest(0);
-    this.#saved(running, copy.position, commands.length > 0 ? yield* copy.instance.save() : undefined);
+    if (found.wasQueried)
+      this.#saved(running, copy.position, commands.length > 0 ? yield* copy.instance.save() : undefined);
     if (results !== found.results || state !== found.state) {
-      this.#code.reportChange();
-      this.#discard();
-    } else if (state !== 0) running.harmlessQueries = found.unguardedQueries;
+      this.#code.reportChange(running.instance.uncheckedQueries > running.harmlessQueries);
+      if (found.wasQueried) this.#discard();
+    } else if (state !== 0) running.harmlessQueries = found.uncheckedQueries;
   }
 
   /** If the state could not be saved, the commands stay, and reproduce the state exactly. */

@@ -1,0 +1,224 @@
+/** Mistakes in the code of a machine with a small state, and correct code that resembles them. */
+
+import { randomUUID } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
+import { silentLogger } from "@quorate/base";
+import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
+import { createMachineHost } from "@quorate/kv";
+import { join } from "@quorate/node";
+import { loadMachines } from "@quorate/node/internal";
+import { type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
+import { asIndex, asTerm } from "@quorate/raft";
+import { virtualCluster } from "@quorate/sim";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { toMessage } from "../../harness/notices.ts";
+import { virtualClock } from "../../harness/virtualClock.ts";
+
+type Code = Omit<AnyMachineDefinition, "name">;
+type Apply = AnyMachineDefinition["apply"];
+
+beforeEach(() => void vi.spyOn(process, "emitWarning").mockImplementation(() => {}));
+afterEach(() => void vi.restoreAllMocks());
+
+function textOf(result: CommandResult | { kind: "refused" } | undefined): string | undefined {
+  return result?.kind === "machineResult" ? Buffer.from(result.data).toString() : undefined;
+}
+
+/** Each reading of the supervisor's clock takes `readingMs`, which gives the checks a cost. */
+async function replica(definition: Code, readingMs = 0) {
+  let nowMs = 0;
+  const time = { nowMs: () => (nowMs += readingMs) };
+  const code = await loadMachines([{ name: "m", ...definition }], silentLogger, time);
+  const host = createMachineHost(undefined, code);
+  const clock = virtualClock();
+  host.runs.start(() => undefined as never, clock);
+  const run = host.runs.get("m")!;
+  await run.caughtUp();
+  return {
+    host,
+    clock,
+    warnings: () => code.get("m")?.warnings().map(toMessage).join(),
+    query: (name: string, argument: unknown = 0) =>
+      textOf(run.query(0, name, Buffer.from(JSON.stringify(argument)))),
+    propose(value: unknown = 1) {
+      const given = {
+        name: "m",
+        version: 1,
+        maxResultBytes: 1_024,
+        data: Buffer.from(JSON.stringify(value)),
+      };
+      const command: Command = { kind: "machineCommand", ...given };
+      const data = encodeProposal({ origin: { kind: "anonymous" }, command });
+      return textOf(host.machine.apply({ index: asIndex(1), term: asTerm(1), kind: "command", data }));
+    },
+  };
+}
+
+describe("an apply that returns the next state", () => {
+  it.each<[object, Apply]>([
+    [{ n: 0, name: "a" }, (state, by) => ({ ...state, n: state.n + by })],
+    [{ n: 0 }, ({ n }, by) => ({ n: n + by })],
+    [{ n: 0 }, (state, by) => ({ ...state, n: state.n + by, last: by })],
+    [{ at: new Date(0), todos: [] }, (state) => ({ ...state, todos: [...state.todos, randomUUID()] })],
+    [{}, (state, key) => ({ ...state, [key]: true })],
+    [{}, (state, key) => Object.assign(structuredClone(state), { [key]: true })],
+    [[], (state, item) => [...state, item]],
+    [[0, 0], (state, at) => state.with(at, 1)],
+    [new Map(), (state, key) => new Map(state).set(key, 1)],
+    [new Set(), (state, key) => new Set([...state, key])],
+    [{ n: 0, names: new Map() }, (state) => ({ ...state, n: 1 })],
+    [{ list: Array(40_000).fill(0) }, (state) => ({ list: [...state.list, 1] })],
+  ])("fails each command, also after a snapshot (%#)", async (initial, apply) => {
+    const one = await replica({ initial: () => initial, apply });
+    expect(one.propose()).toMatch("Change the state in place");
+    const restoration = one.host.machine.restore();
+    for (const chunk of one.host.machine.view().chunks()) restoration.add(chunk);
+    restoration.finish();
+    expect(one.propose()).toMatch("Change the state in place");
+  });
+
+  it.each<[object, Apply]>([
+    [{ n: 0 }, (state, by) => Object.assign(state, { n: by })],
+    [{ n: 0 }, (state, by) => ({ ...Object.assign(state, { n: by }) })],
+    [{ n: 0 }, (state) => ({ ...state })],
+    [{ n: 0 }, (state) => ({ ok: false, ...state })],
+    [{ n: 0 }, ({ n }, by) => ({ ok: false, n: n + by })],
+    [{ n: 0 }, (state, by) => [{ ...state }, Object.assign(state, { n: by })][0]],
+    [{}, () => ({ ok: false })],
+    [{}, (state, key) => (key === 0 ? { ok: delete state[1] } : { ...Object.assign(state, { [key]: 1 }) })],
+    [[], () => [false, "refused"]],
+    [[], (state, item) => (item === 0 ? state.splice(0) : state.push(item))],
+    [[1, 2], (state, item) => state.filter((each: number) => each !== item)],
+  ])("is not mistaken for correct code (%#)", async (initial, apply) => {
+    const [one, plain] = [await replica({ initial: () => initial, apply }), structuredClone(initial)];
+    for (const command of [0, 1, 0, 1])
+      expect(one.propose(command)).toBe(JSON.stringify(apply(plain, command, { index: 1, version: 1 })));
+    await one.clock.pass(5_000);
+    expect(one.warnings()).toBe("");
+  });
+
+  it("is a type error if the state is a primitive, or if the result cannot be JSON", () => {
+    const initial = () => new Map<number, number>();
+    // @ts-expect-error A number cannot be changed in place.
+    defineMachine({ name: "m", initial: () => 0, apply: (n: number) => n + 1 });
+    // @ts-expect-error The result is a Map.
+    defineMachine({ name: "m", initial, apply: (map, key: number) => new Map(map).set(key, 1) });
+    // @ts-expect-error The result is a promise.
+    expect(() => defineMachine({ name: "m", initial, apply: async () => 1 })).toThrow("synchronous");
+    defineMachine({ name: "m", initial, apply: (_, text: string) => JSON.parse(text) });
+    defineMachine({ name: "m", initial, apply: () => expect.unreachable() });
+  });
+});
+
+describe("a machine that is not deterministic", () => {
+  let outside = 0;
+  const initial = (): unknown[] => [];
+
+  it.each<[string, Apply]>([
+    ["an id in the state", (state) => state.push(randomUUID())],
+    ["a random result", () => Math.random()],
+    ["a counter outside the state", (state) => state.push(outside++)],
+    ["an exception in one call", () => JSON.parse(outside++ % 2 === 0 ? "{" : "1")],
+  ])("fails a command with %s, even after many other commands", async (_what, apply) => {
+    const one = await replica({
+      initial,
+      apply: (state, isNew, context) => isNew && apply(state, 0, context),
+    });
+    for (let count = 0; count < 40; count += 1) expect(one.propose(false)).toBe("false");
+    for (const _ of [1, 2]) expect(one.propose(true)).toMatch("apply() is not deterministic");
+    expect(one.propose(false)).toBe("false");
+    expect(one.warnings()).toMatch('The machine "m" can lose writes. apply() is not deterministic');
+    expect(process.emitWarning).toHaveBeenCalledExactlyOnceWith(one.warnings(), {
+      code: "QUORATE_MACHINE_STATE_CHANGED",
+    });
+  });
+
+  it.each<[string, Code]>([
+    ["apply", { initial, apply: (state) => state.push(outside) }],
+    ["initial", { initial: () => [outside], apply: (state) => state.push(1) }],
+  ])(
+    "is reported by a replay if %s reads a clock that has not moved between two calls",
+    async (_what, code) => {
+      const one = await replica(code);
+      expect(one.propose()).toMatch(/^\d$/);
+      outside += 1;
+      await one.clock.pass(5_000);
+      expect(one.warnings()).toMatch("initial() or apply() is not deterministic.");
+    },
+  );
+
+  it("is reported by a replay if the node had no time to check the command", async () => {
+    const one = await replica({ initial, apply: (state, isNew) => isNew && state.push(randomUUID()) }, 50);
+    one.propose(false);
+    await one.clock.pass(5_000);
+    for (let count = 0; count < 3; count += 1) one.propose(false);
+    expect([one.propose(true), one.warnings()]).toEqual(["1", ""]);
+    await one.clock.pass(300_000);
+    expect(one.warnings()).toMatch("is not deterministic");
+  });
+
+  const shop = defineMachine({ name: "shop", initial, apply: (state) => state.push(outside++) });
+
+  it("rejects the first command on one node", async () => {
+    await using cluster = await join({ id: "a", machines: [shop] });
+    await expect(cluster.machine(shop).propose(1)).rejects.toMatchObject({
+      code: "STATE_MACHINE_FAILED",
+      outcome: "unknown",
+      message: expect.stringContaining("new ids in the command"),
+    });
+  });
+
+  it("is reported by each of three nodes", () =>
+    virtualCluster({ machines: [shop] }, async (world) => {
+      const client = world.connect("client");
+      await expect(client.machine(shop).propose(1)).rejects.toThrow("not deterministic");
+      await world.sleep(500);
+      const codes = (await client.status()).nodes.map(({ warnings }) => warnings.map(({ code }) => code));
+      expect(codes).toEqual(Array(3).fill(["MACHINE_STATE_CHANGED"]));
+    }));
+});
+
+describe("a query", () => {
+  const initial = () => ({
+    list: [2, 1],
+    map: new Map([["k", { n: 1 }]]),
+    set: new Set([[1]]),
+    at: new Date(5),
+    values: Float64Array.of(2, 1),
+  });
+  type Query = (state: ReturnType<typeof initial>) => unknown;
+  const all: Query = (state) => isDeepStrictEqual(state, initial());
+
+  it.each<Query>([
+    all,
+    (state) => structuredClone(state).list.sort(),
+    ({ set }) => [...set].map((item) => Set.prototype.has.call(set, item)),
+  ])("reads plain data: %s", async (query) => {
+    const one = await replica({ initial, apply() {}, queries: { query } });
+    expect([one.query("query"), one.warnings()]).toEqual([JSON.stringify(query(initial())), ""]);
+  });
+
+  it.each<Query>([
+    ({ list }) => list.sort(),
+    ({ list }) => Object.freeze(list),
+    ({ map }) => map.clear(),
+    ({ map }) => [...map].map(([, value]) => value.n++),
+    ({ set }) => set.forEach((item) => void item.pop()),
+    ({ at }) => at.setTime(0),
+    ({ values }) => values.sort().length,
+  ])("is refused and undone if it changes the state: %s", async (query) => {
+    const one = await replica({ initial, apply() {}, queries: { query, all } });
+    expect([one.query("query"), one.query("all")]).toEqual([expect.stringMatching("cannot change"), "true"]);
+    expect(one.warnings()).toMatch('The query "query" changed the state');
+  });
+
+  it("is reported and undone by a replay if the node had no time to check it", async () => {
+    const query = ({ list }: ReturnType<typeof initial>, isBad: boolean) => isBad && list.pop();
+    const one = await replica({ initial, apply() {}, queries: { query, all } }, 50);
+    for (let count = 0; count < 3; count += 1) one.query("query", false);
+    expect(one.query("query", true)).toBe("1");
+    await one.clock.pass(5_000);
+    expect(one.warnings()).toMatch("a query (query) changed the state");
+    expect(one.query("all")).toBe("true");
+  });
+});
