@@ -21,6 +21,7 @@ function ledger(bug?: Bug, latency: Latency = latencies.setTimeout): SafetyOptio
     state: (machine) => machine.totals(),
     commands: increments,
     model: counterModel,
+    maxCommands: 20,
   };
 }
 
@@ -58,7 +59,7 @@ const bugs: readonly (readonly [Bug, RegExp])[] = [
   ["notAwaited", /disk\.set\("saved"\) happens after apply\(\) of entry .* has finished/],
 ];
 
-describe("checkSafety with default options", { tags: ["full"], timeout: 300_000 }, () => {
+describe("checkSafety with the default runs and faults", { tags: ["full"], timeout: 300_000 }, () => {
   it.each(bugs)("finds and replays the bug %s", async (bug, message) => {
     const error = await failureOf(checkSafety({ ...ledger(bug), maxAttempts: 10 }));
     expect(error.violation.message).toMatch(message);
@@ -90,6 +91,7 @@ describe("checkSafety with default options", { tags: ["full"], timeout: 300_000 
         },
         state: ({ sum }) => sum(),
         commands: increments,
+        maxCommands: 20,
       });
     const error = await failureOf(check(false));
     expect(error.violation.message).toMatch(/was killed after a change of its files .* one atomic write/);

@@ -18,17 +18,24 @@ const restored = {
   machine: ({ disk }: { readonly disk: Map<string, unknown> }) => new RestoredCounter(disk),
   state: (counter: RestoredCounter) => counter.value,
   commands: increments,
+  maxCommands: 20,
 };
 
 const correct = {
   machine: () => new Counter(),
   state: (counter: Counter) => counter.value,
   commands: increments,
+  maxCommands: 20,
 };
 
 function counting(amount: (by: number) => number): SafetyOptions<{ readonly by: number }, Counter> {
   return { ...correct, machine: () => new Counter(amount) };
 }
+
+const unchanged = {
+  code: "INVALID_ARGUMENT",
+  message: expect.stringMatching(/^None of \d+ commands changed/),
+};
 
 describe("checkSafety", () => {
   it("finds a counter that counts its log twice, and shrinks it to a command and a crash", async () => {
@@ -94,6 +101,7 @@ describe("checkSafety", () => {
       machine: () => new SessionCounter(1),
       state: (counter: SessionCounter) => counter.value,
       commands: requests(),
+      maxCommands: 20,
       model: counterModel,
       retries: 3,
       seed: 2,
@@ -164,6 +172,10 @@ describe("checkSafety", () => {
     await expect(search).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
+  it("fails if no command changed the state", async () => {
+    await expect(checkSafety({ ...counting(() => 0), runs: 3 })).rejects.toMatchObject(unchanged);
+  });
+
   it.each([
     [{ nodes: 8 }, /^nodes must be an integer from 1 to 7, but is 8\.$/],
     [{ nodes: [] }, /^nodes must be/],
@@ -221,6 +233,7 @@ describe("checkSafety", () => {
       machine: () => new Counter(),
       state: (counter: Counter) => counter.value,
       commands: fc.bigInt({ min: 1n, max: 9n }),
+      maxCommands: 20,
       encode: (by: bigint) => new TextEncoder().encode(JSON.stringify({ by: Number(by) })),
     };
     expect((await checkSafety({ ...bytes, runs: 5 })).acknowledged).toBeGreaterThan(0);
@@ -241,14 +254,48 @@ describe("a machine definition", () => {
     ],
     ["an exception", () => JSON.parse("{"), /apply\(\) of .* throws/],
     ["an asynchronous apply", (state) => Promise.resolve(state.push(1)), /synchronous|promise/i],
+    ["a reducer", (state) => [...state, 1], /Change the state in place/],
     ["a broken invariant", (state) => state.push("bad"), /machine invariant/],
   ])("fails the check because of %s", async (_what, apply, message) => {
     const machine = defineMachine({ name: "m", initial: (): unknown[] => [], apply });
     const invariant = (state: unknown[]): boolean => !state.includes("bad");
-    await expect(checkSafety({ machine, invariant, commands: fc.nat(), maxAttempts: 0 })).rejects.toThrow(
-      message,
-    );
+    await expect(
+      checkSafety({ machine, invariant, commands: fc.nat(), maxCommands: 20, maxAttempts: 0 }),
+    ).rejects.toThrow(message);
   });
+
+  const seats = defineMachine({
+    name: "seats",
+    initial: () => new Set<number>(),
+    apply(taken, { kind, seat }: { kind?: string; seat: number }) {
+      if (kind === "cancel") return taken.delete(seat);
+      if (kind !== "book" || taken.has(seat) || taken.size > 25) return false;
+      return taken.add(seat).has(seat);
+    },
+  });
+  const commands = fc.record({ kind: fc.constantFrom("book", "cancel"), seat: fc.nat(99) });
+
+  it("fails the check if commands generates arrays, which apply ignores", async () => {
+    const search = checkSafety({
+      machine: seats,
+      commands: fc.array(commands) as never,
+      runs: 3,
+      maxCommands: 20,
+    });
+    await expect(search).rejects.toMatchObject(unchanged);
+  });
+
+  it.each([1, 2, 3, 4, 5])(
+    "exceeds a capacity of 25 in the default runs (seed %i)",
+    { tags: ["full"] },
+    async (seed) => {
+      const invariant = (taken: Set<number>): boolean => taken.size <= 25;
+      const error = await failureOf(
+        checkSafety({ machine: seats, commands, invariant, seed, maxAttempts: 0 }),
+      );
+      expect(error.violation.invariant).toBe("machine invariant");
+    },
+  );
 });
 
 it("raises no false alarm if data loss meets membership changes", async () => {
@@ -257,6 +304,7 @@ it("raises no false alarm if data loss meets membership changes", async () => {
     machine: () => new Counter(),
     state: ({ value }: Counter) => value,
     commands: increments,
+    maxCommands: 20,
   };
   expect(await checkSafety({ ...counter, faults, runs: 160, maxFaults: 15 })).toMatchObject({ runs: 160 });
 });

@@ -30,6 +30,8 @@ export interface AppliedAt {
   readonly atMs: number;
 }
 
+export const stateChangedProbe = "command changed a machine's state";
+
 export class CheckedInstances {
   readonly subject: AnyMachineUnderTest;
   readonly history: History;
@@ -153,6 +155,7 @@ export class CheckedInstances {
     this.positions.set(entry.position, entry.index);
     const first = this.seen[entry.index - 1];
     if (first === undefined) {
+      if (state !== this.initial?.state) history.probe(stateChangedProbe);
       this.seen[entry.index - 1] = { by: node, atMs: history.scheduler.nowMs, result, state, command };
       return;
     }

@@ -27,6 +27,7 @@ import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import type { FaultKind } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { type DefinitionUnderTest, underTest } from "../machine/definitionUnderTest.ts";
+import { stateChangedProbe } from "../machine/instances.ts";
 import type { AnyMachineUnderTest, MachineStart, MachineUnderTest } from "../machine/machineUnderTest.ts";
 import { minimize } from "../minimize/minimize.ts";
 import { cutAfter } from "../minimize/shrink.ts";
@@ -54,8 +55,8 @@ export interface SafetyReport {
  * Runs a state machine under random faults and commands, and checks all invariants after each event.
  *
  * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_ARGUMENT` if an option is
- * invalid or no command ever succeeded. Errors from `encode` and `model` are rethrown. Throws `TIMED_OUT` if a call of
- * the machine takes more than 10 seconds.
+ * invalid, or if no command ever succeeded or changed the state. Errors from `encode` and `model` are rethrown. Throws
+ * `TIMED_OUT` if a call of the machine takes more than 10 seconds.
  */
 export function checkSafety<State, Command, Result>(
   options: DefinitionUnderTest<State, Command, Result> & SearchOptions<NoInfer<Command>>,
@@ -145,6 +146,7 @@ class Search {
   wasStopped = false;
   private events = 0;
   private acknowledged = 0;
+  private hasChangedState = false;
   private readonly machine: AnyMachineUnderTest;
   private maxAttempts: number;
   private readonly signal: AbortSignal | undefined;
@@ -211,6 +213,7 @@ class Search {
     const result = await simulate({ schedule, machine: this.machine, keptLines: 1 });
     this.events += result.events;
     this.acknowledged += result.stats.acknowledged;
+    this.hasChangedState ||= result.probes.has(stateChangedProbe);
     return result;
   }
 
@@ -227,6 +230,13 @@ class Search {
       throw invalidArgument(
         `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` +
           "Raise maxCommands or durationMs, or lower maxFaults.",
+      );
+    }
+    if (!this.hasChangedState && acknowledged > 0) {
+      throw invalidArgument(
+        `None of ${acknowledged} commands changed the state, so only the initial state was tested. ` +
+          "apply() must change the state in place, not return or assign a new one. " +
+          "Also check that commands generates single valid commands, not arrays of them.",
       );
     }
     return { runs: runsUntilFound, events, acknowledged };
@@ -254,7 +264,7 @@ export interface SearchOptions<Command> {
   readonly path?: string;
   /** The length of the period in which faults and commands occur, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
-  /** The maximum number of commands per run. Default: 20. */
+  /** The maximum number of commands per run. Default: 100. */
   readonly maxCommands?: number;
   /** The maximum number of faults per run. Default: 6. */
   readonly maxFaults?: number;
@@ -293,7 +303,7 @@ const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, De
     (value) => typeof value === "string" && /^\d+(:\d+)*$/.test(value),
   ),
   durationMs: withDefault(integer(10, 600_000), 2_000),
-  maxCommands: withDefault(integer(0, 10_000), 20),
+  maxCommands: withDefault(integer(0, 10_000), 100),
   maxFaults: withDefault(integer(0, 1_000), 6),
   // A repeated kind is chosen more often. Most bugs of a state machine need a crash.
   faults: withDefault(listOf(oneOf(machineFaultKinds)), [...machineFaultKinds, "crash", "crash", "crash"]),
