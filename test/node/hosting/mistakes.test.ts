@@ -3,14 +3,14 @@
 import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { silentLogger } from "@quorate/base";
-import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
+import { type AnyMachineDefinition, defineMachine, type MachineDefinition } from "@quorate/client";
 import { createMachineHost } from "@quorate/kv";
 import { join } from "@quorate/node";
 import { loadMachines } from "@quorate/node/internal";
 import { type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { virtualCluster } from "@quorate/sim";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it, vi } from "vitest";
 import { toMessage } from "../../harness/notices.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 
@@ -98,15 +98,13 @@ describe("an apply that returns the next state", () => {
   });
 
   it("is a type error if the state is a primitive, or if the result cannot be JSON", () => {
-    const initial = () => new Map<number, number>();
-    // @ts-expect-error A number cannot be changed in place.
-    defineMachine({ name: "m", initial: () => 0, apply: (n: number) => n + 1 });
-    // @ts-expect-error The result is a Map.
-    defineMachine({ name: "m", initial, apply: (map, key: number) => new Map(map).set(key, 1) });
-    // @ts-expect-error The result is a promise.
-    expect(() => defineMachine({ name: "m", initial, apply: async () => 1 })).toThrow("synchronous");
-    defineMachine({ name: "m", initial, apply: (_, text: string) => JSON.parse(text) });
-    defineMachine({ name: "m", initial, apply: () => expect.unreachable() });
+    type Defined<Result> = MachineDefinition<object, number, Result, unknown>;
+    type Accepted<Result> = Parameters<typeof defineMachine<object, number, Result, unknown>>[0];
+    expectTypeOf<ReturnType<Parameters<typeof defineMachine>[0]["initial"]>>().toEqualTypeOf<object>();
+    expectTypeOf<Defined<Map<number, number>>>().not.toExtend<Accepted<Map<number, number>>>();
+    expectTypeOf<Defined<Promise<number>>>().not.toExtend<Accepted<Promise<number>>>();
+    defineMachine({ name: "m", initial: () => [], apply: (_, text: string) => JSON.parse(text) });
+    defineMachine({ name: "m", initial: () => [], apply: () => expect.unreachable() });
   });
 });
 

@@ -30,7 +30,7 @@ export interface MachineCode {
    * starts from the initial state. Throws if the saved state is unreadable.
    */
   start(saved: readonly Uint8Array[]): Steps<MachineInstance>;
-  /** Reports that a running state differed from what its commands produce. If `wasQueried`, a query may be the cause. */
+  /** Reports that a running state differed from a replay. If `wasQueried`, a query may be the cause. */
   reportChange(wasQueried: boolean): void;
   /** Describes the trouble that the code has caused on this node. */
   warnings(): readonly Notice[];

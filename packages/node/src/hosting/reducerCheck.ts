@@ -44,7 +44,7 @@ export class ReducerCheck {
     }
   }
 
-  /** Returns false for a result such as `{ ok: false, ...state }` or `state.filter(…)`, which only reports the state. */
+  /** Returns false for a result that only reports the state, such as `{ ok: false, ...state }`. */
   #isChangedCopy(value: unknown): value is object {
     const initial = this.#initial;
     if (Array.isArray(initial))
