@@ -29,7 +29,7 @@ export const queues: readonly Mutant[] = [
     name: "a counter reads and writes in two steps",
     source: "an increment must be atomic",
     file: "packages/client/src/kv/store.ts",
-    find: "return runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest);",
+    find: "return refusingConversion(await runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest));",
     replace:
       "const value = Number((await kv.get(key))?.value ?? 0) + by;\nreturn { value, ...(await kv.put(key, value)) };",
     killedBy: "test/client/recipes/counter.gate.test.ts",
