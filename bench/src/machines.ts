@@ -51,6 +51,7 @@ async function medianMs(call: () => unknown): Promise<number> {
 }
 
 async function compareQueries(sizes: readonly number[]): Promise<void> {
+  // All plain runs come first, because the read-only view of a query changes how V8 compiles the function.
   const plain = new Map<number, number>();
   for (const count of sizes) {
     const items: Items = new Map();

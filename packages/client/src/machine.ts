@@ -59,7 +59,7 @@ const maxTimeoutMs = 600_000;
 export type ResolvedMachine = Required<Omit<AnyMachineDefinition, "minVersion">> & AnyMachineDefinition;
 
 const synchronous: AnySchema<never> = satisfying(
-  "a synchronous function",
+  "a synchronous function, without async",
   (value) => typeof value === "function" && value.constructor.name === "Function",
 );
 

@@ -10,6 +10,7 @@ import { MachineRunner } from "@quorate/node/internal";
 import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
+import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
 import { toMessage } from "../../harness/notices.ts";
 
@@ -291,5 +292,37 @@ describe("a saved state", () => {
     expect(inspect(copy, { depth: 9 })).toBe(inspect(state, { depth: 9 }));
     expect(copy.map.get(2)).toBe(copy.shared);
     expect(copy.shared.root).toBe(copy);
+  });
+});
+
+describe("a query", () => {
+  const initial = () => ({
+    list: [2, 1],
+    map: new Map([["k", { n: 1 }]]),
+    set: new Set([[1]]),
+    at: new Date(5),
+  });
+  type Query = (state: ReturnType<typeof initial>) => unknown;
+  const ask = (query: Query): unknown => {
+    return new QueryGuard(initial()).run((state) => JSON.parse(JSON.stringify(query(state as never))), true);
+  };
+
+  it("reads collections", () => {
+    const query: Query = ({ list, map, set, at }) => [
+      [list.map(String), [...list].sort(), at.getTime()],
+      [[...map], map.size, map.get("k"), [...set].map((item) => set.has(item))],
+    ];
+    expect(ask(query)).toEqual(query(initial()));
+  });
+
+  it.each<Query>([
+    ({ list }) => list.sort(),
+    ({ map }) => map.clear(),
+    (state) => Object.getOwnPropertyDescriptor(state, "list")?.value.pop(),
+    ({ map }) => Object.assign(map.get("k") ?? {}, { n: 2 }),
+    ({ map }) => [...map].map(([, value]) => value.n++),
+    ({ set }) => set.forEach((item) => void item.pop()),
+  ])("cannot change the state: %s", (query) => {
+    expect(() => ask(query)).toThrow("A query cannot change the state");
   });
 });

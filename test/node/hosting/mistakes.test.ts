@@ -58,12 +58,12 @@ describe("an apply that returns the next state", () => {
   it.each<[object, Apply]>([
     [{ n: 0, name: "a" }, (state, by) => ({ ...state, n: state.n + by })],
     [{ n: 0 }, ({ n }, by) => ({ n: n + by })],
-    [{ n: 0 }, (state, by) => ({ ...state, n: state.n + by, last: by })],
+    [{ user: null }, (state) => ({ ...state, user: "ann" })],
     [{ at: new Date(0), todos: [] }, (state) => ({ ...state, todos: [...state.todos, randomUUID()] })],
     [{}, (state, key) => ({ ...state, [key]: true })],
     [{}, (state, key) => Object.assign(structuredClone(state), { [key]: true })],
     [[], (state, item) => [...state, item]],
-    [[0, 0], (state, at) => state.with(at, 1)],
+    [[0, 0], (state, item) => [item, ...state]],
     [new Map(), (state, key) => new Map(state).set(key, 1)],
     [new Set(), (state, key) => new Set([...state, key])],
     [{ n: 0, names: new Map() }, (state) => ({ ...state, n: 1 })],
@@ -77,7 +77,19 @@ describe("an apply that returns the next state", () => {
     expect(one.propose()).toMatch("Change the state in place");
   });
 
+  it("fails one kind of command among others that change the state in place", async () => {
+    const apply: Apply = (state, item) => (item === 0 ? { ...state, todos: [] } : state.todos.push(item));
+    const one = await replica({ initial: () => ({ todos: [] }), apply });
+    expect([one.propose(1), one.propose(0)]).toEqual(["1", expect.stringMatching("in place")]);
+  });
+
   it.each<[object, Apply]>([
+    [{ jobs: [] }, ({ jobs }, job) => ({ jobs: job === 0 ? jobs.splice(0) && 0 : jobs.push(job) })],
+    [{ jobs: [] }, ({ jobs }, job) => ({ jobs: job === 0 ? jobs.splice(0) : [jobs.push(job)] })],
+    [{ names: new Set() }, ({ names }) => ({ names: [...names] })],
+    [{ votes: new Map([["a", 1]]) }, ({ votes }) => ({ votes: Object.fromEntries(votes) })],
+    [{ owner: undefined }, ({ owner }) => ({ owner: owner ?? null })],
+    [{}, (state) => ({ ok: true, ...state })],
     [{ n: 0 }, (state, by) => Object.assign(state, { n: by })],
     [{ n: 0 }, (state, by) => ({ ...Object.assign(state, { n: by }) })],
     [{ n: 0 }, (state) => ({ ...state })],
@@ -204,19 +216,32 @@ describe("a query", () => {
     ({ set }) => set.forEach((item) => void item.pop()),
     ({ at }) => at.setTime(0),
     ({ values }) => values.sort().length,
-  ])("is refused and undone if it changes the state: %s", async (query) => {
+    ({ list }) => {
+      try {
+        return list.pop();
+      } catch {
+        return "caught";
+      }
+    },
+  ])("is refused if it changes the state: %s", async (query) => {
+    const one = await replica({ initial, apply() {}, queries: { query, all } });
+    expect([one.query("query"), one.query("all")]).toEqual([expect.stringMatching("cannot change"), "true"]);
+    expect(one.warnings()).toBe("");
+  });
+
+  it("is refused and undone if it changes the state after a call that needs plain data", async () => {
+    const query: Query = (state) => structuredClone(state) && state.list.pop();
     const one = await replica({ initial, apply() {}, queries: { query, all } });
     expect([one.query("query"), one.query("all")]).toEqual([expect.stringMatching("cannot change"), "true"]);
     expect(one.warnings()).toMatch('The query "query" changed the state');
   });
 
-  it("is reported and undone by a replay if the node had no time to check it", async () => {
-    const query = ({ list }: ReturnType<typeof initial>, isBad: boolean) => isBad && list.pop();
-    const one = await replica({ initial, apply() {}, queries: { query, all } }, 50);
-    for (let count = 0; count < 3; count += 1) one.query("query", false);
-    expect(one.query("query", true)).toBe("1");
-    await one.clock.pass(5_000);
-    expect(one.warnings()).toMatch("a query (query) changed the state");
-    expect(one.query("all")).toBe("true");
+  it("is refused if it changes one record of a large state", async () => {
+    const one = await replica({
+      initial: () => new Map(Array.from({ length: 1_500 }, (_, key) => [key, [1, 2]])),
+      apply: (bids, key) => bids.get(key).shift(),
+      queries: { best: (bids: Map<number, number[]>, key: number) => bids.get(key)?.reverse()[0] },
+    });
+    expect([one.query("best", 700), one.propose(700)]).toEqual([expect.stringMatching("cannot change"), "1"]);
   });
 });

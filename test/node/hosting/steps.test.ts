@@ -1,6 +1,6 @@
 /** A large application-defined machine, whose steps the tests run one by one. */
 
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, types } from "node:util";
 import { type Steps, silentLogger, type WorkQueue } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
 import { createMachineHost } from "@quorate/kv";
@@ -12,6 +12,7 @@ import { asIndex, asTerm } from "@quorate/raft";
 import { connect } from "quorate";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
+import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { hashMachineState, loadState, saveState } from "../../../packages/node/src/hosting/savedState.ts";
 import { toMessage } from "../../harness/notices.ts";
 import { until } from "../../harness/real/waiting.ts";
@@ -32,6 +33,14 @@ const records = defineMachine({
   queries: {
     ends: ({ list }) => [list[0]?.n, list.at(-1)?.n],
     sum: ({ list }) => list.reduce((sum, { n }) => sum + n, 0),
+    proxies: ({ list }) => [list.filter(types.isProxy).length, list.indexOf(list[size - 1]!)],
+    careful({ list }) {
+      try {
+        return [...list].length;
+      } catch {
+        return -1;
+      }
+    },
     sort: ({ list }) => list.sort((a, b) => b.id - a.id)[0],
     counting: ({ list, stats }) => [...list].length + stats.scans++,
     throwing: ({ list }) => JSON.parse(`${[...list].length} ${list.pop()}`),
@@ -179,7 +188,7 @@ describe("a large machine", () => {
   it("is named in a warning after a long pause", async () => {
     const one = await started();
     one.query("slow");
-    expect(one.warnings()).toMatch('"records" blocked this node for 400 ms while running the query "slow"');
+    expect(one.warnings()).toMatch('"records" blocked this node for 800 ms while running the query "slow"');
     time.ms += 300_000;
     expect(one.warnings()).toBe("");
   });
@@ -213,15 +222,24 @@ describe("a large machine", () => {
   });
 });
 
-describe("a query of a large state", () => {
+it("refuses a query that changes a date or a typed array of a small state", () => {
+  const state = { at: new Date(5), values: Float64Array.of(2, 1) };
+  for (const query of [
+    (view: typeof state) => view.at.setTime(0),
+    (view: typeof state) => view.values.sort(),
+  ])
+    expect(() => new QueryGuard(state).run(query as never, true)).toThrow("cannot change the state");
+});
+
+describe("a query that reads much", () => {
   beforeEach(() => {
     const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     return () => spy.mockRestore();
   });
 
-  it("causes no warning if it only reads", async () => {
+  it("runs on the plain state, even if it catches errors", async () => {
     const one = await started();
-    expect(one.query("sum")).toBe("2");
+    expect([one.query("proxies"), one.query("careful")]).toEqual([`[0,${size - 1}]`, `${size}`]);
     void one.run.takeImage();
     one.work();
     expect([one.warnings(), one.stored().commands]).toEqual(["", []]);

@@ -48,7 +48,7 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
    * To reject a command, return a result that says so. If `apply` throws, its changes are not rolled back.
    */
   apply(state: State, command: Command, context: CommandContext): Result;
-  /** Queries run on one node and must not change the state. */
+  /** Queries run on one node and must not change the state. A query is called twice for one request. */
   readonly queries?: Queries & MachineQueries<State>;
 }
 

@@ -19,7 +19,6 @@ import {
   resolveMachine,
 } from "@quorate/client/internal";
 import {
-  applyName,
   finish,
   type MachineCode,
   type MachineDigest,
@@ -32,29 +31,26 @@ import { type MachineResult, maxValueBytes } from "@quorate/protocol";
 import { maxFeatures } from "@quorate/raft";
 import { isExhaustion, isTimeout, messageOf } from "./limitedRun.ts";
 import { importDefault } from "./machineModule.ts";
-import { ReducerCheck, reducerRemedy } from "./reducerCheck.ts";
+import { changeRefusal, QueryGuard } from "./queryGuard.ts";
+import { isChangedCopy, ReducerError, reducerRemedy } from "./reducerCheck.ts";
 import { hashMachineState, loadState, saveState } from "./savedState.ts";
-import { hasSample, sampleState } from "./stateSample.ts";
-import { changeRefusal, MachineSupervisor } from "./supervisor.ts";
+import { MachineSupervisor } from "./supervisor.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
 
 export class MachineRunner {
   readonly definition: ResolvedMachine;
-  readonly reducerCheck: ReducerCheck;
   state: unknown;
 
   constructor(definition: AnyMachineDefinition) {
     this.definition = resolveMachine(definition);
     // The initial state is copied, because `initial` may return the same object to several nodes.
-    const initial = finish(saveState(this.definition.initial()));
-    this.reducerCheck = new ReducerCheck(initial);
-    this.state = finish(loadState(initial));
+    this.state = copyOf(this.definition.initial());
   }
 
   apply(command: Uint8Array, context: CommandContext, maxResultBytes: number): Uint8Array {
-    return applyCommand(this, { ...context, data: command, maxResultBytes });
+    return applyCommand(this, { ...context, data: command, maxResultBytes }, smallHashOf(this.state));
   }
 
   /** Saves the state and loads it again. */
@@ -63,24 +59,21 @@ export class MachineRunner {
   }
 }
 
-type Loaded = Pick<MachineRunner, "definition" | "reducerCheck" | "state">;
+type Loaded = Pick<MachineRunner, "definition" | "state">;
 
 function copyOf(state: unknown): unknown {
   return finish(loadState(finish(saveState(state))));
 }
 
+/** If `hash` is that of the state, throws if `apply` acts as a reducer. */
 function applyCommand(
-  { definition, reducerCheck, state }: Loaded,
+  { definition, state }: Loaded,
   { data, index, version, maxResultBytes }: Pick<StoredCommand, "data" | "maxResultBytes"> & CommandContext,
+  hash?: number,
 ): Uint8Array {
-  const apply = (to: unknown): unknown => definition.apply(to, decodeMachineValue(data), { index, version });
-  const result = apply(state);
-  if (reducerCheck.isNextState(result, state, apply)) {
-    throw new TypeError(
-      `apply() returned a changed copy of the state, and left the state as it was. ${reducerRemedy} ` +
-        "If the copy is meant as the result, return { result: copy }.",
-    );
-  }
+  const result = definition.apply(state, decodeMachineValue(data), { index, version });
+  const isCopy = hash !== undefined && isChangedCopy(result, state, decodeMachineValue(data));
+  if (isCopy && smallHashOf(state) === hash) throw new ReducerError();
   try {
     return encodeResult(result, maxResultBytes);
   } catch (cause) {
@@ -118,13 +111,14 @@ export async function loadMachines(
         throw new Error(`"${source}" is not a URL. Convert a path with pathToFileURL() from node:url.`);
       const definition = resolveMachine(isModule ? await importDefault(new URL(String(source))) : source);
       const supervisor = new MachineSupervisor(definition, logger, clock, longPauseMs);
-      const reducerCheck = new ReducerCheck(finish(saveState(supervisor.run(() => definition.initial()))));
+      // An initial state that cannot be saved fails the start.
+      finish(saveState(supervisor.run(() => definition.initial())));
       const { name, version, minVersion } = definition;
       if (machines.has(name)) throw new Error(`The name "${name}" is used twice.`);
       machines.set(name, {
         version,
         minVersion,
-        start: (saved) => supervisor.timeSteps("loading its state", start(supervisor, reducerCheck, saved)),
+        start: (saved) => supervisor.timeSteps("loading its state", start(supervisor, saved)),
         reportChange: (wasQueried) => supervisor.reportChange(wasQueried),
         warnings: () => supervisor.warnings(),
       });
@@ -146,11 +140,7 @@ function withResults(results: number, state: readonly Uint8Array[]): Uint8Array[
   return [first, ...state.slice(1)];
 }
 
-function* start(
-  supervisor: MachineSupervisor,
-  reducerCheck: ReducerCheck,
-  image: readonly Uint8Array[],
-): Steps<MachineInstance> {
+function* start(supervisor: MachineSupervisor, image: readonly Uint8Array[]): Steps<MachineInstance> {
   const { definition } = supervisor;
   // Each start calls `initial`, so that a replay shows if it is not deterministic.
   const saved =
@@ -158,7 +148,7 @@ function* start(
   // No piece is empty, so these pieces contain the digest.
   const first = Buffer.concat(saved.slice(0, resultsBytes));
   const state = yield* loadState([first.subarray(resultsBytes), ...saved.slice(resultsBytes)]);
-  return new GuardedMachine(supervisor, { definition, reducerCheck, state }, first.readUInt32BE());
+  return new GuardedMachine(supervisor, { definition, state }, first.readUInt32BE());
 }
 
 /** Starting a time limit is expensive, so commands that start within this time share one. */
@@ -204,20 +194,20 @@ class GuardedMachine implements MachineInstance {
         while (results.length < commands.length && performance.now() < endMs);
       });
     };
-    const applyTwice = (command: StoredCommand): void => {
-      const copy = this.#smallHash() === undefined ? undefined : copyOf(this.#loaded.state);
+    const applyTwice = (command: StoredCommand): boolean => {
+      const hash = this.#smallHash();
+      const before = hash === undefined ? undefined : { hash, state: copyOf(this.#loaded.state) };
       applySome(0);
       const last = results.length - 1;
-      if (copy === undefined || this.#isRepeatable(command, results[last] as MachineResult, copy)) return;
-      results[last] = failure(
-        new TypeError(supervisor.reportRandomCommand(command.index)),
-        command.maxResultBytes,
-      );
+      const mistake = before && this.#applyAgain(command, results[last] as MachineResult, before);
+      // Only this node's response changes. The digest of the results must not depend on which commands are checked.
+      if (mistake !== undefined) results[last] = failure(mistake, command.maxResultBytes);
+      return mistake === undefined;
     };
     try {
       do {
         const command = commands[results.length] as StoredCommand;
-        if (this.#isCheckDue(command)) supervisor.check(applyName, () => applyTwice(command));
+        if (this.#isCheckDue(command)) supervisor.check(() => applyTwice(command));
         else applySome(sharedLimitMs);
       } while (results.length < commands.length && supervisor.clock.nowMs() < stepEndMs);
     } catch (cause) {
@@ -247,23 +237,29 @@ class GuardedMachine implements MachineInstance {
   /** A command without a pending result has run before. */
   #isCheckDue({ result, data }: StoredCommand): boolean {
     const isSmall = !this.#isLarge && data.length <= smallImageBytes;
-    return result !== undefined && isSmall && this.#supervisor.mayCheck(applyName);
+    return result !== undefined && isSmall && this.#supervisor.mayCheck();
   }
 
-  /** Applies the command to `copy`, which is the state before it, and compares the result and the state. */
-  #isRepeatable(command: StoredCommand, first: MachineResult, copy: unknown): boolean {
+  /** Applies the command to a copy of the state before it. Returns the mistake in `apply` that this shows, if any. */
+  #applyAgain(
+    command: StoredCommand,
+    first: MachineResult,
+    before: { readonly state: unknown; readonly hash: number },
+  ): Error | undefined {
     const hash = this.#smallHash();
-    if (hash === undefined) return true;
-    const { timeoutMs } = this.#loaded.definition;
-    const apply = (): Uint8Array => applyCommand({ ...this.#loaded, state: copy }, command);
+    if (hash === undefined) return undefined;
+    const { definition } = this.#loaded;
+    const apply = (): Uint8Array => applyCommand({ definition, state: before.state }, command, before.hash);
+    let isSameResult = first.failed;
     try {
-      const data = this.#supervisor.runLimited("applying a command", timeoutMs, apply);
-      if (first.failed || Buffer.compare(data, first.data) !== 0) return false;
+      const data = this.#supervisor.runLimited("applying a command", definition.timeoutMs, apply);
+      isSameResult = !first.failed && Buffer.compare(data, first.data) === 0;
     } catch (error) {
-      if (isTimeout(error) || isExhaustion(error)) return true;
-      if (!first.failed) return false;
+      if (error instanceof ReducerError) return error;
+      if (isTimeout(error) || isExhaustion(error)) return undefined;
     }
-    return smallHashOf(copy) === hash;
+    if (isSameResult && smallHashOf(before.state) === hash) return undefined;
+    return new TypeError(this.#supervisor.reportRandomCommand(command.index));
   }
 
   #smallHash(): number | undefined {
@@ -273,40 +269,29 @@ class GuardedMachine implements MachineInstance {
   }
 
   query(name: string, argument: Uint8Array): MachineResult | QueryRefusal {
-    const supervisor = this.#supervisor;
-    const { queries, maxResultBytes } = this.#loaded.definition;
-    const refusal = (message: string): MachineResult => failure(new TypeError(message), maxResultBytes);
-    if (!Object.hasOwn(queries, name)) return refusal(`There is no query ${JSON.stringify(name)}.`);
-    if (!supervisor.trusts(name)) return refusal(changeRefusal);
-    if (!supervisor.mayCheck(name)) return this.#uncheckedQuery(name, argument);
-    const { state } = this.#loaded;
-    const before = supervisor.check(name, () => this.#smallHash() ?? sampleState(state));
-    const isHashed = typeof before === "number";
-    const result = isHashed ? this.#query(name, argument) : this.#uncheckedQuery(name, argument);
-    if (supervisor.check(name, () => (isHashed ? smallHashOf(state) === before : hasSample(state, before))))
-      return result;
-    this.isChanged = true;
-    supervisor.reportChangingQuery(name);
-    return refusal(changeRefusal);
-  }
-
-  #uncheckedQuery(name: string, argument: Uint8Array): MachineResult | QueryRefusal {
+    const guard = new QueryGuard(this.#loaded.state);
+    const result = this.#query(guard, name, argument);
+    if (!guard.isLifted) return result;
     this.uncheckedQueries += 1;
     this.#hash = undefined;
     this.#supervisor.ranUnchecked(name);
-    return this.#query(name, argument);
+    if (!guard.findsChange()) return result;
+    this.isChanged = true;
+    this.#supervisor.reportChangingQuery(name);
+    return failure(new TypeError(changeRefusal), this.#loaded.definition.maxResultBytes);
   }
 
-  #query(name: string, argument: Uint8Array): MachineResult | QueryRefusal {
-    const { definition, state } = this.#loaded;
-    const run = (): Uint8Array =>
-      encodeResult(definition.queries[name]?.(state, decodeMachineValue(argument) as never), maxValueBytes);
+  #query(guard: QueryGuard, name: string, argument: Uint8Array): MachineResult | QueryRefusal {
+    const { queries, maxResultBytes } = this.#loaded.definition;
+    const run = (state: unknown): Uint8Array =>
+      encodeResult(queries[name]?.(state, decodeMachineValue(argument) as never), maxValueBytes);
     try {
-      const data = this.#supervisor.query(name, run);
+      if (!Object.hasOwn(queries, name)) throw new TypeError(`There is no query ${JSON.stringify(name)}.`);
+      const data = this.#supervisor.query(name, () => guard.run(run, this.#supervisor.trusts(name)));
       if ("kind" in data) return data;
       return { kind: "machineResult", failed: false, data, reservedBytes: data.length };
     } catch (error) {
-      return failure(error, definition.maxResultBytes);
+      return failure(error, maxResultBytes);
     }
   }
 

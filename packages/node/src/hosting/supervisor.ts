@@ -2,8 +2,9 @@
 
 import { type Clock, type Logger, limitLogger, type Notice, notices, type Steps } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
-import { applyName, type QueryRefusal } from "@quorate/kv/machine";
+import type { QueryRefusal } from "@quorate/kv/machine";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
+import { changeRefusal } from "./queryGuard.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 
 /** The time limit for queries after one has run out of time. Fast queries keep working under this limit. */
@@ -13,11 +14,10 @@ const backoffFactor = 20;
 const maxMessageLength = 200;
 /** As long as the warning about repeated elections, which a pause may explain. */
 const pauseWarningMs = 300_000;
-/** The checks of `apply`, and those of each query, may take `checkBurstMs` at once, and this share of the time. */
+/** The checks of commands may take `checkBurstMs` at once, and this share of the time. */
 const checkShare = 0.02;
 const checkBurstMs = 100;
 
-export const changeRefusal = "A query cannot change the state. Copy the data first, as in [...list].sort().";
 const determinismRemedy =
   "Put times, random values and new ids in the command, and keep all data in the state.";
 
@@ -34,8 +34,9 @@ export class MachineSupervisor {
   readonly #longPauseMs: number;
   #pause: { readonly warning: string; readonly untilMs: number } | undefined;
   readonly #uncheckedQueries = new Set<string>();
-  /** By the name of the function, the time at which its past checks no longer count. */
-  readonly #checkedUntilMs = new Map<string, number>();
+  /** The time at which past checks no longer count. */
+  #checkedUntilMs = 0;
+  #hasFailedCheck = false;
   /** The queries that were seen to change the state. */
   readonly #changingQueries = new Set<string>();
   #changeWarning: string | undefined;
@@ -115,19 +116,17 @@ export class MachineSupervisor {
     this.#uncheckedQueries.add(query);
   }
 
-  /** Returns true if the node has time to check a call of the query, or of `applyName`. */
-  mayCheck(name: string): boolean {
-    if (name === applyName && this.#hasRandomCommand) return true;
-    return (this.#checkedUntilMs.get(name) ?? 0) - this.clock.nowMs() < checkBurstMs / checkShare;
+  /** Returns true if the node has time to check a command. After a failed check, it checks every command. */
+  mayCheck(): boolean {
+    return this.#hasFailedCheck || this.#checkedUntilMs - this.clock.nowMs() < checkBurstMs / checkShare;
   }
 
-  /** Counts the time of `fn` as a check. The cost is limited, because it may include a pause of the process. */
-  check<T>(name: string, fn: () => T): T {
+  /** Runs a check, which returns whether it passed. Its cost is limited, because the process may pause. */
+  check(passes: () => boolean): void {
     const startMs = this.clock.nowMs();
-    const value = fn();
+    if (!passes()) this.#hasFailedCheck = true;
     const costMs = Math.min(checkBurstMs, this.clock.nowMs() - startMs) / checkShare;
-    this.#checkedUntilMs.set(name, Math.max(startMs, this.#checkedUntilMs.get(name) ?? 0) + costMs);
-    return value;
+    this.#checkedUntilMs = Math.max(startMs, this.#checkedUntilMs) + costMs;
   }
 
   /** Reports a command that had two different effects on the same state. Returns the message for its caller. */
