@@ -16,7 +16,7 @@ import {
   type StateMachine,
   startNode,
 } from "quorate/raft";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { toMessage } from "../../harness/notices.ts";
 import { until, within } from "../../harness/real/waiting.ts";
 import { copyOf, filesEnding, flipByte, temporaryDirectory } from "../../harness/temporaryDirectory.ts";
@@ -326,6 +326,21 @@ describe("a machine on disk", () => {
       );
     }
     expect(empty.count).toBe(count);
+  });
+
+  it("is restored from a snapshot that first stored buffered commands", async () => {
+    const dataDir = temporaryDirectory();
+    const machine = new StoredCounter();
+    const first = await ready(machine, { dataDir });
+    await write(first);
+    const stored = machine.position;
+    await write(first);
+    vi.spyOn(machine, "lastApplied").mockResolvedValue(stored);
+    await first.snapshot();
+    await first.close();
+    const empty = new StoredCounter();
+    await ready(empty, { dataDir });
+    expect(empty.count).toBe(2);
   });
 
   it.each([0, 2])(

@@ -271,7 +271,7 @@ export class MachineAdapter<Result> {
       await this.#machine.restore?.(source, { index, signal });
       if (!source.readableEnded)
         throw new Error("It finished before it had read the whole snapshot. Await the end of the stream");
-      if (isOnDisk) checkRestored(parsePosition(await this.#machine.lastApplied?.()), prefix);
+      if (isOnDisk) checkRestored(parsePosition(await this.#machine.lastApplied?.()), prefix, index);
     });
     if (isOnDisk) await this.#log.setRestoring(false);
   }

@@ -38,11 +38,14 @@ export function snapshotPrefix(position: Position | undefined): Uint8Array {
   return prefix;
 }
 
-/** Throws unless a restored machine has the position that the machine had when it took the snapshot. */
-export function checkRestored(position: Position | undefined, prefix: Buffer): void {
+/**
+ * Throws unless a restored machine has the position that the machine had when it took the snapshot. The position may
+ * be later, up to the snapshot's `index`, because `snapshot()` may first store the commands that it has buffered.
+ */
+export function checkRestored(position: Position | undefined, prefix: Buffer, index: number): void {
   const [found, expected] = [position?.index ?? 0, Number(prefix.readBigUInt64BE())];
-  if (found === expected) return;
-  const show = (index: number): string => (index === 0 ? "no position" : `the position of entry ${index}`);
+  if (found >= expected && found <= index) return;
+  const show = (at: number): string => (at === 0 ? "no position" : `the position of entry ${at}`);
   throw new Error(
     `lastApplied() now returns ${show(found)}, but returned ${show(expected)} when the snapshot was taken. ` +
       "snapshot() must save the whole state with its position, including any write-ahead log, before it calls " +

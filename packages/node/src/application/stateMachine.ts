@@ -63,8 +63,8 @@ export interface StateMachine<Result> {
    * Store each position atomically with the changes of its command. The node calls this method when it starts, and
    * continues after that position (Dissertation §5.2).
    *
-   * The position is part of the state, so a snapshot must contain it. If this method returns another position after
-   * `restore` than it did before `snapshot`, the node stops with `STATE_MACHINE_FAILED`.
+   * The position is part of the state, so a snapshot must contain it. If this method returns an earlier position after
+   * `restore` than it did before `snapshot`, or one beyond the snapshot, the node stops with `STATE_MACHINE_FAILED`.
    */
   lastApplied?(): string | null | undefined | PromiseLike<string | null | undefined>;
 }
