@@ -46,7 +46,7 @@ describe("quorate put", () => {
     [true, "false", "json false"],
     [1, "5\n", "json 5"],
     [1, '"five"', 'json "five"'],
-    [{}, '{ "2": 1.10, "1": 1e3 }\n', 'json { "2": 1.10, "1": 1e3 }\n'],
+    [{}, '{ "2": 1.10, "1": 1e3 }\n', 'json {"1":1000,"2":1.1}'],
     ["1.9", "1.10", "text 1.10"],
     [Uint8Array.of(1), "false", "bytes false"],
   ])("keeps the format of %j for the input %j", async (before, input, after) => {
@@ -63,6 +63,7 @@ describe("quorate put", () => {
     ["text", Uint8Array.of(0xff), /not valid UTF-8.*format text.*--format/],
     ["text", "", /Standard input is empty.*--format/],
     [1, "9007199254740993", /Write it as a string/],
+    [1, "9007199254740993.0", /Write it as a string/],
     [1, "1e999", /Write it as a string/],
   ])("does not replace %j with %j", async (before, input, message) => {
     const { revision } = await cluster.kv.put("refused", before);
@@ -146,7 +147,7 @@ it("quorate list shows the type of each value", async () => {
   await Promise.all(values.map((value, at) => cluster.kv.put(`typed/${at}`, value)));
   await run(runPut, ["typed/5", '{\n  "a": 1.10\n}\n'], { format: "json" });
   const printed = String(await run(runList, ["typed/"])).match(/(?<=\t).*/g);
-  expect(printed).toEqual(["false", '"false"', 'b"false"', "5", '"5"', '{"a": 1.10}']);
+  expect(printed).toEqual(["false", '"false"', 'b"false"', "5", '"5"', '{"a":1.1}']);
 });
 
 it("quorate queue changes no body, and tells bytes from text", async () => {

@@ -113,9 +113,13 @@ const equivalents: Readonly<Record<string, string>> = {
   del: "Use quorate delete.",
   elect: "Use quorate lock NAME --reacquire -- CMD.",
   endpoint: "Use quorate health or quorate status.",
+  incr: 'Use quorate txn with {"then": [{"increment": KEY}]}.',
+  keys: "Use quorate list PREFIX --keys-only.",
+  set: "Use quorate put.",
   "get --prefix": "To read all keys with a prefix, use quorate list PREFIX.",
   "lease acquire": "Use quorate lock NAME -- CMD.",
   "lease history": "Use quorate lease show NAME.",
+  "list --prefix": "Use quorate list PREFIX.",
   "queue show": "Use quorate queue list NAME.",
   "watch --prev-kv": "Use --json, which includes the previous value.",
 };

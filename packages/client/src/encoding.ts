@@ -23,7 +23,7 @@ import {
 } from "@quorate/protocol";
 import type { ListSelection } from "./api/kv.ts";
 import type { Key, KeySet, KeyValue, Value } from "./api/types.ts";
-import { losslessJson, requireShallowJson } from "./json.ts";
+import { losslessJson } from "./json.ts";
 
 /** Values can be large, so they are decoded with the native `TextDecoder`. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -73,20 +73,6 @@ export function formatKey(key: ByteString): string {
 export interface EncodedValue {
   readonly bytes: Uint8Array;
   readonly format: Format;
-}
-
-class JsonSource {
-  readonly text: string;
-
-  constructor(text: string) {
-    this.text = text;
-  }
-}
-
-/** Returns a value that is stored as exactly this JSON text, which must be valid. */
-export function jsonSource(text: string): Value {
-  requireShallowJson(text);
-  return new JsonSource(text) as unknown as Value;
 }
 
 /** Returns a copy of the value as bytes. `name` identifies the argument in error messages. */
@@ -146,7 +132,6 @@ function encode(value: Value, name: string): EncodedValue {
   // Avoid `instanceof`, which misses arrays from another realm. `Buffer.from` copies into a pool, which is much faster
   // than allocating an array.
   if (types.isUint8Array(value)) return { bytes: Buffer.from(value), format: "bytes" };
-  if (value instanceof JsonSource) return { bytes: Buffer.from(value.text), format: "json" };
   if (typeof value !== "string") return { bytes: Buffer.from(losslessJson(value, name)), format: "json" };
   if (/\p{Surrogate}/u.test(value)) {
     throw invalidArgument(

@@ -9,7 +9,6 @@ export {
   type ClusterPorts,
   createCluster,
 } from "./client.ts";
-export { jsonSource } from "./encoding.ts";
 export {
   assign,
   endpointsIn,

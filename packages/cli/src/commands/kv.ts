@@ -187,7 +187,7 @@ export function pageAsJson(page: Page, keysOnly: boolean): object {
 export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
   const key = escapeControls(pair.key);
   if (keysOnly) return key;
-  return `${key}\t${valueAsLine(pair.value, pair.bytes)}`;
+  return `${key}\t${valueAsLine(pair.value)}`;
 }
 
 export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {

@@ -2,7 +2,6 @@
 import { isUtf8 } from "node:buffer";
 import { errorText, isBytes } from "@quorate/base";
 import type { KeyValue, Value } from "@quorate/client";
-import { jsonSource } from "@quorate/client/internal";
 import { UsageError } from "../errors.ts";
 import { escapeControls } from "../textTable.ts";
 
@@ -21,7 +20,7 @@ export function formatOfNewValue(input: Buffer): Format {
   );
 }
 
-/** Returns a value that is stored as `input` in `format`. If the input does not fit, the error ends with `remedy`. */
+/** Returns a value that is stored in `format`. If the input does not fit, the error ends with `remedy`. */
 export function valueIn(format: Format, input: Buffer, remedy: string): Value {
   if (format === "bytes") return input;
   if (!isUtf8(input)) throw new UsageError(`The value is not valid UTF-8. ${remedy}`);
@@ -30,8 +29,9 @@ export function valueIn(format: Format, input: Buffer, remedy: string): Value {
   const problem = jsonProblem(text);
   if (problem !== undefined) throw new UsageError(`The value is not valid JSON (${problem}). ${remedy}`);
   requireExactIntegers(text);
-  // `echo 5` adds a newline, but `increment` and comparisons expect only the digits.
-  return jsonSource(/^\s*[[{]/.test(text) ? text : text.trim());
+  // The client then spells the value as it does for a service, which comparisons and `increment` rely on. Without
+  // `toJSON`, it would store a string as text.
+  return { toJSON: () => JSON.parse(text) } as Value;
 }
 
 function jsonProblem(text: string): string | undefined {
@@ -46,7 +46,8 @@ function jsonProblem(text: string): string | undefined {
 /** Throws if `JSON.parse` would round an integer in `text`, such as a 64-bit id. `text` must be valid JSON. */
 export function requireExactIntegers(text: string): void {
   const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  for (const [literal] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
+  for (const [match] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
+    const literal = match.replace(/\.0+$/, "");
     const number = Number(literal);
     if (/\D/.test(literal) ? Number.isFinite(number) : String(number) === literal) continue;
     throw new UsageError(`The integer ${literal} would be stored as ${number}. Write it as a string.`);
@@ -54,16 +55,13 @@ export function requireExactIntegers(text: string): void {
 }
 
 /** Formats a value on one line: text in quotes, JSON as it is, and bytes as `b"…"` with hexadecimal escapes. */
-export function valueAsLine(value: unknown, source?: Uint8Array): string {
+export function valueAsLine(value: unknown): string {
   if (isBytes(value)) {
     const escapeByte = (char: string): string => `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`;
     const characters = Buffer.from(value).toString("latin1");
     return `b"${characters.replace(/[^ -~]|["\\]/g, escapeByte)}"`;
   }
-  if (typeof value === "string" || source === undefined) return escapeControls(JSON.stringify(value));
-  // JSON has tabs and line breaks only between its tokens.
-  const json = Buffer.from(source).toString();
-  return escapeControls(json.replace(/[\t\n\r]\s*/g, ""));
+  return escapeControls(JSON.stringify(value));
 }
 
 /** If the field `name` holds bytes, encodes it as base64 and adds `format: "bytes"`. */
