@@ -45,7 +45,7 @@ describe.each([
     [undefined, "=", 0, true],
     [undefined, "!=", "done", true],
     [undefined, "=", "", false],
-    ["9", ">", "500", true],
+    ["v9", ">", "v500", true],
     [9, ">", Buffer.from("500"), true],
     [{ a: 1 }, "=", { a: 1 }, true],
   ])("%j %s %j is %s", async (stored, is, value, expected) => {
@@ -59,6 +59,8 @@ describe.each([
     [{ balance: 9 }, "<", 500, "not a number"],
     ["9007199254740993", "=", 2 ** 53, "not a number"],
     [9, ">", "500", "Pass a number"],
+    ["9", ">=", "30", "Pass a number"],
+    [new Date(0), ">", "1969-12-31", "its value is JSON"],
     [9, ">", [500], "numbers, strings or bytes"],
     [9, "<", new Date(0), "numbers, strings or bytes"],
   ])("%j %s %j is an error, and neither branch runs", async (stored, is, value, message) => {
@@ -70,6 +72,8 @@ describe.each([
     ["nothing", { n: 1 }, (value: { n: number }) => void value.n++],
     ["a field", { n: 1 }, (value: { n: number }) => value.n++],
     ["a length", [1], (list: number[]) => list.push(2)],
+    ["a part", { a: {} }, (value: { a: object }) => Object.assign(value.a, { n: 1 })],
+    ["the removed items", [1, 2], (list: number[]) => list.splice(0, 1)],
     ["an item", [{}], async (list: object[]) => list.pop()],
     ["nothing for bytes", Uint8Array.of(1), (bytes: Uint8Array) => void bytes.fill(2)],
   ])("an updater that changes its argument and returns %s is rejected", async (_what, value, updater) => {
@@ -137,6 +141,13 @@ it("lease.list() is not cut short without a limit", async () => {
   const names = (batch: number) => Array.from({ length: 16 }, (_, at) => `many/${batch}/${at}`);
   await Promise.all(Array.from({ length: 63 }, (_, batch) => cluster.lease.acquire(names(batch))));
   expect(await cluster.lease.list({ prefix: "many/" })).toHaveLength(1_008);
+});
+
+it("once() gives the first caller the same result as later ones, which may be nothing", async () => {
+  for (const ran of [true, false]) {
+    expect(await cluster.once("date", () => new Date(0))).toEqual({ ran, result: new Date(0).toJSON() });
+    expect(await cluster.once("void", async () => {})).toEqual({ ran, result: undefined });
+  }
 });
 
 it("once() refuses ttlMs, and names the option that limits the record", async () => {

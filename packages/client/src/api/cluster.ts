@@ -15,6 +15,7 @@ import type {
   Lock,
   OnceOptions,
   OnceResult,
+  OnceValue,
   ReadWriteLock,
   Semaphore,
   SemaphoreOptions,
@@ -265,7 +266,7 @@ export interface Namespace {
    *
    * If `work` calls `once` on the same client with the same key, the inner call rejects with `INVALID_STATE`.
    */
-  once<Result extends Json>(
+  once<Result extends OnceValue>(
     key: string,
     work: (lease: Lease) => Result | Promise<Result>,
     options?: OnceOptions,

@@ -1,5 +1,5 @@
 import type { HealthCheck, Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
-import type { RequestOptions, Value } from "./types.ts";
+import type { Json, RequestOptions, Value } from "./types.ts";
 
 export type Work<Result> = (lease: Lease) => Result | Promise<Result>;
 
@@ -178,7 +178,11 @@ export interface OnceOptions extends RequestOptions {
   readonly retentionMs?: number;
 }
 
+/** The work of `once` returns JSON or nothing. */
+export type OnceValue = Json | ReturnType<() => void>;
+
 export interface OnceResult<Result> {
+  /** The result after a round trip through JSON, also for the call that ran the work. */
   readonly result: Result;
   /** False if the result came from an earlier run. */
   readonly ran: boolean;

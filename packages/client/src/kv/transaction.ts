@@ -167,6 +167,11 @@ function comparedValue(wanted: Value, operator: CompareOperator): { value: Uint8
     throw invalidArgument(
       `${operator} compares numbers, strings or bytes, but the value is ${showValue(wanted)}. Store a time as a number.`,
     );
+  // `increment` counts such a string as a number, so "9" >= "30" would allow an overdraft.
+  if (isOrdering(operator) && typeof wanted === "string" && /^-?\d+(\.\d+)?$/.test(wanted))
+    throw invalidArgument(
+      `${operator} would compare ${showValue(wanted)} as text. Pass a number, or pass bytes to compare text.`,
+    );
   return { value: bytes, format };
 }
 

@@ -1,5 +1,5 @@
 /** Implements `kv.update`: reads a key, computes a new value, and writes it if the key has not changed. */
-import { isDeepStrictEqual, types } from "node:util";
+import { isDeepStrictEqual } from "node:util";
 import {
   backoffMs,
   type Clock,
@@ -67,31 +67,24 @@ export async function updateKey<T extends Value>(
 }
 
 /**
- * Rejects an updater that changes its argument and returns something else. With `(list) => { list.push(item) }` the
- * change would be lost, and with `(list) => list.push(item)` the length would replace the list.
+ * Rejects an updater that changes its argument and returns something else, as Immer does. With
+ * `(list) => { list.push(item) }` the change would be lost, and with `(list) => list.push(item)` the length would
+ * replace the list.
  */
 async function runUpdater<T>(
   updater: Updater<T>,
   entry: KeyValue<T> | undefined,
   label: string,
 ): Promise<T | undefined> {
-  if (entry === undefined) return updater(undefined, undefined);
-  const { value: given, format, bytes } = entry;
+  if (typeof entry?.value !== "object") return updater(entry?.value, entry);
+  const { value, format, bytes } = entry;
   // A value that is stored as bytes shares its memory with `bytes`.
   const stored = format === "bytes" ? Uint8Array.prototype.slice.call(bytes) : bytes;
-  const result = await updater(given, entry);
-  if (
-    kindOf(result) === kindOf(given) ||
-    isDeepStrictEqual(entry.value, decodeValue({ value: stored, format }))
-  )
+  const result = await updater(value, entry);
+  if (isDeepStrictEqual(value, result) || isDeepStrictEqual(value, decodeValue({ value: stored, format })))
     return result;
   throw invalidArgument(
-    `The updater of ${label} changed its argument, but returned ${showValue(result)}. Return the new value.`,
+    `The updater of ${label} changed its argument, but returned ${showValue(result)}. ` +
+      "Return the argument, or leave it unchanged and return a new value.",
   );
-}
-
-function kindOf(value: unknown): string {
-  if (value === null) return "null";
-  if (types.isUint8Array(value)) return "bytes";
-  return Array.isArray(value) ? "array" : typeof value;
 }

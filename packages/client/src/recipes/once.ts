@@ -10,7 +10,7 @@ import { afterEffect, invalidArgument, QuorateError, requireFunction } from "@qu
 import { maxRequestTimeoutMs, recipeKey } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease, LeaseStore } from "../api/lease.ts";
-import type { OnceOptions, OnceResult } from "../api/recipes.ts";
+import type { OnceOptions, OnceResult, OnceValue } from "../api/recipes.ts";
 import type { Json } from "../api/types.ts";
 import { keyTtl } from "../encoding.ts";
 import { StaleTermError } from "../fencing/term.ts";
@@ -30,7 +30,7 @@ type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly re
 const rejectedResultCodes: readonly string[] = ["INVALID_ARGUMENT", "TOO_LARGE", "QUOTA_EXCEEDED"];
 
 /** `key` identifies the work, as in "charge/42/2026-11". The result is stored as JSON for later callers. */
-export async function runOnce<Result extends Json>(
+export async function runOnce<Result extends OnceValue>(
   cluster: Pick<Cluster, "kv" | "lease"> & WorkPorts,
   key: string,
   work: (lease: Lease) => Result | Promise<Result>,
@@ -75,10 +75,11 @@ export async function runOnce<Result extends Json>(
         await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
         throw error;
       }
-      await recordResult(cluster, record, result, held, retention).catch((error: unknown) => {
+      await recordResult(cluster, record, result as Json, held, retention).catch((error: unknown) => {
         throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
       });
-      return { result, ran: true };
+      // Return the result as later callers get it, so that a retry does not change its type.
+      return { result: (JSON.parse(JSON.stringify({ result })) as OnceResult<Result>).result, ran: true };
     },
     {},
   );

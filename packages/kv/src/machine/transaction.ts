@@ -243,11 +243,7 @@ function holdsFor(plan: Plan, compare: KeyCompare, pair: PairRecord | undefined)
     return refuseCompare(plan, pair, `with the number ${number}, because its value is not a number`);
   }
   if (format === "text" && isOrdering(operator) && pair.format === "json")
-    return refuseCompare(
-      plan,
-      pair,
-      `with a string using ${operator}, because its value is JSON. Pass a number`,
-    );
+    return refuseCompare(plan, pair, `with a string using ${operator}, because its value is JSON`);
   return isOrdered(byteOrder(pair.value, value), operator);
 }
 

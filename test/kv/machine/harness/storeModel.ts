@@ -141,7 +141,7 @@ export class StoreModel {
     if (isNumeric && Number.isNaN(numberOf(pair.value)))
       this.#refusal ??= `${cannot} the number ${wanted}, because its value is not a number.`;
     if (compare.format === "text" && pair.format === "json" && /[<>]/.test(operator))
-      this.#refusal ??= `${cannot} a string using ${operator}, because its value is JSON. Pass a number.`;
+      this.#refusal ??= `${cannot} a string using ${operator}, because its value is JSON.`;
     return isNumeric
       ? relations[operator](numberOf(pair.value), wanted)
       : relations[operator](Buffer.compare(pair.value, compare.value), 0);
