@@ -130,13 +130,12 @@ covers("an operation recorder", () => new sim.OperationRecorder(), {
 });
 
 const commands = made(() => fc.nat());
+const changing = made(() => ({ ...machine, initial: () => [], apply: (list: number[]) => list.push(1) }));
 covers(
   "@quorate/sim/property",
   () => property,
   {
-    checkSafety: [
-      { machine: made(() => machine), commands, nodes: 1, runs: 1, durationMs: 10, maxFaults: 0 },
-    ],
+    checkSafety: [{ machine: changing, commands, nodes: 1, runs: 1, durationMs: 10, maxFaults: 0 }],
     checkService: [{ replica: work, nodes: 1, replay: "1/1", timeline: false }],
     schedules: [{ nodes: [1], faults: ["crash"], commands }],
   },

@@ -26,6 +26,7 @@ import {
   transactionProblem,
 } from "@quorate/protocol";
 import type {
+  KeyValueStore,
   Txn,
   TxnCompare,
   TxnHolds,
@@ -48,6 +49,14 @@ import {
   selectionOf,
 } from "../encoding.ts";
 import { anyNumber, fence, filters } from "../options.ts";
+
+/** Makes `txn()` without arguments throw. In `txn().if(…)`, as with etcd's clients, a rejection would be unhandled. */
+export function refusingChains(txn: KeyValueStore["txn"]): KeyValueStore["txn"] {
+  return (...given) => {
+    if (!(0 in given)) throw invalidArgument("kv.txn() requires a transaction: { if, then, else }.");
+    return txn(...given);
+  };
+}
 
 /**
  * Validates and copies a transaction. Also returns the id of the cluster that granted the leases in its `holds`
