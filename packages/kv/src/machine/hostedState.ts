@@ -36,8 +36,6 @@ export interface MachineCode {
   warnings(): readonly Notice[];
 }
 
-/** Stands for `apply` among the names of queries, none of which can contain parentheses. */
-export const applyName = "apply()";
 /** A state whose image has at most this size is cheap to load and to compare. */
 export const smallImageBytes = 65_536;
 

@@ -16,7 +16,6 @@ export { type Applied, applyEach, applyEntry, applyInSteps, applyWithEffects } f
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { isPendingResult, machineProblem, unknownResult } from "./hostedCommands.ts";
 export {
-  applyName,
   bytesIn,
   commandsUpTo,
   emptyMachine,

@@ -8,7 +8,6 @@
 import { type Cancel, errorText, type Steps } from "@quorate/base";
 import type { MachineResult } from "@quorate/protocol";
 import {
-  applyName,
   bytesIn,
   commandsUpTo,
   emptyMachine,
@@ -47,6 +46,8 @@ const immediateSteps = 4;
 /** The delays from a command or query to the image that checks it: for the first call of each, and for later ones. */
 const firstCheckMs = 5_000;
 const laterCheckMs = 300_000;
+/** Stands for `apply` among the names of queries, none of which can contain parentheses. */
+const applyName = "apply()";
 
 interface Waiter<Value = void> {
   readonly position: number;
