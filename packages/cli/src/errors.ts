@@ -50,7 +50,10 @@ export const exitCodeMeanings: readonly (readonly [code: number, meaning: string
   [exitCodes.storageFault, "stopped by a storage fault, or by data that a newer release wrote"],
   [exitCodes.notAcquired, "lock: the lease was not acquired"],
   [exitCodes.leaseLost, "lock: the lease was lost, or the command was stopped for a handover"],
-  [exitCodes.runnerFailed, "lock: invalid usage, or quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
+  [
+    exitCodes.runnerFailed,
+    "lock: invalid usage, or quorate itself failed (126: cannot run CMD; 127: CMD not found)",
+  ],
 ];
 
 const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
