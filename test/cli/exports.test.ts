@@ -14,7 +14,7 @@ declare const options: Required<JoinOptions>;
 export const nested = [options.etcd, options.autopilot, options.snapshots] as const;
 export const client = connect({ endpoints: [] });
 export const cluster = await join({ id: "a" });
-export const machine = defineMachine({ name: "m", initial: () => 0, apply: (state, by: number) => state + by });
+export const machine = defineMachine({ name: "m", initial: () => [0], apply: (list, by: number) => list.push(by) });
 export const replicated = cluster.machine(machine);
 export const all = { ...results(cluster) };
 export const run = cluster.schedule("s", "@daily", () => {});

@@ -80,6 +80,7 @@ export {
   type Namespace,
   type NodeReport,
   type OnceResult,
+  type OnceValue,
   type OverdueWork,
   OverflowError,
   type Page,

@@ -105,6 +105,7 @@ export type {
   LeadOptions,
   Lock,
   OnceResult,
+  OnceValue,
   ReadWriteLock,
   Semaphore,
   StopOptions,
