@@ -90,7 +90,7 @@ describe("quorate put", () => {
       await run(runPut, ["chosen", "5"], { format });
       expect(await stored("chosen")).toBe(`${format} 5`);
     }
-    await expect(run(runPut, ["chosen", "5"], { format: "yaml" })).rejects.toThrow("text, json, bytes");
+    await expect(run(runPut, ["chosen", "5"], { format: "yaml" })).rejects.toThrow("bytes, text, json");
   });
 
   it.each<[Value]>([

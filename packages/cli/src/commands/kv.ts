@@ -11,13 +11,13 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "@quorate/client";
-import { maxKeyTtlMs } from "@quorate/protocol";
+import { formats, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
-import { formatOfNewValue, formats, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
+import { formatOfNewValue, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
 
 /** The store's maximum value size. */
 const valueBytesMax = 1536 * 1024;

@@ -1,13 +1,10 @@
 /** Converts between the store's values and the input and output of commands, without changing a value's type. */
 import { isUtf8 } from "node:buffer";
 import { errorText, isBytes } from "@quorate/base";
-import type { KeyValue, Value } from "@quorate/client";
+import type { Value } from "@quorate/client";
+import type { Format } from "@quorate/protocol";
 import { UsageError } from "../errors.ts";
 import { escapeControls } from "../textTable.ts";
-
-export type Format = KeyValue["format"];
-
-export const formats: readonly Format[] = ["text", "json", "bytes"];
 
 /** Returns the format for a new key. Input that could be meant as JSON or as text is an error, and not a guess. */
 export function formatOfNewValue(input: Buffer): Format {

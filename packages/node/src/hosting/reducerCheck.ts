@@ -18,7 +18,7 @@ export class ReducerError extends TypeError {
  * Returns true if `result` is a list with one more item than `state`, or an object with the same fields and types but
  * other values. It may have further fields only if the command names them, as with `{ ...state, [key]: value }`.
  */
-export function isChangedCopy(result: unknown, state: unknown, command: unknown): boolean {
+export function isChangedCopy(result: unknown, state: unknown, commandOf: () => unknown): boolean {
   if (Array.isArray(state) && Array.isArray(result))
     return (
       result.length === state.length + 1 &&
@@ -28,8 +28,10 @@ export function isChangedCopy(result: unknown, state: unknown, command: unknown)
   const keys = Object.keys(state);
   if (!keys.every((key) => Object.hasOwn(result, key) && haveSameType(result[key], state[key]))) return false;
   const gained = Object.keys(result).filter((key) => !Object.hasOwn(state, key));
-  if (gained.length > 0) return gained.every((key) => mentions(command, key));
-  return keys.some((key) => !isDeepStrictEqual(result[key] ?? null, state[key] ?? null));
+  if (gained.length === 0)
+    return keys.some((key) => !isDeepStrictEqual(result[key] ?? null, state[key] ?? null));
+  const command = commandOf();
+  return gained.every((key) => mentions(command, key));
 }
 
 function haveSameType(one: unknown, other: unknown): boolean {

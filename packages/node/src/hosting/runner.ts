@@ -72,7 +72,7 @@ function applyCommand(
   hash?: number,
 ): Uint8Array {
   const result = definition.apply(state, decodeMachineValue(data), { index, version });
-  const isCopy = hash !== undefined && isChangedCopy(result, state, decodeMachineValue(data));
+  const isCopy = hash !== undefined && isChangedCopy(result, state, () => decodeMachineValue(data));
   if (isCopy && smallHashOf(state) === hash) throw new ReducerError();
   try {
     return encodeResult(result, maxResultBytes);
