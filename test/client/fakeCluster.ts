@@ -29,6 +29,7 @@ import {
   type StoreState,
 } from "@quorate/kv/machine";
 import {
+  type Announcement,
   decodeBatch,
   decodeProposal,
   type Request,
@@ -85,6 +86,12 @@ export class FakeNode {
     for (const channel of [...this.#channels]) channel.close("UNUSED", "stopped");
   }
 
+  /** Tells the connected clients of the current leader. */
+  announce(): void {
+    const body = this.#cluster.announcement;
+    for (const channel of this.#channels) this.#react(channel, { id: 0 }, body);
+  }
+
   /** Counts the received commands, optionally of one kind. */
   commands(kind?: string): number {
     return this.received.flatMap(proposalsOf).filter((proposal) => {
@@ -98,7 +105,7 @@ export class FakeNode {
     return (
       this.onHello() ?? {
         kind: "accept",
-        hello: serverHello(this.id, this.clusterId),
+        hello: serverHello(this.id, this.clusterId, this.#cluster.announcement),
         opened: (channel) => {
           this.#channels.add(channel);
           channel.open({
@@ -120,7 +127,7 @@ export class FakeNode {
     }
   }
 
-  #react(channel: Channel, { id }: Request, reaction: Reaction): void {
+  #react(channel: Channel, { id }: Pick<Request, "id">, reaction: Reaction): void {
     if (reaction === "hang up") channel.close("UNUSED", "hung up");
     else if (reaction !== "silence") {
       for (const frame of responseFrames([{ id, body: reaction }])) channel.send(frame);
@@ -170,6 +177,11 @@ export class FakeCluster {
   /** Handles membership requests on the leader. */
   onMembers: (body: RequestBody) => ResponseBody = () => failed("MEMBERSHIP_CHANGE_REJECTED");
 
+  get announcement(): Announcement {
+    return { kind: "announcement", term: this.term, leader: this.leader };
+  }
+
+  /** No node announces the new leader, unless the test calls `announce`. */
   elect(id: string): void {
     this.leader = id;
     this.term += 1;

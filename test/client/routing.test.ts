@@ -1,5 +1,6 @@
 /** Node discovery, failover and backoff, in virtual time. */
 
+import type { Cluster } from "@quorate/client";
 import { afterEach, describe, expect, it } from "vitest";
 import { noticeWith } from "../harness/notices.ts";
 import { settle } from "../transport/harness.ts";
@@ -37,7 +38,7 @@ describe("a client", () => {
     expect(nodes.node("a").commands("put")).toBe(1);
   });
 
-  it("connects to every member after one second and stays connected", async () => {
+  it("soon connects to every member and stays connected", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     for (let n = 0; n < 10; n += 1) {
@@ -46,7 +47,7 @@ describe("a client", () => {
     }
     await settle();
     expect(nodes.nodes.some((node) => node.connections === 0)).toBe(true);
-    await nodes.clock.pass(1_100);
+    await nodes.clock.pass(150);
     expect(nodes.nodes.map((node) => node.connections)).toEqual([1, 1, 1]);
     await nodes.node("c").stop();
     await settle();
@@ -191,7 +192,7 @@ describe("a client", () => {
     const before = requests();
     const writes = Promise.all(Array.from({ length: 500 }, (_, n) => cluster.kv.put(`key/${n}`, n)));
     await nodes.clock.pass(1_000);
-    expect(requests() - before).toBeLessThan(60);
+    expect(requests() - before).toBeLessThanOrEqual(22);
     nodes.elect("b");
     await advance(nodes.clock, 1_000, writes);
     expect(nodes.node("b").commands("put")).toBe(500);
@@ -241,18 +242,40 @@ describe("a client", () => {
     await nodes.clock.pass(5_000);
   });
 
-  it("finds a leader soon after it was elected", async () => {
+  it("finds a leader as soon as it is announced", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     nodes.elect("");
     await nodes.node("a").stop();
     const write = cluster.kv.put("n", 1);
-    await nodes.clock.pass(300);
+    await nodes.clock.pass(3_000);
     nodes.elect("b");
-    await advance(nodes.clock, 120, write);
+    nodes.node("c").announce();
+    await settle();
     expect(nodes.node("b").commands("put")).toBe(1);
+    await write;
   });
+
+  it.each(["put", "get"] as const)(
+    "finds the first leader for a %s as soon as it is announced",
+    async (method) => {
+      nodes = await FakeCluster.start(1);
+      const node = nodes.node("a");
+      const { clusterId } = node;
+      node.clusterId = "";
+      nodes.elect("");
+      await using cluster = nodes.connect({ session: false });
+      const call = method === "put" ? cluster.kv.put("n", 1) : cluster.kv.get("n");
+      await nodes.clock.pass(3_000);
+      node.clusterId = clusterId;
+      nodes.elect("a");
+      node.announce();
+      await settle();
+      expect(node.received.at(-1)?.kind).toBe(method === "put" ? "execute" : "get");
+      await call;
+    },
+  );
 
   // Nodes are queried in random order, so test both roles and several rounds.
   it.each(["bc", "cb"].flatMap((names) => [30, 36, 42].map((afterMs) => [names, afterMs] as const)))(
@@ -268,7 +291,7 @@ describe("a client", () => {
       const [silent, leader] = [names.slice(0, 1), names.slice(1)];
       nodes.node(silent).handler = () => "silence";
       nodes.elect(leader);
-      await advance(nodes.clock, 20, write);
+      await advance(nodes.clock, 49, write);
       expect(nodes.node(leader).commands("put")).toBe(1);
     },
   );
@@ -294,70 +317,19 @@ describe("a client", () => {
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
-  it("leaves a paused leader as soon as another is elected, but no earlier", async () => {
+  it("waits for a slow response without a request of its own, as long as the node announces itself", async () => {
     nodes = await FakeCluster.start(3);
-    await using cluster = nodes.connect();
+    await using cluster = nodes.connect({ sessionTtlMs: 60_000 });
     await cluster.kv.put("n", 0);
+    await nodes.clock.pass(150);
     nodes.node("a").handler = () => "silence";
-    const put = cluster.kv.put("n", 1);
-    await nodes.clock.pass(250);
-    expect(nodes.node("a").connections).toBe(1);
-    nodes.elect("b");
-    await advance(nodes.clock, 150, put);
-    expect(nodes.node("b").commands("put")).toBe(1);
-    expect(nodes.node("a").connections).toBe(0);
-  });
-
-  it("stays with a slow leader if no node has a newer term, and backs off its search", async () => {
-    nodes = await FakeCluster.start(3);
-    await using cluster = nodes.connect();
-    await cluster.kv.put("n", 0);
-    for (const id of ["b", "c"]) {
-      nodes.node(id).handler = (request, respond) => {
-        const response = respond();
-        if (request.body.kind !== "status" || response.kind !== "status") return response;
-        return { kind: "status", status: { ...response.status, role: "leader", term: 1 } };
-      };
+    const before = requests();
+    const put = errorFrom(cluster.kv.put("n", 1));
+    for (let count = 0; count < 6; count += 1) {
+      await nodes.clock.pass(900);
+      nodes.node("a").announce();
     }
-    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
-    const before = nodes.node("b").received.length;
-    const put = errorFrom(cluster.kv.put("n", 1));
-    await nodes.clock.pass(3_000);
-    expect(nodes.node("a").connections).toBe(1);
-    expect(nodes.node("b").commands("put")).toBe(0);
-    expect(nodes.node("b").received.length - before).toBeLessThan(30);
-    await nodes.clock.pass(2_100);
-    expect(await put).toMatchObject({ code: "TIMED_OUT" });
-    nodes.node("a").handler = (_request, respond) => respond();
-  });
-
-  it("stops querying other nodes while the leader is steadily slow", async () => {
-    nodes = await FakeCluster.start(3);
-    await using cluster = nodes.connect();
-    await cluster.kv.put("n", 0);
-    const queriesDuring = async (delayMs: number): Promise<number> => {
-      nodes.node("a").handler = (_request, respond) =>
-        new Promise((resolve) => nodes.clock.after(delayMs, () => resolve(respond())));
-      const before = nodes.node("b").received.length;
-      await advance(nodes.clock, delayMs + 20, cluster.kv.put("n", 1));
-      nodes.node("a").handler = (_request, respond) => respond();
-      return Math.sign(nodes.node("b").received.length - before);
-    };
-    const queried: number[] = [];
-    for (const delayMs of [200, 200, 380, 10, 200]) queried.push(await queriesDuring(delayMs));
-    expect(queried).toEqual([1, 0, 1, 0, 1]);
-  });
-
-  it("waits for a slow response while the node responds to probes", async () => {
-    nodes = await FakeCluster.start(1);
-    await using cluster = nodes.connect();
-    await cluster.kv.put("n", 0);
-    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
-    const put = errorFrom(cluster.kv.put("n", 1));
-    await nodes.clock.pass(4_900);
-    expect(nodes.node("a").connections).toBe(1);
-    expect(nodes.node("a").commands("put")).toBe(2);
-    await nodes.clock.pass(200);
+    expect([requests() - before, nodes.node("a").dials]).toEqual([1, 1]);
     expect(await put).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
     nodes.node("a").handler = (_request, respond) => respond();
   });
@@ -432,6 +404,95 @@ describe("a client", () => {
       { value: { value: 1 } },
     ]);
     expect(await advance(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
+  });
+});
+
+describe("after the leader falls silent, a client", () => {
+  async function connected(): Promise<Cluster> {
+    nodes = await FakeCluster.start(3);
+    const cluster = nodes.connect({ sessionTtlMs: 60_000 });
+    await cluster.kv.put("n", 0);
+    await cluster.kv.get("n");
+    await nodes.clock.pass(150);
+    nodes.node("a").handler = () => "silence";
+    return cluster;
+  }
+
+  it.each(["b", "c"])("leaves it as soon as %s announces a successor, but no earlier", async (id) => {
+    await using cluster = await connected();
+    const before = requests();
+    const put = cluster.kv.put("n", 1);
+    await nodes.clock.pass(900);
+    nodes.node(id).announce();
+    await settle();
+    expect([requests() - before, nodes.node("a").connections]).toEqual([1, 1]);
+    nodes.elect("b");
+    nodes.node(id).announce();
+    await settle();
+    expect([nodes.node("b").commands("put"), nodes.node("a").connections]).toEqual([1, 0]);
+    await put;
+  });
+
+  it("learns of the successor from the hello of a node that it reconnects to", async () => {
+    await using cluster = await connected();
+    const put = cluster.kv.put("n", 1);
+    await nodes.node("b").stop();
+    nodes.elect("b");
+    await nodes.node("b").start();
+    await nodes.clock.pass(200);
+    expect(nodes.node("b").commands("put")).toBe(1);
+    await put;
+  });
+
+  it("sends nothing to the successor until it has a call, and then finds it at once", async () => {
+    await using cluster = await connected();
+    const before = requests();
+    nodes.elect("b");
+    nodes.node("b").announce();
+    await nodes.clock.pass(2_000);
+    expect(requests()).toBe(before);
+    await cluster.kv.put("n", 1);
+    expect(requests() - before).toBe(1);
+  });
+
+  it("moves its reads and watches too", async () => {
+    await using cluster = await connected();
+    nodes.node("b").handler = nodes.node("c").handler = (request, respond) =>
+      request.body.kind === "watch" ? { kind: "watching", revision: 1 } : respond();
+    await using watch = cluster.kv.watch({ key: "n" });
+    await nodes.clock.pass(500);
+    nodes.elect("b");
+    nodes.node("b").announce();
+    await nodes.clock.pass(110);
+    expect(nodes.node("b").received.at(-1)?.kind).toBe("watch");
+    await watch.started();
+    expect(await cluster.kv.get("n")).toMatchObject({ value: 0 });
+  });
+
+  it("keeps the connection if that leader announces the new term too", async () => {
+    await using cluster = await connected();
+    const get = cluster.kv.get("n");
+    await nodes.clock.pass(500);
+    nodes.elect("b");
+    nodes.node("b").announce();
+    nodes.node("a").announce();
+    await nodes.clock.pass(900);
+    expect([nodes.node("a").connections, nodes.node("a").dials]).toEqual([1, 1]);
+    await advance(nodes.clock, 200, get);
+  });
+
+  it("ignores the announcement of a node from another cluster", async () => {
+    await using cluster = await connected();
+    const put = cluster.kv.put("n", 1);
+    await nodes.node("c").stop();
+    nodes.node("c").clusterId = "f".repeat(32);
+    nodes.elect("b");
+    await nodes.node("c").start();
+    nodes.node("b").handler = () => "silence";
+    await nodes.clock.pass(900);
+    expect([nodes.node("c").connections, nodes.node("b").commands("put")]).toEqual([1, 0]);
+    nodes.node("b").handler = (_request, respond) => respond();
+    await advance(nodes.clock, 3_000, put);
   });
 });
 

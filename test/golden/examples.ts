@@ -395,6 +395,7 @@ export const responseExamples = examples<ResponseBody>({
     },
   ],
   upgraded: [{ version: 2 }],
+  announcement: [{ term, leader: "a" }],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
   status: [

@@ -13,6 +13,7 @@ import {
   type Undecoded,
 } from "@quorate/base";
 import {
+  type Announcement,
   type ByteString,
   byteStringOf,
   changeBytes,
@@ -153,9 +154,19 @@ export function validateClientHello(hello: Hello): Negotiated {
 }
 
 /** `clusterId` is undefined if the node has not bootstrapped or joined a cluster yet. */
-export function serverHello(node: string, clusterId: string | undefined): Hello {
-  const hello = { role: "node", node, protocol: formatVersions(clientVersions) };
-  return clusterId === undefined ? hello : { ...hello, cluster: clusterId };
+export function serverHello(node: string, clusterId?: string, announcement?: Announcement): Hello {
+  return {
+    role: "node",
+    node,
+    protocol: formatVersions(clientVersions),
+    ...(clusterId && { cluster: clusterId }),
+    ...(announcement?.leader && { term: String(announcement.term), leader: announcement.leader }),
+  };
+}
+
+/** Returns the leader that a server's hello names. The term is 0 if it names none. */
+export function announcementIn({ term = "", leader = "" }: Hello): Announcement {
+  return { kind: "announcement", term: /^[0-9]{1,15}$/.test(term) ? Number(term) : 0, leader };
 }
 
 /** Returns the negotiated version, or the reason why the server is incompatible. */

@@ -27,6 +27,7 @@ export class ClientWire implements Channel {
   closeReason: string | undefined;
   frames = 0;
   readonly responses: Response[] = [];
+  readonly announcements: { readonly term: number; readonly leader: string }[] = [];
   #handlers: ChannelHandlers | undefined;
   #nextId = 1;
   #isClosed = false;
@@ -37,7 +38,10 @@ export class ClientWire implements Channel {
 
   send(frame: Uint8Array): void {
     this.frames += 1;
-    this.responses.push(...(readResponses(frame) ?? []));
+    for (const { id, body } of readResponses(frame) ?? []) {
+      if (body.kind === "announcement") this.announcements.push({ term: body.term, leader: body.leader });
+      else this.responses.push({ id, body });
+    }
   }
 
   close(_code: CloseCode, reason: string): void {

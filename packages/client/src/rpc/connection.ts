@@ -2,9 +2,9 @@
  * A multiplexed connection to one node. Requests that are made in the same turn of the event loop are sent in one
  * frame.
  *
- * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. The client cannot tell
- * a half-open connection from a slow one. It therefore probes a silent connection once, and closes the connection if
- * there is still no response.
+ * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. A node that is slow to
+ * respond sends announcements in the meantime. The client therefore sends nothing more while it waits, and takes a
+ * silent connection for dead.
  */
 
 import {
@@ -16,6 +16,7 @@ import {
   type Network,
 } from "@quorate/base";
 import {
+  type Announcement,
   longPollKinds,
   maxRequestTimeoutMs,
   type Request,
@@ -23,6 +24,7 @@ import {
   type ResponseBody,
 } from "@quorate/protocol";
 import {
+  announcementIn,
   clientHello,
   readResponses,
   requestBytes,
@@ -43,15 +45,12 @@ export interface ConnectionLimits {
   readonly maxBufferedBytes: number;
   readonly dialTimeoutMs: number;
   /**
-   * If a response is expected and nothing arrives for this long, the connection is marked as late. The router then also
-   * tries other nodes.
-   */
-  readonly lateMs: number;
-  /**
-   * If a response is expected and nothing arrives for this long, the connection is closed. After half of this time, the
-   * client probes the node with a status request. The time is at least four round trips.
+   * If a response is expected and nothing arrives for this long, the connection is closed. The time is at least four
+   * round trips.
    */
   readonly silenceMs: number;
+  /** Replaces `silenceMs` while the node is a leader that has missed the election of its successor. */
+  readonly deposedSilenceMs: number;
   /** If a connection has only streams and long polls, it is probed after this much silence. */
   readonly streamQuietMs: number;
 }
@@ -60,8 +59,8 @@ export const connectionLimits: ConnectionLimits = {
   maxRequests: 4_096,
   maxBufferedBytes: 64 * 1024 * 1024,
   dialTimeoutMs: 1_000,
-  lateMs: 100,
   silenceMs: 1_000,
+  deposedSilenceMs: 100,
   streamQuietMs: 4_000,
 };
 
@@ -89,7 +88,6 @@ interface Pending {
 
 /** Long polls are cheap, so a connection allows up to `longPollFactor * maxRequests` of them. */
 const longPollFactor = 8;
-const maxLateFactor = 3;
 
 /**
  * Connects to `endpoint`, through the node at `relay` if `relay` is given. Rejects like `Network.dial`. If the server's
@@ -115,6 +113,7 @@ export async function dialNode(
   const negotiated = validateServerHello(hello);
   const connection = new Connection(ports.clock, endpoint, channel, limits, ports.clock.nowMs() - startMs);
   connection.clusterId = hello.cluster ?? "";
+  connection.announcement = announcementIn(hello);
   if (typeof negotiated === "string")
     connection.close("REFUSED", `${endpoint} is incompatible: ${negotiated}`);
   return connection;
@@ -127,6 +126,8 @@ export class Connection {
    * the id is valid for every request on this connection.
    */
   clusterId = "";
+  /** The leader that the node has last reported, in its hello or since. */
+  announcement: Announcement = { kind: "announcement", term: 0, leader: "" };
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
@@ -140,13 +141,12 @@ export class Connection {
   #flushDeferred = false;
   #nextId = 1;
   #closeReason: string | undefined;
-  readonly #lateListeners: Set<() => void> = new Set();
+  #announcementListener: (() => void) | undefined;
+  /** See `depose`. */
+  #successorTerm = 0;
   #lastReceivedMs = 0;
-  /** See `#adaptLateLimit`. */
-  #lateMs: number;
   /** An upper bound: the shortest time that the handshake or a request has taken. */
   #roundTripMs: number;
-  #isLate = false;
   #probed = false;
   #cancelIdleTimer: Cancel | undefined;
 
@@ -156,7 +156,6 @@ export class Connection {
     this.#clock = clock;
     this.#channel = channel;
     this.#limits = limits;
-    this.#lateMs = limits.lateMs;
     channel.open({
       frame: (bytes) => this.#receive(bytes),
       progress: () => this.#recordActivity(),
@@ -179,14 +178,20 @@ export class Connection {
     else fn();
   }
 
-  /** True if a response is expected and nothing has arrived for `lateMs`. */
-  get isLate(): boolean {
-    return this.#isLate && this.#due > 0 && this.#closeReason === undefined;
+  /** Calls `fn` each time `announcement` changes. */
+  onAnnouncement(fn: () => void): void {
+    this.#announcementListener = fn;
   }
 
-  /** Calls `fn` each time the connection becomes late. */
-  onLate(fn: () => void): void {
-    this.#lateListeners.add(fn);
+  /**
+   * Records that another node has become the leader in `term`. A paused leader keeps its connection open, so the
+   * connection is closed unless the node soon announces that term too.
+   */
+  depose(term: number): void {
+    this.#successorTerm = term;
+    if (this.#due === 0) this.#recordActivity();
+    // The node's announcement may have arrived together with that of its successor.
+    this.#clock.defer(() => this.#checkIdle());
   }
 
   request(body: RequestBody, context: CallContext): Promise<Attempt> {
@@ -245,7 +250,7 @@ export class Connection {
     const id = this.#nextId++;
     // A delayed response to a long poll does not indicate a stalled node.
     const due = longPollKinds.has(body.kind) ? 0 : 1;
-    const startMs = this.#silenceMs > this.#limits.silenceMs ? this.#clock.nowMs() : undefined;
+    const startMs = 4 * this.#roundTripMs > this.#limits.deposedSilenceMs ? this.#clock.nowMs() : undefined;
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;
       let isOver = false;
@@ -259,8 +264,7 @@ export class Connection {
       };
       if (this.#due === 0) {
         this.#recordActivity();
-        this.#cancelIdleTimer?.();
-        this.#cancelIdleTimer = undefined;
+        this.#disarmIdleTimer();
       }
       this.#pending.set(id, { finish });
       this.#due += due;
@@ -308,7 +312,6 @@ export class Connection {
 
   #receive(bytes: Uint8Array): void {
     if (this.#closeReason !== undefined) return;
-    if (this.#due > 0) this.#adaptLateLimit();
     this.#recordActivity();
     const responses = readResponses(bytes);
     if (responses === undefined) {
@@ -318,81 +321,78 @@ export class Connection {
     for (const { id, body } of responses) {
       const pending = this.#pending.get(id);
       if (pending !== undefined) pending.finish({ kind: "answered", body });
+      else if (body.kind === "announcement") this.#announced(body);
       else if (body.kind === "watchProgress")
         for (const stream of [...this.#streams.values()]) stream.received(body);
       else this.#streams.get(id)?.received(body);
     }
   }
 
-  /**
-   * Sets `#lateMs`, the time after which a silent connection counts as late. A slow response raises this limit. If the
-   * connection to the leader is late, the router queries all other nodes. With a fixed limit, the clients of a busy
-   * cluster would send those queries for each request, which would slow the cluster down further.
-   */
-  #adaptLateLimit(): void {
-    const { lateMs } = this.#limits;
-    const waitedMs = this.#clock.nowMs() - this.#lastReceivedMs;
-    this.#lateMs = Math.min(maxLateFactor * lateMs, Math.max(lateMs, 2 * waitedMs));
+  #announced(announcement: Announcement): void {
+    const { term, leader } = this.announcement;
+    this.announcement = announcement;
+    if (announcement.term !== term || announcement.leader !== leader) this.#announcementListener?.();
   }
 
   #recordActivity(): void {
     this.#lastReceivedMs = this.#clock.nowMs();
-    this.#isLate = false;
     this.#probed = false;
   }
 
   /** Keeps one timer running while requests or streams are open. */
   #armIdleTimer(): void {
     if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
-    const silenceMs = this.#silenceMs;
-    const dueMs = this.#isLate ? silenceMs / 2 : Math.min(this.#lateMs, silenceMs / 2);
-    const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
-    const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
-    this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
+    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
+    this.#cancelIdleTimer = this.#clock.after(Math.max(1, this.#quietLimitMs - quietMs), () => {
       // Data may have arrived while this process was stalled. Defer the check until the event loop's poll phase has
       // read that data.
       this.#clock.defer(() => this.#checkIdle());
     });
   }
 
-  get #silenceMs(): number {
-    return Math.max(this.#limits.silenceMs, Math.ceil(4 * this.#roundTripMs));
+  #disarmIdleTimer(): void {
+    this.#cancelIdleTimer?.();
+    this.#cancelIdleTimer = undefined;
   }
 
-  /** How long the node may be silent before it is probed. */
+  get #isDeposed(): boolean {
+    return this.announcement.term < this.#successorTerm;
+  }
+
+  /** True if the node owes a response or an announcement. */
+  get #expectsInput(): boolean {
+    return this.#due > 0 || this.#probed || this.#isDeposed;
+  }
+
+  /** How long the node may be silent before it is given up, or probed if it owes nothing. */
   get #quietLimitMs(): number {
-    return this.#due > 0 || this.#probed ? this.#silenceMs / 2 : this.#limits.streamQuietMs;
+    const { silenceMs, deposedSilenceMs, streamQuietMs } = this.#limits;
+    if (!this.#expectsInput) return streamQuietMs;
+    return Math.max(this.#isDeposed ? deposedSilenceMs : silenceMs, Math.ceil(4 * this.#roundTripMs));
   }
 
   #checkIdle(): void {
-    this.#cancelIdleTimer?.();
-    this.#cancelIdleTimer = undefined;
+    this.#disarmIdleTimer();
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
-    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
-    if (this.#due > 0 && quietMs >= this.#lateMs && !this.#isLate) {
-      this.#isLate = true;
-      for (const listener of this.#lateListeners) listener();
-    }
-    if (quietMs >= this.#quietLimitMs) this.#probeOrClose();
+    if (this.#clock.nowMs() - this.#lastReceivedMs >= this.#quietLimitMs) this.#probeOrClose();
     this.#armIdleTimer();
   }
 
   #probeOrClose(): void {
-    if (this.#probed) {
-      this.close("TIMED_OUT", `${this.endpoint} did not respond for ${this.#silenceMs} ms`);
+    if (this.#expectsInput) {
+      const successor = this.#isDeposed ? `, and another node leads in term ${this.#successorTerm}` : "";
+      this.close("TIMED_OUT", `${this.endpoint} did not respond for ${this.#quietLimitMs} ms${successor}`);
       return;
     }
+    this.#recordActivity();
     this.#probed = true;
-    this.#outgoing.push({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
-    this.#deferFlush();
+    this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
   }
 
   #end(reason: string): void {
     if (this.#closeReason !== undefined) return;
     this.#closeReason = reason;
-    this.#cancelIdleTimer?.();
-    this.#cancelIdleTimer = undefined;
-    this.#lateListeners.clear();
+    this.#disarmIdleTimer();
     const unsent = new Set(this.#outgoing.map((request) => request.id));
     this.#outgoing = [];
     this.#outgoingBytes = 0;

@@ -28,13 +28,8 @@ interface Waiter {
   readonly reject: (error: QuorateError) => void;
 }
 
-/** The backoff grows slowly, so that a new leader is found soon after its election. */
-const searchBackoff: Backoff = { firstMs: 4, factor: 1.25, capMs: 500 };
-/**
- * The number of rounds before the delay starts to grow. A crashed leader is usually replaced within tens of
- * milliseconds.
- */
-const eagerRounds = 8;
+/** A connected node announces a new leader, so frequent rounds would only burden the nodes during an election. */
+const searchBackoff: Backoff = { firstMs: 25, factor: 1.5, capMs: 500 };
 
 export class Discovery {
   readonly #clock: Clock;
@@ -43,6 +38,7 @@ export class Discovery {
   readonly #round: () => Promise<DiscoveryResult>;
   readonly #waiters: Set<Waiter> = new Set();
   #isSearching = false;
+  #isHurried = false;
   readonly #delay = new Wakeup();
 
   constructor(clock: Clock, random: Random, round: () => Promise<DiscoveryResult>) {
@@ -65,12 +61,21 @@ export class Discovery {
     return found;
   }
 
+  /** Gives `found` to the waiting calls. Without `found`, starts the next round without a delay. */
+  hurry(found?: Connection): void {
+    if (found !== undefined) this.#settle(found);
+    this.#isHurried = true;
+    this.#delay.wake();
+  }
+
   async #search(): Promise<void> {
     this.#isSearching = true;
     for (let tries = 0; this.#waiters.size > 0; tries += 1) {
+      this.#isHurried = false;
       const found = await this.#round();
       if (found !== undefined) this.#settle(found);
-      else await this.#pause(backoffMs(this.#random, searchBackoff, Math.max(0, tries - eagerRounds)));
+      else if (!this.#isHurried && this.#waiters.size > 0)
+        await this.#delay.sleep(this.#clock, backoffMs(this.#random, searchBackoff, tries));
     }
     this.#isSearching = false;
   }
@@ -82,10 +87,6 @@ export class Discovery {
       if (found instanceof QuorateError) waiter.reject(found);
       else waiter.resolve(found);
     }
-  }
-
-  #pause(delayMs: number): Promise<unknown> | undefined {
-    return this.#waiters.size === 0 ? undefined : this.#delay.sleep(this.#clock, delayMs);
   }
 }
 
@@ -250,10 +251,11 @@ function formatResult(message: string, endpoint: string): string {
   return line.slice(prefix?.length);
 }
 
-/** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
-const connectBackoff: Backoff = { firstMs: 1_000, capMs: 30_000 };
-/** Retries quickly at first, because a restarted node is running again within a second and may soon become leader. */
-const reconnectBackoff: Backoff = { firstMs: 150, factor: 1.15, capMs: 30_000 };
+/**
+ * The first delay lets short-lived clients, such as CLI commands, finish without extra connections. The backoff grows
+ * slowly, because a restarted node is running again within a second and may soon become leader.
+ */
+const connectBackoff: Backoff = { firstMs: 150, factor: 1.15, capMs: 30_000 };
 const maxWarmConnections = 8;
 
 /** Returns the members' advertised endpoints, or the configured endpoints if the members are not known yet. */
@@ -264,14 +266,14 @@ export function warmEndpoints({ members, configured }: EndpointSet): readonly st
 
 /**
  * Keeps connections open to possible leaders, because connecting to a new leader after a failover would take longer
- * than the election itself. These connections also tell the client that a member has gone, even if the client is idle.
+ * than the election itself. These connections also tell the client of a new leader, and that a member has gone, even if
+ * the client is idle.
  */
 export class WarmConnections {
   readonly #clock: Clock;
   readonly #random: Random;
   /** Returns true if the members are known and connected. Must not reject. */
   readonly #open: () => Promise<boolean>;
-  #backoff: Backoff = connectBackoff;
   /** The number of connection attempts since a connection was last lost. */
   #tries = 0;
   #isStarted = false;
@@ -286,23 +288,20 @@ export class WarmConnections {
     this.#open = open;
   }
 
-  /** Schedules the first connections. Later calls have no effect. */
+  /** Like `check`, which has no effect until the first call of this method. */
   start(): void {
-    if (this.#isStarted) return;
     this.#isStarted = true;
-    this.#scheduleReconnect(connectBackoff);
+    this.check();
   }
 
-  /** Schedules a reconnect, because a connection has closed or the members may have changed. */
+  /**
+   * Schedules a reconnect, because a connection has closed or the members may have changed. Also resets the backoff, so
+   * that earlier failures of one node do not delay reconnecting to another node.
+   */
   check(): void {
-    if (this.#isStarted) this.#scheduleReconnect(reconnectBackoff);
-  }
-
-  /** Also resets the backoff, so that earlier failures of one node do not delay reconnecting to another node. */
-  #scheduleReconnect(backoff: Backoff): void {
+    if (!this.#isStarted) return;
     const hasTried = this.#tries > 0;
     this.#isMissing = true;
-    this.#backoff = backoff;
     this.#tries = 0;
     if (this.#isBusy && hasTried) this.#delay.wake();
     else if (!this.#isBusy) void this.#reconnectLoop();
@@ -316,8 +315,8 @@ export class WarmConnections {
   async #reconnectLoop(): Promise<void> {
     this.#isBusy = true;
     while (this.#isMissing && !this.#isStopped) {
-      const delayMs = backoffMs(this.#random, this.#backoff, this.#tries);
-      // An interrupted delay starts again with the new backoff, or ends the loop.
+      const delayMs = backoffMs(this.#random, connectBackoff, this.#tries);
+      // An interrupted delay starts again with the reset backoff, or ends the loop.
       if (!(await this.#delay.sleep(this.#clock, delayMs))) continue;
       this.#tries += 1;
       this.#isMissing = false;

@@ -6,20 +6,15 @@
  * the leader, that hint only determines which node is tried first. All waiting calls share one search, so the cost of a
  * failover does not depend on the number of calls.
  *
+ * The router never asks whether a slow leader has been replaced, because all clients of a busy leader would ask at once.
+ * It stays connected to the other members, which announce a new leader.
+ *
  * The router uses one cluster at a time. If the router finds no leader in that cluster, it can switch to another
  * cluster, for example after a restore (see `ClusterChoice`). The new cluster must have a leader, and one of its nodes
  * must be at a configured endpoint.
  */
 
-import {
-  type Backoff,
-  backoffMs,
-  type Clock,
-  errorText,
-  QuorateError,
-  type Random,
-  Wakeup,
-} from "@quorate/base";
+import { type Clock, errorText, QuorateError, type Random } from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits } from "./connection.ts";
@@ -67,8 +62,6 @@ const staggerMs = 50;
  * slow node.
  */
 const roundMs = 200;
-/** Backoff between searches for a newer leader while the current leader is slow to respond. */
-const leaderCheckBackoff: Backoff = { firstMs: 25, factor: 1.5, capMs: 250 };
 /** After a read fails on the preferred node, the router sends reads to another node for this long. */
 const fallbackMs = 2_000;
 /**
@@ -118,8 +111,6 @@ export class Router {
   #newestTerm = 0;
   /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
   #guessedAfterTerm = 0;
-  #isCheckingLeader = false;
-  readonly #leaderCheckDelay = new Wakeup();
 
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
@@ -223,8 +214,13 @@ export class Router {
     if (hint !== "" && hint !== connection.endpoint) this.#hint = hint;
     if (this.#leader !== connection) return;
     this.#leader = undefined;
-    const hinted = this.#hint === undefined ? undefined : this.#pool.open.get(this.#hint);
-    if (hinted !== undefined && this.#isUsable(hinted)) this.#assumeLeader(hinted);
+    const hinted = this.#usableAt(this.#hint);
+    if (hinted !== undefined) this.#assumeLeader(hinted);
+  }
+
+  #usableAt(endpoint: string | undefined): Connection | undefined {
+    const open = endpoint === undefined ? undefined : this.#pool.open.get(endpoint);
+    return open !== undefined && this.#isUsable(open) ? open : undefined;
   }
 
   /**
@@ -273,7 +269,6 @@ export class Router {
 
   close(): void {
     this.#warmConnections.stop();
-    this.#leaderCheckDelay.wake();
     this.#pool.close();
   }
 
@@ -326,10 +321,13 @@ export class Router {
     const own = this.#cluster.id === undefined ? this.#options.preferred : undefined;
     const late = this.#lateStatus;
     this.#lateStatus = undefined;
+    const knownTerm = this.#newestTerm;
     const response =
       late !== undefined && late.connection.closeReason === undefined && accept(late)
         ? late
         : await this.#queryForLeader(this.#candidates([own, this.#hint]), accept);
+    // A leader that was announced during this round is newer than the responses.
+    if (response === undefined && this.#newestTerm > knownTerm) return this.known("leader");
     this.#hint = undefined;
     // If no leader has reached the highest known Raft term, use the leader with the highest term. A cluster's term can
     // decrease if the cluster loses data.
@@ -438,7 +436,6 @@ export class Router {
     this.#lateStatus = undefined;
     this.#newestTerm = status.term;
     this.#leader = connection;
-    this.#warmConnections.check();
     this.#warmConnections.start();
     // If the leader dies with this client, the next leader must have seen a connection break.
     if (this.#ports.clientId !== undefined) void this.#connectToMembers();
@@ -446,37 +443,17 @@ export class Router {
     return connection;
   }
 
-  /**
-   * Looks for a newer leader while the current leader is slow to respond. A paused leader keeps its connection open,
-   * although the cluster may already have elected another leader. The search stops when the current leader responds, or
-   * when another node reports that it is the leader in a higher term.
-   */
-  async #checkLateLeader(): Promise<void> {
-    if (this.#isCheckingLeader) return;
-    this.#isCheckingLeader = true;
-    for (let tries = 0; this.#leader?.isLate === true; tries += 1) {
-      const suspect = this.#leader;
-      const others = this.#candidates([]).filter((endpoint) => endpoint !== suspect.endpoint);
-      const found = await this.#queryForLeader(
-        others,
-        ({ connection, status }) =>
-          connection !== suspect &&
-          this.#isInCluster(connection) &&
-          leads(status) &&
-          status.term > this.#newestTerm,
-      );
-      if (!suspect.isLate || suspect !== this.#leader) continue;
-      if (found !== undefined && this.#isUsable(found.connection)) {
-        const { endpoint } = this.#follow(found);
-        const { term } = found.status;
-        suspect.close(
-          "TIMED_OUT",
-          `${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`,
-        );
-      } else
-        await this.#leaderCheckDelay.sleep(this.clock, backoffMs(this.random, leaderCheckBackoff, tries));
-    }
-    this.#isCheckingLeader = false;
+  /** Moves to the leader that a node has announced, if that leader is newer than one that the router has followed. */
+  #followAnnouncement(source: Connection): void {
+    const { term, leader } = source.announcement;
+    if (leader === "" || this.#newestTerm === 0 || term <= this.#newestTerm || !this.#isUsable(source))
+      return;
+    this.#newestTerm = term;
+    const endpoint = this.endpointSet.endpointOf(leader);
+    const successor = this.#usableAt(endpoint);
+    if (successor !== this.#leader) this.#leader?.depose(term);
+    this.#leader = successor;
+    this.#hint = successor === undefined ? endpoint : undefined;
   }
 
   async #searchHome(): Promise<DiscoveryResult> {
@@ -573,8 +550,11 @@ export class Router {
   }
 
   #observe(connection: Connection): void {
-    connection.onLate(() => {
-      if (connection === this.#leader) void this.#checkLateLeader();
+    this.#followAnnouncement(connection);
+    connection.onAnnouncement(() => {
+      this.#followAnnouncement(connection);
+      this.#leaderDiscovery.hurry(this.known("leader"));
+      this.#homeDiscovery.hurry();
     });
     connection.onClosed(() => {
       this.#membersExpireMs = Number.NEGATIVE_INFINITY;

@@ -17,9 +17,9 @@ import {
   type WorkQueue,
   yieldTurn,
 } from "@quorate/base";
-import type { CommandResult } from "@quorate/protocol";
+import type { Announcement, CommandResult } from "@quorate/protocol";
 import { type GrantEnd, grantEnds, RequestCounts } from "@quorate/protocol";
-import { nodeIdOf, type RaftNode } from "@quorate/raft";
+import { type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import {
   clientRole,
   effectiveCaller,
@@ -124,6 +124,8 @@ class Server implements ClientServer {
   readonly #relays: Relays;
   readonly unsent: UnsentResponses;
   readonly #queue: WorkQueue;
+  readonly #stopObserving: Cancel;
+  #announcement: Announcement;
   #cancelDeadlines: Cancel | undefined;
   #isClosed = false;
 
@@ -164,6 +166,28 @@ class Server implements ClientServer {
       failed: (error) => this.#handler.failed(error),
     });
     this.#followMachine(checker);
+    this.#announcement = announcementOf(node.status());
+    this.#stopObserving = node.observe((event) => {
+      if (event.kind === "roleChanged") this.#roleChanged(announcementOf(event));
+    });
+  }
+
+  /**
+   * Tells the clients of a new leader, so that they need not ask. A former leader also tells them of a term that has no
+   * leader yet, because they would otherwise take it for paused when its successor announces itself.
+   */
+  #roleChanged(announcement: Announcement): void {
+    const last = this.#announcement;
+    const isNewTerm = announcement.term > last.term;
+    const hasLed = last.leader === nodeIdOf(this.#ports.node.member);
+    const isNews = announcement.leader === "" ? isNewTerm && hasLed : isNewTerm || last.leader === "";
+    if (!isNews) return;
+    this.#announcement = announcement;
+    this.#queue.run(this.#announce());
+  }
+
+  *#announce(): Steps {
+    for (const connection of this.#connections) yield connection.announce();
   }
 
   #followMachine(checker: CorruptionChecker): void {
@@ -234,9 +258,11 @@ class Server implements ClientServer {
     const { relay = this.#options.address, ...passedOn } = hello;
     if (relay !== this.#options.address)
       return this.#acceptRelay(relay, { ...passedOn, relayed: "1" }, client, guard.account);
+    const { node } = this.#ports;
+    const announced = this.#announcement;
     return {
       kind: "accept",
-      hello: serverHello(nodeIdOf(this.#ports.node.member), this.#ports.node.status().clusterId),
+      hello: serverHello(nodeIdOf(node.member), node.status().clusterId, announced),
       opened: (channel) => {
         if (clientId !== undefined) this.#disconnections.opened(guard.owner, clientId);
         const connection = new ClientConnection(
@@ -251,6 +277,7 @@ class Server implements ClientServer {
             counts: this.requestCounts,
             logger: this.#ports.logger,
             scheduler: this.#ports.node.scheduler,
+            announcement: () => this.#announcement,
             expect: () => this.#watchDeadlines(),
             closed: (closed, code, reason) => {
               this.#connections.delete(closed);
@@ -264,6 +291,7 @@ class Server implements ClientServer {
         );
         this.#connections.add(connection);
         if (this.#isClosed) connection.close("CLOSING", "this node is closing");
+        else if (announced !== this.#announcement) connection.announce();
       },
     };
   }
@@ -278,7 +306,7 @@ class Server implements ClientServer {
       return { kind: "refuse", code: "RELAY", reason: `${endpoint} is not a member of this cluster.` };
     return {
       kind: "accept",
-      hello: serverHello(nodeIdOf(status.member), undefined),
+      hello: serverHello(nodeIdOf(status.member)),
       opened: (channel) => {
         if (this.#isClosed) channel.close("CLOSING", "this node is closing");
         else
@@ -297,6 +325,7 @@ class Server implements ClientServer {
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#stopObserving();
     this.leadership.stop();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close("CLOSING", reason);
@@ -325,8 +354,12 @@ class Server implements ClientServer {
   *#checkDeadlines(): Steps {
     const nowMs = this.#ports.clock.nowMs();
     this.access.accounts.logWarnings(this.#ports.logger, nowMs);
-    for (const connection of this.#connections) yield connection.timeOutOverdue(nowMs);
+    for (const connection of this.#connections) yield connection.checkRequests(nowMs);
     this.#cancelDeadlines = undefined;
     if (this.#hasRequests) this.#watchDeadlines();
   }
+}
+
+function announcementOf({ term, leader }: Pick<NodeStatus, "term" | "leader">): Announcement {
+  return { kind: "announcement", term, leader: leader === undefined ? "" : nodeIdOf(leader) };
 }

@@ -140,9 +140,15 @@ export const responseBody = union({
   alarms: { alarms: listOf(truncatedText(maxMessageChars), maxListLimit, 0), isComplete: boolean },
   /** `version` is the cluster version afterwards. */
   upgraded: { version: positive },
+  /**
+   * Sent with id 0: when the node learns of a new leader or stops leading, and at intervals while a request takes long.
+   * `leader` is a node id, or empty if the node knows no leader in the Raft term `term`.
+   */
+  announcement: { term: nonNegative, leader: idField },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;
+export type Announcement = Extract<ResponseBody, { readonly kind: "announcement" }>;
 export type WriteResponse = UnionOf<typeof writeResponses>;
 export type SnapshotResponse = UnionOf<typeof snapshotResponses>;
 

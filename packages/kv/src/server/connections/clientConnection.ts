@@ -22,6 +22,7 @@ import {
   type WorkQueue,
 } from "@quorate/base";
 import {
+  type Announcement,
   idKey,
   longPollKinds,
   type Request,
@@ -56,6 +57,7 @@ export interface ConnectionPorts {
   readonly limits: ServerLimits;
   readonly unsent: UnsentResponses;
   readonly counts: RequestCounts;
+  readonly announcement: () => Announcement;
   /** Tells the server to start checking deadlines, because a request is in flight. */
   readonly expect: () => void;
   readonly closed: (connection: ClientConnection, code: CloseCode, reason: string) => void;
@@ -93,6 +95,8 @@ const drainIntervalMs = 20;
  * timeout of its own.
  */
 const minDenialTimeoutMs = 2_000;
+/** Well below the time after which a client that waits for a response gives up a silent connection. */
+const maxSilenceMs = 300;
 
 export class ClientConnection {
   readonly #ports: ConnectionPorts;
@@ -115,6 +119,8 @@ export class ClientConnection {
   #keepAlives = 0;
   /** The number of tasks in `#reads` and `#writes`, including the tasks of requests that timed out. */
   #queued = 0;
+  /** Since when the client has waited for a response without hearing from this node. */
+  #silentSinceMs = 0;
   #isClosed = false;
 
   constructor(ports: ConnectionPorts, channel: Channel) {
@@ -172,8 +178,15 @@ export class ClientConnection {
     this.#channel.close(code, reason);
   }
 
-  /** Responds with `TIMED_OUT` to each request whose deadline has passed. */
-  timeOutOverdue(nowMs: number): void {
+  announce(): void {
+    this.#writer.send(0, this.#ports.announcement());
+  }
+
+  /**
+   * Responds with `TIMED_OUT` to each request whose deadline has passed. If the other requests take long, shows the
+   * client that this node is alive, so that the client does not have to ask a busy node.
+   */
+  checkRequests(nowMs: number): void {
     let failure: ResponseBody | undefined;
     for (const pending of this.#requests.values()) {
       if (pending.deadlineMs > nowMs) continue;
@@ -183,6 +196,9 @@ export class ClientConnection {
       );
       this.#respond(pending, failure);
     }
+    if (this.#requests.size === 0 || nowMs - this.#silentSinceMs < maxSilenceMs) return;
+    this.#silentSinceMs = nowMs;
+    this.announce();
   }
 
   /**
@@ -333,6 +349,7 @@ export class ClientConnection {
       cancel: undefined,
       record: undefined,
     };
+    if (this.#requests.size === 0) this.#silentSinceMs = startMs;
     this.#tableOf(pending).set(pending.key, pending);
     this.#count(pending, 1);
     if (kind !== "wait") expect();
@@ -430,7 +447,8 @@ export class ClientConnection {
     pending.record?.(body);
     if (!this.#remove(pending)) return;
     const { clock, counts } = this.#ports;
-    const durationMs = clock.nowMs() - pending.startMs;
+    this.#silentSinceMs = clock.nowMs();
+    const durationMs = this.#silentSinceMs - pending.startMs;
     for (const each of body.kind === "executedAll" ? body.responses : [body]) {
       if (each.kind === "failed") counts.failed(pending.counter, each.failure.code);
       else pending.counter?.latency.record(durationMs);
