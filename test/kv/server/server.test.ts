@@ -10,6 +10,7 @@ import {
   type RequestBody,
   requestsToWire,
 } from "@quorate/protocol";
+import { nodeIdOf } from "@quorate/raft";
 import { clientHello, pack, requestFrames } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
@@ -447,5 +448,45 @@ describe("close", () => {
     gate.open();
     await settle();
     expect(wire.responses).toEqual([]);
+  });
+});
+
+describe("an announcement", () => {
+  it("tells every client of a new leader once, and a later client in the hello", async () => {
+    const wires = [connected(), connected()];
+    for (const term of [2, 2, 3]) node.startTerm(term, true);
+    await settle();
+    const leader = nodeIdOf(node.member);
+    for (const { announcements } of wires)
+      expect(announcements).toEqual([2, 3].map((term) => ({ term, leader })));
+    expect(server.accept(clientHello(), { kind: "open" })).toMatchObject({ hello: { term: "3", leader } });
+  });
+
+  it("reports a term without a leader only if this node led before it", async () => {
+    const wire = connected();
+    for (const term of [1, 2, 3]) node.startTerm(term, false);
+    await settle();
+    expect(wire.announcements).toEqual([{ term: 2, leader: "" }]);
+  });
+
+  it("reaches a client whose handshake was in progress", async () => {
+    const answer = server.accept(clientHello(), { kind: "open" });
+    node.startTerm(2, true);
+    const wire = new ClientWire();
+    if (answer.kind === "accept") answer.opened(wire);
+    await settle();
+    expect(wire.announcements).toMatchObject([{ term: 2 }]);
+  });
+
+  it("is repeated only to a client that waits for a slow response", async () => {
+    const [idle, waiting] = [connected(), connected()];
+    const gate = new Gate();
+    node.onPropose = () => gate.promise;
+    waiting.request(put("key"));
+    await clock.pass(1_000);
+    gate.open();
+    await clock.pass(1_000);
+    expect([idle.announcements.length, waiting.announcements.length]).toEqual([0, 3]);
+    expect(waiting.codes()).toEqual(["executed"]);
   });
 });

@@ -9,6 +9,7 @@ const fiveNodes = { kind: "seeds", layer: "raft", nodes: 5, durationMs: 4_000 } 
 
 /** Truncation below the commit index is detected immediately, possibly by a core assertion that stops the node. */
 const cut: Search["as"] = ["commit agreement", "index order", "no unexpected stop"];
+const freeProcessor = unsearched("extra requests break no invariant, because simulated work takes no time");
 
 export const replication: readonly Mutant[] = [
   {
@@ -177,5 +178,31 @@ export const replication: readonly Mutant[] = [
     find: "progress: () => this.#recordActivity(),",
     replace: "",
     search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 2_000, as: ["slow links"] },
+  },
+  {
+    id: "client-polls-slow-leader",
+    name: "a client polls a node whose response is 100 ms late",
+    source: "an earlier version of this project",
+    file: "packages/client/src/rpc/connection.ts",
+    killedBy: "test/client/slowLeader.gate.test.ts",
+    find: "this.#due += due;",
+    replace: `this.#due += due;
+      const poll = (): void => {
+        if (isOver || due === 0) return;
+        this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
+        this.#clock.after(100, poll);
+      };
+      this.#clock.after(100, poll);`,
+    search: freeProcessor,
+  },
+  {
+    id: "slow-node-stays-silent",
+    name: "a node sends nothing while a request takes long, so that its clients reconnect",
+    source: "slow is not dead",
+    file: "packages/kv/src/server/connections/clientConnection.ts",
+    killedBy: "test/client/slowLeader.gate.test.ts",
+    find: "const maxSilenceMs = 300;",
+    replace: "const maxSilenceMs = Infinity;",
+    search: freeProcessor,
   },
 ];
