@@ -135,7 +135,8 @@ describe("a write that definitely had no effect", () => {
       tries += 1;
       return tries < 3 ? failed("MEMBERSHIP_CHANGE_REJECTED", { retryable: true }) : "silence";
     };
-    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.members.remove("a")));
+    const removal = cluster.members.remove("a", { timeoutMs: 900 });
+    const error = await errorFrom(advance(nodes.clock, 1_000, removal));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
     expect(error.message).toMatch(/may still do so.*Last error: /);
     expect(error.cause).toMatchObject({ code: "MEMBERSHIP_CHANGE_REJECTED" });
