@@ -2,7 +2,7 @@
  * The baseline for an idle cluster: three processes that only exchange frames. Every 50 ms the leader sends a
  * heartbeat-sized frame to the others, and each replies on the connection that it dialled.
  *
- *   node bareProcess.js <own port> <leader port> <other port>...
+ *   node bareProcess.js <own port> <leader port> <follower port>...
  */
 import { WebSocket, WebSocketServer } from "ws";
 
@@ -17,10 +17,7 @@ const targets = leads ? others : [leader];
 
 function dial(port: number): void {
   const socket = new WebSocket(`ws://127.0.0.1:${port}`, { perMessageDeflate: false });
-  socket.on("open", () => {
-    outgoing.set(port, socket);
-    if (outgoing.size === targets.length) process.send?.("linked");
-  });
+  socket.on("open", () => outgoing.set(port, socket));
   socket.on("error", () => setTimeout(() => dial(port), heartbeatMs));
 }
 
@@ -35,4 +32,3 @@ if (leads) {
     for (const socket of outgoing.values()) socket.send(frame);
   }, heartbeatMs);
 }
-process.on("disconnect", () => process.exit(0));

@@ -1,6 +1,6 @@
-/** Reads CPU time and CPU wait from Linux's `/proc`. */
+/** Reads CPU time, CPU wait, wake-ups and memory from Linux's `/proc`. */
 import { execFileSync } from "node:child_process";
-import { openSync, readFileSync, readSync } from "node:fs";
+import { openSync, readdirSync, readFileSync, readSync } from "node:fs";
 
 const ticksPerSecond = Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "utf8" }));
 
@@ -20,6 +20,26 @@ export async function shareOfOneCore(pids: readonly number[], seconds: number): 
   const elapsed = (performance.now() - began) / 1_000;
   const used = pids.reduce((sum, pid, position) => sum + processorSeconds(pid) - (before[position] ?? 0), 0);
   return (100 * used) / elapsed;
+}
+
+function statusField(status: string, name: string): number {
+  return Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(status)?.[1]);
+}
+
+/** Private memory is anonymous memory. Resident memory adds the mapped files, which processes share. */
+export function memoryOf(pid: number): { privateBytes: number; residentBytes: number } {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  return {
+    privateBytes: 1_024 * statusField(status, "RssAnon"),
+    residentBytes: 1_024 * statusField(status, "VmRSS"),
+  };
+}
+
+/** Returns how often the threads of a process have gone to sleep. */
+export function wakeUpsOf(pid: number): number {
+  return readdirSync(`/proc/${pid}/task`)
+    .map((thread) => readFileSync(`/proc/${pid}/task/${thread}/status`, "utf8"))
+    .reduce((sum, status) => sum + statusField(status, "voluntary_ctxt_switches"), 0);
 }
 
 /** Measures how long a process's main thread, or the calling thread, was runnable but waiting for a CPU. */

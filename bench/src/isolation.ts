@@ -7,12 +7,12 @@
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { type Cluster, type Isolation, type JoinOptions, join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
-import { processorSeconds } from "./cpuTime.ts";
+import { memoryOf, processorSeconds } from "./cpuTime.ts";
 
 type Row = Record<string, number>;
 
@@ -29,7 +29,7 @@ async function putsPerSecond(cluster: Cluster, callers: number, seconds: number)
 }
 
 function residentMb(pid: number): number {
-  return (Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) * 1_024) / 1e6;
+  return memoryOf(pid).residentBytes / 1e6;
 }
 
 async function application(options: JoinOptions, seconds: number): Promise<void> {

@@ -21,10 +21,10 @@ interface Options extends Sizes {
   readonly readme?: boolean;
 }
 
-/** Programs that measure only Quorate and print their own results. */
+/** Programs that print their own results. */
 const standalone = [
   "failover",
-  "idle",
+  "footprint",
   "import",
   "isolation",
   "leases",
@@ -116,9 +116,10 @@ await runner.stop();
 
 for (const name of standalone.filter((each) => isChosen(each))) {
   console.error(`Running ${name}`);
-  const child = new Child(script(`../${name}`, ...args));
-  // The "start" benchmark needs SIGINT, so that it can stop the process group that it created.
-  if (name === "start") child.killSignal = "SIGINT";
+  const baseline = name === "footprint" && options.baseline ? ["--baseline", resolve(options.baseline)] : [];
+  const child = new Child(script(`../${name}`, ...args, ...baseline));
+  // These benchmarks need SIGINT, so that they can stop the process groups that they created.
+  if (name === "start" || name === "footprint") child.killSignal = "SIGINT";
   let output = "";
   child.process.stderr.pipe(process.stderr);
   child.process.stdout.on("data", (text) => {

@@ -1,6 +1,5 @@
 /** The scenarios, in the order in which they run. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { shareOfOneCore } from "../cpuTime.ts";
 import { holderTtlMs, type Job } from "./clients.ts";
 import type { Peer } from "./peers.ts";
 import { median, type Results, type Sample, valuesOf } from "./results.ts";
@@ -283,9 +282,6 @@ function sharedScenarios(shared: Setup): Scenario[] {
         "p50Ms",
       ),
       load("queue", "Queue send, receive and ack", ["quorate"], { op: "queue" }),
-      gauge("idle-cpu", "Idle CPU, all nodes", "% of a core", (peer, seconds) =>
-        shareOfOneCore(peer.servers.pids, 2 * seconds),
-      ),
     ),
     ...group("latency", shared, ...[500, 2_000, 5_000].map(atRate)),
     ...group(

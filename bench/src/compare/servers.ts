@@ -1,15 +1,27 @@
 /** Starts the server processes of each compared system. docs/performance.md explains their settings. */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { JoinOptions } from "quorate";
+import type { JoinOptions, StoreLimits } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
+import { memoryOf } from "../cpuTime.ts";
 import { connectTo } from "./clients.ts";
 import { addressOf, Hosts } from "./hosts.ts";
 import { Child, isListening, scratch, script, until } from "./processes.ts";
 
-/** "gateway" is Quorate with its etcd port open. An "embedded" server is a load generator that calls `join()`. */
-export type ServerKind = "quorate" | "gateway" | "embedded" | "etcd" | "redis" | "postgresql" | "bare";
+/**
+ * "gateway" is Quorate with its etcd port open. An "embedded" server is a load generator that calls `join()` in its own
+ * network namespace. An "application" calls `join()` on loopback.
+ */
+export type ServerKind =
+  | "quorate"
+  | "gateway"
+  | "embedded"
+  | "application"
+  | "etcd"
+  | "redis"
+  | "postgresql"
+  | "bare";
 
 export interface Setup {
   /** Consecutive scenarios share their servers if this name is the same. */
@@ -18,6 +30,8 @@ export interface Setup {
   readonly nodes?: number;
   /** Adds 2 ms to each sync and 1 ms to each direction of each link. */
   readonly slow?: boolean;
+  /** Quorate's limits. Default: a quota of 512 MiB. */
+  readonly limits?: Partial<StoreLimits>;
   readonly etcdFlags?: readonly string[];
 }
 
@@ -82,8 +96,7 @@ export class Servers {
 
   /** Returns the mean resident memory of a node. */
   residentBytes(): number {
-    const sizes = this.pids.map((pid) => /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")));
-    return sizes.reduce((sum, match) => sum + Number(match?.[1]) * 1_024, 0) / sizes.length;
+    return this.pids.reduce((sum, pid) => sum + memoryOf(pid).residentBytes, 0) / this.pids.length;
   }
 
   /** Returns the index of the node that is `places` after the leader. */
@@ -120,7 +133,7 @@ export class Servers {
     );
     for (const index of indexes) {
       const command = this.#command(index);
-      const isNode = command[0] === process.execPath;
+      const isNode = command[0] === process.execPath && this.#kind !== "application";
       if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS));
       if (this.#setup.slow) command.unshift(...slowSync(this.#kind));
       this.nodes[index] = new Child(command, isNode ? tuning.nodeEnvironment(process.env) : process.env);
@@ -150,7 +163,7 @@ export class Servers {
     await replica.ask("join()", { op: "join", options });
   }
 
-  async findLeader(raisesQuota = false): Promise<void> {
+  async findLeader(setsLimits = false): Promise<void> {
     if (["redis", "postgresql", "bare"].includes(this.#kind)) return;
     const endpoints = this.indexes.map((index) => this.endpoint(index));
     await until("a leader", async () => {
@@ -163,7 +176,8 @@ export class Servers {
         this.leader = (await Promise.all(roles)).indexOf("leader");
       } else {
         await using cluster = await connectTo(this.#checkout, endpoints);
-        await (raisesQuota ? cluster.kv.limit({ quotaBytes: 2 ** 29 }) : cluster.kv.get("probe"));
+        const { limits = { quotaBytes: 2 ** 29 } } = this.#setup;
+        await (setsLimits ? cluster.kv.limit(limits) : cluster.kv.get("probe"));
         const { nodes, leader, term } = await cluster.status();
         this.term = term;
         this.leader = nodes
@@ -190,12 +204,16 @@ export class Servers {
     const peers = (scheme: string, offset: number) =>
       this.indexes.map((other) => `n${other}=${scheme}://${this.endpoint(other + offset)}`);
     switch (this.#kind) {
-      case "quorate":
-        return [
-          ...cli,
-          "node",
-          ...flags({ id, listen: `ws://127.0.0.1:${port}`, peers: peers("ws", 0), "data-dir": dir }),
-        ];
+      case "quorate": {
+        const [listen, config] = [`ws://127.0.0.1:${port}`, `${dir}.json`];
+        writeFileSync(config, JSON.stringify(this.#join));
+        return [...cli, "node", ...flags({ id, listen, peers: peers("ws", 0), "data-dir": dir, config })];
+      }
+      case "application": {
+        const members = Object.fromEntries(peers("ws", 0).map((peer) => peer.split("=")));
+        const options = { id, peers: members, dataDir: dir, ...this.#join };
+        return script("application", this.#checkout, JSON.stringify(options));
+      }
       case "gateway":
         return [
           ...cli,
