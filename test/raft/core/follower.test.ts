@@ -14,14 +14,19 @@ import {
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
+  advance,
   bytes,
   type Cluster,
+  campaign,
   configurationFor,
   createCluster,
   entriesOf,
   finishWrite,
+  heal,
   idOf,
   nodeOf,
+  partition,
+  propose,
   receive,
   turn,
 } from "./harness/cluster.ts";
@@ -274,6 +279,32 @@ describe("the log", () => {
     expect(get(5, 9, 99)).toEqual([]);
     expect(get(3, 2, 99)).toEqual([]);
     expect(cachedEntries(state, asIndex(1), asIndex(1), 9)![0]).toBe(entries[0]);
+  });
+
+  it("caches only the last 16 applied entries, and on the leader also those that a follower lacks", () => {
+    const cluster = createCluster({ nodes: ["a", "b", "c"] });
+    campaign(cluster, "a");
+    const cachedAfter = (proposals: number): number[] => {
+      for (let at = 0; at < proposals; at += 1) propose(cluster, "a", "x");
+      advance(cluster, 100);
+      return ["a", "b"].map((id) => {
+        const { log } = nodeOf(cluster, id).state;
+        return log.lastIndex + 1 - firstCachedIndex(log);
+      });
+    };
+    expect(cachedAfter(50)).toEqual([16, 16]);
+    partition(cluster, ["a", "b"], ["c"]);
+    expect(cachedAfter(50)).toEqual([50, 16]);
+    heal(cluster);
+    expect(cachedAfter(0)).toEqual([16, 16]);
+  });
+
+  it("remembers the sizes of a limited number of evicted entries", () => {
+    const cluster = createCluster({ nodes: ["a", "b", "c"] });
+    const entries = entriesOf(Array(70_000).fill(1));
+    receive(cluster, "a", "b", append(1, [0, 0], entries, { commit: entries.length }));
+    turn(cluster, "a", { kind: "tick" });
+    expect(nodeOf(cluster, "a").state.log.evictedBytes).toHaveLength(32_768);
   });
 
   it("evicts old entries to bound its memory", () => {

@@ -378,9 +378,9 @@ describe("compaction", () => {
     }
   });
 
-  it("keeps no tail of entries that have left the cache, because they may have any size", () => {
+  it("keeps the same tail if its entries have left the cache", () => {
     const bytes = 3 * (10 + entryOverheadBytes);
-    const core = { compactionTailEntries: 50, compactionTailBytes: bytes, maxCachedBytes: bytes };
+    const core = { compactionTailEntries: 50, compactionTailBytes: bytes, maxCachedBytes: 0 };
     const cluster = createCluster({ nodes: ["a"], core });
     turn(cluster, "a", { kind: "tick" });
     for (let at = 0; at < 10; at += 1) propose(cluster, "a", "0123456789");

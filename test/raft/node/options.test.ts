@@ -18,10 +18,6 @@ describe("raft options", () => {
     [{ maxAppendBytes: 1.5 }, "maxAppendBytes must be"],
     [{ maxInflightBytes: Number.NaN }, "maxInflightBytes must be"],
     [{ snapshotEntries: 0 }, "snapshotEntries must be"],
-    [
-      { compactionTailBytes: 200, maxCachedBytes: 100 },
-      "compactionTailBytes (200) must be at most maxCachedBytes (100)",
-    ],
     [{ snapshotChunkBytes: 2 ** 21 }, "snapshotChunkBytes must be an integer from 1 to 1048576"],
     [
       { heartbeat: 50 } as object,
@@ -32,9 +28,8 @@ describe("raft options", () => {
     expect(() => resolveRaftOptions(options)).toThrowError(message);
   });
 
-  it("allow an empty compaction tail, and limit the default tail to the cache size", () => {
+  it("allow an empty compaction tail", () => {
     expect(resolveRaftOptions({ compactionTailEntries: 0 }).compactionTailEntries).toBe(0);
-    expect(resolveRaftOptions({ maxCachedBytes: 100 }).compactionTailBytes).toBe(100);
   });
 
   it("use the default for an undefined option", () => {

@@ -35,6 +35,8 @@ export interface LogState {
   head: number;
   /** Estimated memory use of the cached entries. */
   tailBytes: number;
+  /** The sizes of the most recently evicted entries, up to the one before the first cached entry. See `tailBefore`. */
+  evictedBytes: number[];
   /**
    * The configurations, in ascending order of index. The list is never empty. Its last item is the effective
    * configuration.
@@ -47,6 +49,9 @@ export interface LogState {
  * uses.
  */
 export const entryOverheadBytes = 160;
+
+/** The log remembers the sizes of at least this many evicted entries. A full default cache has fewer entries. */
+const keptSizes = 32_768;
 
 function memoryBytes({ data }: Entry): number {
   return entryOverheadBytes + data.length;
@@ -61,6 +66,7 @@ export function createLog(restored: RestoredState): LogState {
     tail: [],
     head: 0,
     tailBytes: 0,
+    evictedBytes: [],
     configurations: [...restored.configurations],
   };
 }
@@ -188,19 +194,21 @@ export function replaceLog(log: LogState, { lastIncluded, configuration }: Snaps
   log.tail = [];
   log.head = 0;
   log.tailBytes = 0;
+  log.evictedBytes = [];
   log.configurations = [configuration];
 }
 
 /**
  * Counts back from `end` until one more entry would exceed `maxEntries` or `maxBytes`. Returns the index before the
- * oldest entry that fits. An entry that is no longer cached never fits, because its size is unknown.
+ * oldest entry that fits. An entry of unknown size never fits.
  */
 export function tailBefore(log: LogState, end: Index, maxEntries: number, maxBytes: number): Index {
   const first = firstCachedIndex(log);
-  const from = Math.max(end - maxEntries, Math.min(end, first - 1));
+  const from = Math.max(end - maxEntries, Math.min(end, first - 1 - log.evictedBytes.length));
   let bytes = 0;
   for (let index: number = end; index > from; index -= 1) {
-    bytes += memoryBytes(log.tail[log.head + (index - first)]!);
+    const offset = index - first;
+    bytes += offset < 0 ? log.evictedBytes.at(offset)! : memoryBytes(log.tail[log.head + offset]!);
     if (bytes > maxBytes) return asIndex(index);
   }
   return asIndex(from);
@@ -253,7 +261,9 @@ export function cachedBytes(log: LogState, from: Index, to: Index): number | und
 export function trimCache(log: LogState, limit: Index, maxBytes: number): void {
   let first = firstCachedIndex(log) as number;
   while (log.tailBytes > maxBytes && first <= limit) {
-    log.tailBytes -= memoryBytes(log.tail[log.head]!);
+    const bytes = memoryBytes(log.tail[log.head]!);
+    log.tailBytes -= bytes;
+    log.evictedBytes.push(bytes);
     log.tail[log.head] = undefined; // Let the entry be garbage-collected before the array shrinks.
     log.head += 1;
     first += 1;
@@ -262,4 +272,5 @@ export function trimCache(log: LogState, limit: Index, maxBytes: number): void {
     log.tail = log.tail.slice(log.head);
     log.head = 0;
   }
+  if (log.evictedBytes.length > 2 * keptSizes) log.evictedBytes = log.evictedBytes.slice(-keptSizes);
 }

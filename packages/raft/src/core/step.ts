@@ -321,14 +321,22 @@ function membershipChange({ log, commitIndex, leaderState, outbox }: RaftState):
   return view;
 }
 
+/** Every node caches this many applied entries, because it may become the leader of a follower that lacks them. */
+const spareEntries = 16;
+
 /**
- * Trims the entry cache, starting with applied entries. If the state machine lags far behind, unapplied entries are
- * evicted too, and are later read from the log store.
+ * Trims the entry cache, starting with applied entries. Those that no follower needs are evicted at once, because a
+ * cached entry outlives the young generation, and then holds its network buffer until a full collection. If the state
+ * machine lags far behind, unapplied entries are evicted too, and are later read from the log store.
  */
 function trimMemory(state: RaftState): void {
   const { maxCachedBytes, maxUncommittedBytes } = state.options;
   const settled = Math.min(state.disk.durableIndex, state.commitIndex);
-  trimCache(state.log, asIndex(Math.min(settled, state.appliedIndex)), maxCachedBytes);
+  const applied = Math.min(settled, state.appliedIndex);
+  let unneeded = Math.max(0, applied - spareEntries);
+  for (const { match } of state.leaderState?.peers.values() ?? []) unneeded = Math.min(unneeded, match);
+  trimCache(state.log, asIndex(unneeded), 0);
+  trimCache(state.log, asIndex(applied), maxCachedBytes);
   trimCache(state.log, asIndex(settled), maxCachedBytes + maxUncommittedBytes);
 }
 

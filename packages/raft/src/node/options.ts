@@ -45,7 +45,7 @@ export interface RaftOptions {
   readonly compactionTailEntries?: number;
   /**
    * Maximum total size of the entries that compaction keeps for slow followers. Bytes are counted as for
-   * `maxCachedBytes`. Default: the smaller of 16 MiB and `maxCachedBytes`.
+   * `maxCachedBytes`. Default: 4 MiB.
    */
   readonly compactionTailBytes?: number;
   /** Snapshot bytes per message. Default: 256 KiB. */
@@ -72,14 +72,9 @@ const MiB = 1_048_576;
 /** The highest priority of a node; 1 is the lowest. */
 export const maxPriority = 100;
 
-const maxDefaultTailBytes = 16 * MiB;
-
 const positive = (byDefault: number) => withDefault(integer(1), byDefault);
 
-export const raftOptions: OptionSet<
-  RaftOptions,
-  Exclude<keyof RaftOptions, "compactionTailBytes">
-> = optionSet({
+export const raftOptions: OptionSet<RaftOptions, keyof RaftOptions> = optionSet({
   heartbeatMs: positive(50),
   electionTimeoutMinMs: positive(150),
   electionTimeoutMaxMs: positive(300),
@@ -94,7 +89,7 @@ export const raftOptions: OptionSet<
   snapshotBytes: positive(64 * MiB),
   snapshotGrowthPercent: withDefault(integer(0), 50),
   compactionTailEntries: withDefault(integer(0), 10_000),
-  compactionTailBytes: integer(0),
+  compactionTailBytes: withDefault(integer(0), 4 * MiB),
   // Larger chunks would delay other messages.
   snapshotChunkBytes: withDefault(integer(1, MiB), MiB / 4),
   maxSnapshotBytesPerSecond: positive(64 * MiB),
@@ -105,8 +100,7 @@ export const raftOptions: OptionSet<
 
 /** Applies the defaults and returns a frozen object. Throws `INVALID_ARGUMENT` for invalid or conflicting values. */
 export function resolveRaftOptions(options?: RaftOptions): ResolvedRaftOptions {
-  const parsed = parseOptions(raftOptions, options, "a Raft node");
-  const resolved = { compactionTailBytes: Math.min(maxDefaultTailBytes, parsed.maxCachedBytes), ...parsed };
+  const resolved = parseOptions(raftOptions, options, "a Raft node");
   validateCombinations(resolved);
   return Object.freeze(resolved);
 }
@@ -123,13 +117,6 @@ function validateCombinations(resolved: ResolvedRaftOptions): void {
     throw invalidArgument(
       `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMinMs (${electionTimeoutMinMs}): ` +
         "otherwise one late heartbeat deposes a healthy leader",
-    );
-  }
-  const { compactionTailBytes, maxCachedBytes } = resolved;
-  if (compactionTailBytes > maxCachedBytes) {
-    throw invalidArgument(
-      `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}), ` +
-        "because only the sizes of cached entries are known",
     );
   }
 }
