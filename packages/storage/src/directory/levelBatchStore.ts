@@ -46,6 +46,12 @@ const bytesPerTurn = 256 * 1024;
 /** The maximum number of bytes that one native iterator call returns. */
 const maxReadBytes = 1024 * 1024;
 
+/**
+ * Half of LevelDB's default. Even a slow log fills this buffer, whose memory the allocator then keeps. With 1 MiB,
+ * large writes would wait for its flushes.
+ */
+const writeBufferBytes = 2 * 1024 * 1024;
+
 function loadLevel(): Promise<typeof import("level")> {
   return import("level").catch((cause: unknown) => {
     throw bundledError(`LevelDB's native module (${errorText(cause).trim().split("\n")[0]})`, cause);
@@ -64,6 +70,7 @@ export async function openLevelBatchStore(
     keyEncoding: "view",
     valueEncoding: "view",
     compression: false,
+    writeBufferSize: writeBufferBytes,
     createIfMissing,
   });
   try {
