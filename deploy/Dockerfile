@@ -9,6 +9,7 @@ RUN npm install --global --prefix /usr/local --ignore-scripts ./tarballs/quorate
 # The operations guide explains the garbage collector and allocator settings.
 ENV QUORATE_DATA_DIR=/var/lib/quorate \
   NODE_OPTIONS="--max-semi-space-size=4 --v8-pool-size=1" \
+  MALLOC_ARENA_MAX=1 \
   MALLOC_MMAP_THRESHOLD_=524288 \
   MALLOC_TRIM_THRESHOLD_=4194304
 USER 1000:1000

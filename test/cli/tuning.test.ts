@@ -24,8 +24,12 @@ describe("garbage collector tuning", () => {
 });
 
 describe("allocator tuning", () => {
-  it("returns large blocks to the system unless the user overrides it", () => {
-    const settings = { MALLOC_MMAP_THRESHOLD_: "524288", MALLOC_TRIM_THRESHOLD_: "4194304" };
+  it("uses one arena and returns large blocks to the system, unless the user overrides it", () => {
+    const settings = {
+      MALLOC_ARENA_MAX: "1",
+      MALLOC_MMAP_THRESHOLD_: "524288",
+      MALLOC_TRIM_THRESHOLD_: "4194304",
+    };
     expect(nodeEnvironment({ PATH: "/bin" })).toEqual({ PATH: "/bin", ...settings });
     expect(nodeEnvironment({ MALLOC_TRIM_THRESHOLD_: "8" })).toEqual({
       ...settings,

@@ -47,7 +47,11 @@ export class SharedNode implements AsyncDisposable {
     const cluster = await RealCluster.prepare({ size });
     const node = new SharedNode(cluster, `http://127.0.0.1:${await freePortBlock(1)}`);
     const NODE_OPTIONS = `--max-old-space-size=${heapMiB} --max-semi-space-size=4`;
-    const malloc = { MALLOC_MMAP_THRESHOLD_: "524288", MALLOC_TRIM_THRESHOLD_: "4194304" };
+    const malloc = {
+      MALLOC_ARENA_MAX: "1",
+      MALLOC_MMAP_THRESHOLD_: "524288",
+      MALLOC_TRIM_THRESHOLD_: "4194304",
+    };
     for (const each of cluster.nodes) {
       const moreArguments = each.id === "a" ? ["--etcd-listen", node.#etcdUrl] : [];
       each.start({ environment: { QUORATE_SECRET: secret, NODE_OPTIONS, ...malloc }, moreArguments });

@@ -81,9 +81,11 @@ export function dedicateProcess(): void {
  * By default, glibc raises its mmap threshold when a large block is freed. Later large blocks are then allocated on the
  * heap instead of with mmap. These blocks fragment the heap, so memory from a snapshot restore or a burst of writes is
  * never returned to the system. With a fixed threshold of 512 KiB, large buffers are always allocated with
- * mmap. C libraries other than glibc ignore these variables.
+ * mmap. With one arena, the threads reuse each other's free memory. C libraries other than glibc ignore these
+ * variables.
  */
 const allocatorSettings: Readonly<Record<string, string>> = {
+  MALLOC_ARENA_MAX: "1",
   MALLOC_MMAP_THRESHOLD_: "524288",
   MALLOC_TRIM_THRESHOLD_: "4194304",
 };
