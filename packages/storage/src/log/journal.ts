@@ -84,7 +84,8 @@ export class JournalWriter {
     await this.#slots.write(this.#nextSlot, encodeAppend(append));
     this.#nextSlot += slotsFor(append.entries.length);
     this.#freeBytes -= append.entries.length;
-    this.appends.push(append);
+    // A small record is part of a pooled buffer, which it would keep in memory together with many network frames.
+    this.appends.push({ ...append, entries: new Uint8Array(append.entries) });
   }
 
   /** Returns the appends in as few records as possible, because the database's cost is mostly per record. */
