@@ -50,7 +50,7 @@ describe("a mass expiry", () => {
   it("uses smaller batches for sessions with many attached keys", async () => {
     const sessions = Array.from({ length: 6 }, () => fixture.open());
     for (const session of sessions) {
-      for (let n = 1; n <= 1_000; n += 1) fixture.attach(session, n, `${session}/${n}`);
+      for (let n = 1; n <= 250; n += 1) fixture.attach(session, n, `${session}/${n}`);
     }
     const most = { keys: 0 };
     let before = host.store.pairs.size;
@@ -62,7 +62,7 @@ describe("a mass expiry", () => {
     });
     await clock.pass(ttlMs + 2 * heartbeatMs);
     expect([host.store.sessions.size, host.store.pairs.size]).toEqual([0, 0]);
-    expect(most.keys).toBe(2_000);
+    expect(most.keys).toBe(500);
   });
 
   it("completes in one sweep even if each batch takes longer than an election timeout", async () => {

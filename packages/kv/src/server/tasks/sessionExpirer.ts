@@ -374,8 +374,11 @@ export class SessionExpirer {
 // entry depends on the number of keys and leases that it removes. That number is the batch's weight. Each batch has a
 // limit on its weight as well as on its number of sessions.
 
-/** The weight limit of a batch. A session with a higher weight gets its own batch. */
-export const maxBatchWeight = 2_048;
+/**
+ * The weight limit of a batch. A session with a higher weight gets its own batch. All nodes apply a batch at the same
+ * time and in one step, so its leases must not take much longer than the scheduler's budget.
+ */
+const maxBatchWeight = 512;
 
 /** Splits `items` into batches of at most `limit` items, preserving their order. */
 export function splitIntoBatches<Item>(
