@@ -194,6 +194,8 @@ export async function bundlePackage(folder, target) {
       // Jest has no `import()` by default.
       dynamicImportInCjs: false,
       comments: { jsdoc: false },
+      // V8 keeps the text of each file, and needs two bytes per character if a single one is not in Latin-1.
+      charset: "ascii",
     },
   });
   const modules = output.flatMap((chunk) => chunk.moduleIds ?? []);

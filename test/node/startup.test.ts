@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
 import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { optionsFromEnvironment } from "../../packages/node/src/environment.ts";
-import { runNode } from "../../packages/node/src/join.ts";
+import { runNode } from "../../packages/node/src/runNode.ts";
 import { checkNodeOptions, type JoinSettings } from "../../packages/node/src/options.ts";
 import { toMessage } from "../harness/notices.ts";
 import { until } from "../harness/real/waiting.ts";

@@ -63,7 +63,7 @@ import {
 } from "@quorate/transport/links";
 import { mayHandOver } from "./autopilot/autopilot.ts";
 import { membershipService } from "./autopilot/requests.ts";
-import { EmbeddedClient, type OwnNode } from "./embeddedClient.ts";
+import { EmbeddedClient, type OwnNode, withLoopback } from "./embeddedClient.ts";
 import { AlarmScan } from "./jobs/jobAlarms.ts";
 import { NodeLifecycle, type NodeParts } from "./lifecycle.ts";
 import { MemberRequestSender } from "./memberRequests.ts";
@@ -415,14 +415,6 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
 
 function otherAddresses({ peers = {}, seeds }: NodeOptions, own: string): readonly string[] {
   return [...new Set([...Object.values(peers), ...(seeds?.endpoints ?? [])])].filter((one) => one !== own);
-}
-
-/** Returns a network that uses `loopback` to dial the local node's address, and `network` for everything else. */
-export function withLoopback(address: string, loopback: Pick<Network, "dial">, network: Network): Network {
-  return {
-    dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
-    listen: (at, accept) => network.listen(at, accept),
-  };
 }
 
 function inlineControl(ports: NodePorts, id: string, address: string, lifecycle: NodeLifecycle): NodeControl {

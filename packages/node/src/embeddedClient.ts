@@ -3,7 +3,7 @@
  * jobs and its `close()` take the quorum into account.
  */
 
-import { AbortScope, type Clock, onAbort, sleep, whenAborted, within, withTimeout } from "@quorate/base";
+import { AbortScope, type Clock, type Network, onAbort, sleep, whenAborted, within, withTimeout } from "@quorate/base";
 import type { Cluster, StopOptions } from "@quorate/client";
 import {
   abandonAfterMs,
@@ -184,6 +184,14 @@ export class EmbeddedClient {
       jobs: [...statuses.keys()].map(jobsOf),
     };
   }
+}
+
+/** Returns a network that uses `loopback` to dial the local node's address, and `network` for everything else. */
+export function withLoopback(address: string, loopback: Pick<Network, "dial">, network: Network): Network {
+  return {
+    dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
+    listen: (at, accept) => network.listen(at, accept),
+  };
 }
 
 function isStopping(state: JobState): boolean {

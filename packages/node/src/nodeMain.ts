@@ -8,7 +8,7 @@ import { catchStrayErrorsOfThread } from "./hosting/strayErrors.ts";
 import { encode, Link, type Message } from "./isolation/link.ts";
 import type { HostMethods, NodeMethods } from "./isolation/methods.ts";
 import { dedicateProcess } from "./isolation/tuning.ts";
-import { runNode } from "./join.ts";
+import { runNode } from "./runNode.ts";
 
 const statusIntervalMs = 50;
 /** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */

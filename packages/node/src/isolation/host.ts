@@ -19,8 +19,8 @@ import {
 } from "@quorate/base";
 import { type ClientCluster, type ClusterPorts, holdProcess } from "@quorate/client/internal";
 import type { NodeStatus } from "@quorate/raft";
-import { type NodeCluster, withLoopback } from "../assembleNode.ts";
-import { EmbeddedClient } from "../embeddedClient.ts";
+import type { NodeCluster } from "../assembleNode.ts";
+import { EmbeddedClient, withLoopback } from "../embeddedClient.ts";
 import { type DepartureOptions, stoppedMessage } from "../lifecycle.ts";
 import { nodeControl } from "../nodeControl.ts";
 import type { JoinSettings } from "../options.ts";
