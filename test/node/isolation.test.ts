@@ -1,11 +1,12 @@
 /** The parts of isolation that need no thread. `test/node/processes/isolation.alone.full.test.ts` runs real ones. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { QuorateError, silentLogger, systemClock } from "@quorate/base";
+import { type Clock, QuorateError, silentLogger } from "@quorate/base";
 import { join } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it } from "vitest";
-import { DelayMonitor } from "../../packages/node/src/isolation/delayMonitor.ts";
+import { DelayMonitor, type DelayOptions } from "../../packages/node/src/isolation/delayMonitor.ts";
 import { Link, type Message } from "../../packages/node/src/isolation/link.ts";
+import { virtualClock } from "../harness/virtualClock.ts";
 
 it("rejects an unknown isolation, and options that cannot leave the thread", async () => {
   await expect(join({ id: "a", isolation: "thread" as never })).rejects.toThrow("isolation must be");
@@ -38,6 +39,30 @@ describe("a link", () => {
     expect([channel.bufferedBytes, near.isCongested]).toEqual([0, false]);
   });
 
+  it("runs beforePost if it is flushed, and when its congestion ends", async () => {
+    const received: unknown[] = [];
+    const { near, read } = pair(() => received.push("run"));
+    let isDue = false;
+    near.beforePost = () => {
+      if (!isDue || near.isCongested) return;
+      isDue = false;
+      near.notify("run");
+    };
+    near.flush();
+    await read();
+    expect(received).toEqual([]);
+    isDue = true;
+    near.flush();
+    await read();
+    expect(received).toEqual(["run"]);
+    const channel = near.channel(1);
+    for (let frame = 0; frame < 5_000; frame += 1) channel.send(new Uint8Array(1));
+    isDue = true;
+    await read();
+    await read();
+    expect(received).toEqual(["run", "run"]);
+  });
+
   it("delivers early frames before the close, without the buffers behind them", async () => {
     const { near, far, read } = pair();
     const [sender, receiver] = [near.channel(1), far.channel(1)];
@@ -65,57 +90,68 @@ describe("a link", () => {
 });
 
 describe("the delay monitor", () => {
-  function started(isShared = true) {
+  function started(shared: DelayOptions["shared"]) {
     const logged: string[] = [];
-    let nowMs = 0;
-    let timer = (): void => {};
-    let finishProbe = (): void => {};
-    const after = (_: number, fn: () => void) => {
-      timer = fn;
-      return () => {};
-    };
+    const clock = virtualClock();
+    const state = { firedTimers: 0, isPoolBusy: false };
+    const after: Clock["after"] = (delayMs, fn) =>
+      clock.after(delayMs, () => {
+        state.firedTimers += 1;
+        fn();
+      });
     const monitor = new DelayMonitor(
-      { ...systemClock(), nowMs: () => nowMs, after },
+      { ...clock, after },
       { ...silentLogger, warn: (_, message) => logged.push(message) },
-      {
-        shared: { eventLoop: isShared, threadPool: isShared },
-        thresholdMs: 100,
-        probe: (done) => {
-          finishProbe = done;
-        },
-      },
+      { shared, thresholdMs: 100, probe: (done) => state.isPoolBusy || clock.after(0, done) },
     );
     monitor.start();
-    function tick(count: number, { lateMs = 0, isPoolBusy = false } = {}): void {
-      for (let index = 0; index < count; index += 1) {
-        // After a blocked turn, timers run before the pool's results.
-        const finish = finishProbe;
-        nowMs += 100 + lateMs;
-        timer();
-        if (!isPoolBusy) finish();
+    function pass(durationMs: number): void {
+      for (let passedMs = 0; passedMs < durationMs; passedMs += 50) {
+        clock.stall(50);
+        clock.stall(0);
       }
     }
-    return { monitor, logged, tick };
+    return { monitor, logged, clock, state, pass };
   }
 
   it("warns once about repeated blocking, does not blame the pool, and recovers", () => {
-    const { monitor, logged, tick } = started();
-    tick(1, { lateMs: 400 });
+    const { monitor, logged, clock, pass } = started({ eventLoop: true, threadPool: true });
+    // One pause is not enough for a warning, however many timers it delays.
+    for (const delayMs of [150, 200]) monitor.clock.after(delayMs, () => {});
+    clock.stall(500);
     expect(logged).toEqual([]);
-    tick(20, { lateMs: 400 });
+    for (let n = 0; n < 20; n += 1) clock.stall(500);
     expect(logged).toEqual([expect.stringMatching(/400 ms.*"worker"/)]);
     expect(monitor.warnings()).toEqual([{ code: "EVENT_LOOP_DELAYED", message: logged[0] }]);
-    tick(600);
+    pass(60_000);
     expect(monitor.warnings()).toEqual([]);
   });
 
   it.each([true, false])(
     "measures a pool that never responds, and warns only if it is shared (%s)",
-    (isShared) => {
-      const { monitor, logged, tick } = started(isShared);
-      tick(15, { isPoolBusy: true });
+    (threadPool) => {
+      const { monitor, logged, state, pass } = started({ eventLoop: false, threadPool });
+      state.isPoolBusy = true;
+      pass(1_500);
       expect(monitor.longestMs("threadPool")).toBe(1_000);
-      expect(logged).toEqual(isShared ? [expect.stringContaining('"process"')] : []);
+      expect(logged).toEqual(threadPool ? [expect.stringContaining('"process"')] : []);
     },
   );
+
+  it("wakes an event loop that is not shared only for probes, and measures it with the node's timers", () => {
+    const { monitor, logged, clock, state, pass } = started({ eventLoop: false, threadPool: true });
+    pass(10_000);
+    expect(state.firedTimers).toBe(20);
+    monitor.clock.after(50, () => {});
+    clock.stall(300);
+    expect([monitor.longestMs("eventLoop"), logged]).toEqual([250, []]);
+  });
+
+  it("leaves no timer if it stops during a probe", () => {
+    const { monitor, clock } = started({ eventLoop: true, threadPool: true });
+    clock.stall(500);
+    monitor.stop();
+    clock.stall(0);
+    expect(clock.timers).toBe(0);
+  });
 });

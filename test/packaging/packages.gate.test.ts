@@ -1,7 +1,8 @@
 /** Installs the tarballs in empty projects, and runs them. */
 
+import { isAscii } from "node:buffer";
 import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
@@ -64,20 +65,78 @@ it("the bundle has the licenses of the packages in it", () => {
   }
 });
 
-it("connect() loads no server code", async () => {
-  await using node = await join({ id: "a", listen: "ws://127.0.0.1:0" });
-  const script = `const client = require("quorate").connect({ endpoints: ["${node.node.address}"] });
-    client.kv.put("key", 1).then(() => client.close()).then(() => console.log(Object.keys(require.cache).join("\\n")));`;
-  const files = (await run(process.execPath, ["-e", script])).trim().split("\n");
+/** Runs `script`, and returns the sources of Quorate that its thread has loaded. Native modules fail the test. */
+async function loadedSources(script: string): Promise<string[]> {
+  const listing = `(async () => { ${script} })().then(() => console.log(Object.keys(require.cache).join("\\n")));`;
+  const files = (await run(process.execPath, ["-e", listing])).trim().split("\n");
   expect(files.filter((file) => /node_modules\/(\w+-)?(level|pino)\//.test(file))).toEqual([]);
   // The bundler names the source of each part of a chunk in a comment.
-  const sources = files
+  return files
     .flatMap((file) => [...readFileSync(file, "utf8").matchAll(/^\/\/ ?(?:#region )?packages\/(\S+)$/gm)])
     .map((match) => match[1]?.replace("/dist/", "/") ?? "");
+}
+
+const serverSource =
+  /^(kv|node|storage|etcd|sim|raft(?!\/core\/types)|transport\/(links|websocket\/(listen|http)))\b/;
+
+it("connect() loads no server code", async () => {
+  await using node = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  const sources = await loadedSources(`
+    const client = require("quorate").connect({ endpoints: ["${node.node.address}"] });
+    await client.kv.put("key", 1);
+    await client.close();`);
   expect(sources).toContain("client/connect.js");
-  const server =
-    /^(kv|node|storage|etcd|sim|raft(?!\/core\/types)|transport\/(links|websocket\/(listen|http)))\b/;
-  expect(sources.filter((source) => server.test(source))).toEqual([]);
+  expect(sources.filter((source) => serverSource.test(source))).toEqual([]);
+});
+
+it.each([
+  ["worker", "require"],
+  ["process", "import"],
+])(
+  "join() with %s isolation loads no server code in the application's thread (%s)",
+  async (isolation, load) => {
+    const options = {
+      id: "a",
+      isolation,
+      listen: "ws://127.0.0.1:0",
+      dataDir: temporaryDirectory(),
+      ui: true,
+    };
+    const sources = await loadedSources(`
+    const cluster = await (await ${load}("quorate")).join(${JSON.stringify(options)});
+    await cluster.kv.put("key", 1, { timeoutMs: 30_000 });
+    await cluster.close();`);
+    // The application's thread checks the options, starts the node, and runs its client.
+    expect(sources.filter((source) => serverSource.test(source)).sort()).toEqual([
+      "node/application/tuning.js",
+      "node/autopilot/options.js",
+      "node/claims.js",
+      "node/dashboard/supervision.js",
+      "node/embeddedClient.js",
+      "node/environment.js",
+      "node/etcdOptions.js",
+      "node/isolation/host.js",
+      "node/isolation/link.js",
+      "node/isolation/spawn.js",
+      "node/isolation/tuning.js",
+      "node/join.js",
+      "node/lifelineFiles.js",
+      "node/network.js",
+      "node/nodeControl.js",
+      "node/options.js",
+      "raft/core/quorum.js",
+      "raft/node/options.js",
+    ]);
+  },
+);
+
+it("the bundle is in ASCII, so that V8 keeps its text in one byte per character", () => {
+  const folder = `${project}/node_modules/quorate/dist`;
+  const scripts = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) =>
+    /^(?!ui\b).*\.js$/.test(file),
+  );
+  expect(scripts).toContain("nodeMain.js");
+  expect(scripts.filter((file) => !isAscii(readFileSync(`${folder}/${file}`)))).toEqual([]);
 });
 
 it("the CLI runs the simulator's threads and writes its page", async () => {

@@ -102,6 +102,8 @@ export interface NodePorts {
   /** Returns additional warnings for `status` and `health`. */
   readonly warnings?: (quotaBytes: number) => readonly Notice[];
   readonly observer?: StartOptions<unknown>["observer"];
+  /** See `StartOptions.statusChanged`. Also called when the node has replaced its parts. */
+  readonly statusChanged?: (() => void) | undefined;
   /** The application-defined machines that this node runs, by name. */
   readonly machines?: ReadonlyMap<string, MachineCode>;
   /** Lets checkers intercept calls to the state machine and the transport. */
@@ -280,6 +282,7 @@ function startParts(
     turnBudgetMs: options.turnBudgetMs,
     logger,
     observer,
+    statusChanged: ports.statusChanged,
   });
   const membership = membershipService(
     { node: raft, host, transport, clock, logger },
@@ -370,6 +373,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   const lifecycle: NodeLifecycle = new NodeLifecycle(
     {
       logger,
+      statusChanged: ports.statusChanged,
       async startEmpty(old, formerMembers) {
         invariant(archive !== undefined, "a node with autopilot can archive its data", { id });
         const parts = startParts({ ...ports, ...(await archive(old)) }, options, listening, {

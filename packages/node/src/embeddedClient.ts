@@ -3,7 +3,16 @@
  * jobs and its `close()` take the quorum into account.
  */
 
-import { AbortScope, type Clock, type Network, onAbort, sleep, whenAborted, within, withTimeout } from "@quorate/base";
+import {
+  AbortScope,
+  type Clock,
+  type Network,
+  onAbort,
+  sleep,
+  whenAborted,
+  within,
+  withTimeout,
+} from "@quorate/base";
 import type { Cluster, StopOptions } from "@quorate/client";
 import {
   abandonAfterMs,
@@ -14,7 +23,8 @@ import {
   defaultCloseTimeoutMs,
 } from "@quorate/client/internal";
 import type { JobState, ReportedStatus } from "@quorate/protocol";
-import { hasQuorum, type MemberId, type NodeStatus } from "@quorate/raft";
+import type { MemberId, NodeStatus } from "@quorate/raft";
+import { hasQuorum } from "@quorate/raft/quorum";
 import type { DepartureOptions } from "./lifecycle.ts";
 import { type CloseOptions, checkNodeOptions } from "./options.ts";
 

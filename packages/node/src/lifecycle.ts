@@ -3,11 +3,12 @@
  * with empty ones. The listeners and the local client, with its sessions and leases, are not affected.
  */
 
-import { cancellable, deferred, errorText, type Logger, notice, QuorateError } from "@quorate/base";
+import { cancellable, deferred, errorText, type Logger, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
 import type { NodeStatus, PeerAddress, RaftNode } from "@quorate/raft";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
+import { stoppedMessage } from "./nodeControl.ts";
 
 /** The parts of a node that belong to one incarnation. */
 export interface NodeParts {
@@ -26,6 +27,7 @@ export interface DepartureOptions {
 
 interface LifecyclePorts {
   readonly logger: Logger;
+  readonly statusChanged?: (() => void) | undefined;
   /** Archives the data of the closed parts, and starts empty ones. */
   startEmpty(old: NodeStatus, formerMembers: readonly PeerAddress[]): Promise<NodeParts>;
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
@@ -104,6 +106,7 @@ export class NodeLifecycle {
       this.#rejoining = undefined;
     }
     this.#closeWithRaft();
+    this.#ports.statusChanged?.();
   }
 
   #closeWithRaft(): void {
@@ -147,14 +150,4 @@ export class NodeLifecycle {
 /** The caller of `close()` gets this error. The node itself has closed normally. */
 function ignoreFailedDeparture(error: unknown): void {
   if (!(error instanceof QuorateError) || error.code !== "TIMED_OUT") throw error;
-}
-
-/** Returns a deep copy. Unlike `structuredClone()`, it returns warnings that convert to strings. */
-export function cloneStatus(status: NodeStatus): NodeStatus {
-  const warnings = status.warnings.map(({ code, message }) => notice(code, message));
-  return { ...structuredClone(status), warnings };
-}
-
-export function stoppedMessage(reason: string): string {
-  return `The embedded node stopped: ${reason}`;
 }

@@ -1,9 +1,8 @@
 /** `cluster.node`, through which an application observes and controls its embedded node. */
 
-import { AbortScope, type Cancel, type Clock, QuorateError, sleep } from "@quorate/base";
+import { AbortScope, type Cancel, type Clock, notice, QuorateError, sleep } from "@quorate/base";
 import type { RequestOptions } from "@quorate/client";
 import type { NodeStatus } from "@quorate/raft";
-import { cloneStatus } from "./lifecycle.ts";
 import { checkNodeOptions } from "./options.ts";
 
 /** The embedded node. */
@@ -25,8 +24,9 @@ export interface NodeControl {
    */
   waitUntilReady(options?: RequestOptions): Promise<void>;
   /**
-   * Returns the node's status. For a node in a worker or child process, the result is a cached copy, which is updated
-   * every 50 ms and whenever the node responds to a call.
+   * Returns the node's status. For a node in a worker or child process, the result is a cached copy. The copy is
+   * updated whenever the node responds to a call, and when its readiness, standing, role, term, leader, configuration or
+   * connections to peers change. Other fields, such as the indexes and `warnings`, can be about a second old.
    */
   status(): NodeStatus;
   /**
@@ -85,4 +85,14 @@ async function waitUntilReady(
     });
   await node.closed;
   throw new QuorateError("CLOSED", "This node is closed.");
+}
+
+/** Returns a deep copy. Unlike `structuredClone()`, it returns warnings that convert to strings. */
+function cloneStatus(status: NodeStatus): NodeStatus {
+  const warnings = status.warnings.map(({ code, message }) => notice(code, message));
+  return { ...structuredClone(status), warnings };
+}
+
+export function stoppedMessage(reason: string): string {
+  return `The embedded node stopped: ${reason}`;
 }

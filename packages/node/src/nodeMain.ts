@@ -10,7 +10,6 @@ import type { HostMethods, NodeMethods } from "./isolation/methods.ts";
 import { dedicateProcess } from "./isolation/tuning.ts";
 import { runNode } from "./runNode.ts";
 
-const statusIntervalMs = 50;
 /** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */
 const stopClientTimeoutMs = 2_000;
 /** How long a child process outlives its host, to notice the death and to report it. */
@@ -25,12 +24,14 @@ const methods: NodeMethods = {
   async start(options) {
     const logger = { debug: log("debug"), info: log("info"), warn: log("warn"), error: log("error") };
     if (options.machines?.length) catchStrayErrorsOfThread();
-    running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
+    running = await runNode(
+      { ...options, logger },
+      { stopClient, statusChanged: () => link.flush(), metrics: () => hostMetrics },
+    );
     const { node, local } = running;
     // If the status has changed, add it to the next batch, so that the host's copy of the status is at least as recent
-    // as any response that the host receives.
+    // as any response that the host receives. That includes the response to `metrics`, which the host calls each second.
     link.beforePost = sendStatus;
-    setInterval(sendStatus, statusIntervalMs);
     void node.closed
       .then(() => undefined, encode)
       .then(async (error) => {

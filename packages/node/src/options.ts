@@ -40,7 +40,7 @@ import {
 import type { ServerLimits } from "@quorate/kv";
 import type { StoreThresholds } from "@quorate/kv/machine";
 import { maxStartRevision } from "@quorate/protocol";
-import { isNodeId, maxVoters, type NodeId } from "@quorate/raft";
+import { isNodeId, maxVoters, type NodeId } from "@quorate/raft/types";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import {
   allowedHosts,

@@ -22,17 +22,18 @@ import { type JoinOptions, type JoinSettings, type ResolvedJoin, resolveJoinOpti
 import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
-/** The application's client, if the node is isolated. */
-interface HostClient extends Pick<NodePorts, "stopClient"> {
+/** The application's side, if the node is isolated. */
+interface Host extends Pick<NodePorts, "stopClient" | "statusChanged"> {
   metrics?(): ClusterMetrics | undefined;
 }
 
 /** Starts a node in this thread. */
-export async function runNode(options: JoinSettings, host?: HostClient): Promise<AssembledNode> {
+export async function runNode(options: JoinSettings, host?: Host): Promise<AssembledNode> {
   const resolved = resolveJoinOptions(options);
   const { node, nodeId, dataDir, allowedHosts } = resolved;
   const logger = guardLogger(options.logger);
-  const { clock = systemClock(), random = systemRandom() } = options;
+  const delays = delayMonitor(resolved, logger);
+  const { clock = delays.clock, random = systemRandom() } = options;
   const routes = new NodeRoutes();
   const network = networkOf(options, {
     logger,
@@ -53,7 +54,6 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
     },
   );
   const lifelines = await openLifelines(logger, dataDir);
-  const delays = delayMonitor(resolved, logger);
   const archives = new RejoinArchives(dataDir, logger);
   await archives.refresh();
   const shared = { clock, random, logger, credentials: network.credentials, allowedHosts };
@@ -82,6 +82,7 @@ export async function runNode(options: JoinSettings, host?: HostClient): Promise
       }),
       replaced: openRoutes,
       stopClient: host?.stopClient,
+      statusChanged: host?.statusChanged,
       lifeline: processLifeline,
       warnings: (quota) => [
         ...delays.warnings(),

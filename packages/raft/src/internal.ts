@@ -2,6 +2,5 @@
 
 export type { CoreObserver } from "./node/coreDriver.ts";
 export { isLow } from "./node/diskSpace.ts";
-export { coreOptions, raftOptions, resolveRaftOptions } from "./node/options.ts";
 export { maxLag } from "./node/readiness.ts";
 export { isStopping } from "./node/status.ts";

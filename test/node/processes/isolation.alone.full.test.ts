@@ -8,6 +8,7 @@ import type { Worker } from "node:worker_threads";
 import { connect, type JoinOptions, join, QuorateError } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
+import type { Message } from "../../../packages/node/src/isolation/link.ts";
 import { toMessage } from "../../harness/notices.ts";
 import { isRunning } from "../../harness/real/running.ts";
 import { until, within } from "../../harness/real/waiting.ts";
@@ -230,6 +231,27 @@ it("is not ready while its child process is frozen, or after that process has di
   await expect(node.closed).rejects.toMatchObject({ code: "NODE_CRASHED" });
   expect(node.isReady).toBe(false);
   await expect(node.waitUntilReady()).rejects.toMatchObject({ code: "NODE_CRASHED" });
+});
+
+it("sends an idle application nothing but responses", async () => {
+  const port = await freePortBlock(2);
+  const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };
+  const options = { peers, memory: true, autopilot: false, electionTimeoutMs: { min: 1_000, max: 1_500 } };
+  const workers: Worker[] = [];
+  const onWorker = (worker: Worker): void => void workers.push(worker);
+  process.on("worker", onWorker);
+  onTestFinished(() => void process.off("worker", onWorker));
+  await using a = await join({ id: "a", ...options });
+  await using b = await join({ id: "b", ...options });
+  await Promise.all([a.node.waitUntilReady(), b.node.waitUntilReady()]);
+  const leader = workers[a.node.status().role === "leader" ? 0 : 1]!;
+  const batches: string[] = [];
+  leader.on("message", (batch: Message[]) =>
+    batches.push(batch.map((message) => (message.kind === "call" ? message.method : message.kind)).join()),
+  );
+  await until("two responses follow each other", () =>
+    batches.join(" ").includes("resolve,status resolve,status"),
+  );
 });
 
 it("runs a node with peers in a worker by default, and warns if an inline one is blocked", async () => {

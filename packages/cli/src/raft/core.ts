@@ -14,7 +14,7 @@ import {
   step,
   takeEffects,
 } from "@quorate/raft";
-import { coreOptions, resolveRaftOptions } from "@quorate/raft/internal";
+import { coreOptions, resolveRaftOptions } from "@quorate/raft/options";
 
 /** Unstable, like `createCore`. The defaults are those of a node from `startNode`. */
 export interface RaftCoreOptions extends Partial<CoreOptions> {

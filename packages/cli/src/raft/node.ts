@@ -51,7 +51,7 @@ import {
   type TransferOptions,
   type WaitOptions,
 } from "@quorate/raft";
-import { resolveRaftOptions } from "@quorate/raft/internal";
+import { resolveRaftOptions } from "@quorate/raft/options";
 import { openStorage } from "@quorate/storage";
 import { type CredentialOptions, createTransport, websocketNetwork } from "@quorate/transport";
 import {

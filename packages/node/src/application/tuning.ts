@@ -10,8 +10,7 @@ import {
   type TextFormat,
   withDefault,
 } from "@quorate/base/options";
-import type { RaftOptions } from "@quorate/raft";
-import { raftOptions } from "@quorate/raft/internal";
+import { type RaftOptions, raftOptions } from "@quorate/raft/options";
 
 export interface TuningOptions {
   /** The interval between the leader's heartbeats. At most half of `electionTimeoutMs.min`. Default 50. */

@@ -6,7 +6,7 @@ import {
   setting,
   withDefault,
 } from "@quorate/base/options";
-import { maxLearners } from "@quorate/raft";
+import { maxLearners } from "@quorate/raft/types";
 
 /** Tunes automatic membership. Durations are in milliseconds. Use the same values on every node. */
 export interface AutopilotOptions {

@@ -16,7 +16,7 @@ export interface DelayOptions {
 }
 
 const tickMs = 100;
-const ticksPerProbe = 5;
+const probeIntervalMs = 500;
 /** A delay is remembered for at least this long, and at most twice as long. */
 const windowMs = 30_000;
 
@@ -38,38 +38,48 @@ function emptyWindows(): Record<Resource, Window> {
 }
 
 export class DelayMonitor {
-  readonly #clock: Clock;
+  /** The clock for the node. Each of its timers measures the event loop, so that the monitor needs few of its own. */
+  readonly clock: Clock;
   readonly #logger: Logger;
   readonly #options: DelayOptions;
   #current = emptyWindows();
   #previous = emptyWindows();
-  #ticks = 0;
-  /**
-   * How long the current thread pool probe has waited. The unit is timer ticks instead of elapsed time, so that a
-   * blocked event loop is not mistaken for a busy pool.
-   */
-  #probeTicks: number | undefined;
-  #cancel: Cancel | undefined;
+  #windowEndMs = Number.NEGATIVE_INFINITY;
+  /** When a timer last fired. */
+  #firedMs = Number.NEGATIVE_INFINITY;
+  #isRunning = false;
+  #cancelTick: Cancel | undefined;
+  #cancelProbe: Cancel | undefined;
 
   constructor(clock: Clock, logger: Logger, options: DelayOptions) {
-    this.#clock = clock;
+    this.clock = {
+      ...clock,
+      after: (delayMs, fn) => {
+        const dueMs = clock.nowMs() + delayMs;
+        return clock.after(delayMs, () => {
+          if (this.#isRunning) this.#fired(dueMs, clock.nowMs());
+          fn();
+        });
+      },
+    };
     this.#logger = logger;
     this.#options = options;
   }
 
   start(): void {
-    const dueMs = this.#clock.nowMs() + tickMs;
-    this.#cancel = this.#clock.after(tickMs, () => {
-      this.#tick(this.#clock.nowMs() - dueMs);
-      this.start();
-    });
+    this.#isRunning = true;
+    this.#firedMs = this.clock.nowMs();
+    this.#scheduleProbe();
+    if (this.#options.shared.eventLoop) this.#tick();
   }
 
   stop(): void {
-    this.#cancel?.();
+    this.#isRunning = false;
+    this.#cancelTick?.();
+    this.#cancelProbe?.();
   }
 
-  /** Returns the longest recent delay. The result may underestimate the delay by up to 100 ms. */
+  /** Returns the longest recent delay. The result may underestimate the delay by the time between two timers. */
   longestMs(resource: Resource): number {
     return Math.round(Math.max(this.#current[resource].longestMs, this.#previous[resource].longestMs));
   }
@@ -92,19 +102,38 @@ export class DelayMonitor {
       : undefined;
   }
 
-  #tick(lateMs: number): void {
-    this.#ticks += 1;
-    if (this.#ticks % (windowMs / tickMs) === 0)
+  /** The warning must not depend on how often the node's own timers fire. */
+  #tick(): void {
+    this.#cancelTick = this.clock.after(tickMs, () => this.#tick());
+  }
+
+  #fired(dueMs: number, nowMs: number): void {
+    if (nowMs >= this.#windowEndMs) {
       [this.#previous, this.#current] = [this.#current, emptyWindows()];
-    this.#record("eventLoop", lateMs);
-    if (this.#probeTicks !== undefined) this.#record("threadPool", ++this.#probeTicks * tickMs);
-    else if (this.#ticks % ticksPerProbe === 0) {
-      this.#probeTicks = 0;
-      const { probe = (done) => randomFill(new Uint8Array(1), done) } = this.#options;
-      probe(() => {
-        this.#probeTicks = undefined;
-      });
+      this.#windowEndMs = nowMs + windowMs;
     }
+    // One pause can delay many timers. Only the first of them counts it.
+    this.#record("eventLoop", nowMs - Math.max(dueMs, this.#firedMs));
+    this.#firedMs = nowMs;
+  }
+
+  #scheduleProbe(): void {
+    this.#cancelProbe = this.clock.after(probeIntervalMs, () => {
+      const { probe = (done) => randomFill(new Uint8Array(1), done) } = this.#options;
+      this.#awaitProbe(1);
+      probe(() => {
+        this.#cancelProbe?.();
+        if (this.#isRunning) this.#scheduleProbe();
+      });
+    });
+  }
+
+  /** Counts ticks instead of elapsed time, so that a blocked event loop is not mistaken for a busy pool. */
+  #awaitProbe(ticks: number): void {
+    this.#cancelProbe = this.clock.after(tickMs, () => {
+      this.#record("threadPool", ticks * tickMs);
+      this.#awaitProbe(ticks + 1);
+    });
   }
 
   #record(resource: Resource, delayMs: number): void {

@@ -21,13 +21,14 @@ import { type ClientCluster, type ClusterPorts, holdProcess } from "@quorate/cli
 import type { NodeStatus } from "@quorate/raft";
 import type { NodeCluster } from "../assembleNode.ts";
 import { EmbeddedClient, withLoopback } from "../embeddedClient.ts";
-import { type DepartureOptions, stoppedMessage } from "../lifecycle.ts";
-import { nodeControl } from "../nodeControl.ts";
+import type { DepartureOptions } from "../lifecycle.ts";
+import { nodeControl, stoppedMessage } from "../nodeControl.ts";
 import type { JoinSettings } from "../options.ts";
 import { decode, Link } from "./link.ts";
 import type { HostMethods, NodeMethods, Started } from "./methods.ts";
 import { type Runner, spawnProcess, spawnWorker } from "./spawn.ts";
 
+/** The response also updates the parts of the status that change without an event, such as the indexes. */
 const metricsIntervalMs = 1_000;
 /** A node that has not acknowledged the metrics for this many intervals is frozen, and its status is outdated. */
 const maxSilentIntervals = 2;

@@ -50,6 +50,7 @@ export class Link<Remote extends Methods> {
   readonly #unread = { bytes: 0, messages: 0 };
   #read = { bytes: 0, messages: 0 };
   #batch: Message[] = [];
+  #isFlushing = false;
   #lastId = 0;
   #failure: QuorateError | undefined;
   /** Runs before each batch is posted, and may add messages to the batch. */
@@ -114,6 +115,17 @@ export class Link<Remote extends Methods> {
     this.#read = { bytes: 0, messages: 0 };
   }
 
+  /** Soon runs `beforePost`, and posts the batch unless it is empty. */
+  flush(): void {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    microtask(() => {
+      this.beforePost();
+      this.#isFlushing = false;
+      if (this.#batch.length > 0) this.#post(this.#batch.splice(0));
+    });
+  }
+
   /** Resolves when the current incoming calls have been answered. */
   async drain(): Promise<void> {
     await Promise.all([...this.#incomingCalls.values()].map(({ done }) => done));
@@ -133,11 +145,8 @@ export class Link<Remote extends Methods> {
     if (this.#failure !== undefined) return;
     this.#unread.messages += 1;
     if (message.kind === "frame") this.#unread.bytes += message.bytes.length;
-    if (this.#batch.push(message) > 1) return;
-    microtask(() => {
-      this.beforePost();
-      this.#post(this.#batch.splice(0));
-    });
+    this.#batch.push(message);
+    this.flush();
   }
 
   #handle(message: Message): void {
@@ -164,6 +173,8 @@ export class Link<Remote extends Methods> {
         this.#channels.get(message.id)?.end("remote", message.code, message.reason);
         break;
       case "ack":
+        // `beforePost` can now add the optional messages that it has omitted.
+        if (this.isCongested) this.flush();
         this.#unread.bytes -= message.bytes;
         this.#unread.messages -= message.messages;
         break;

@@ -14,13 +14,10 @@ import {
   type Learner,
   type Member,
   type MemberId,
+  maxLearners,
+  maxVoters,
   nodeIdOf,
 } from "./types.ts";
-
-/** Maximum number of voters, including learners that await promotion. */
-export const maxVoters = 7;
-/** Maximum number of learners. */
-export const maxLearners = 8;
 
 export type MemberChange =
   /** Adds a learner. If `promotes` is true, the learner becomes a voter once it has caught up. */

@@ -21,8 +21,6 @@ export {
   encodeConfiguration,
   type MemberChange,
   type MemberChangeRefusal,
-  maxLearners,
-  maxVoters,
 } from "./configuration.ts";
 export * from "./contract.ts";
 export { createState } from "./createState.ts";

@@ -52,6 +52,11 @@ export interface Learner extends Member {
   readonly replaces: MemberId | undefined;
 }
 
+/** Maximum number of voters, including learners that await promotion. */
+export const maxVoters = 7;
+/** Maximum number of learners. */
+export const maxLearners = 8;
+
 /** The members of a cluster. Quorums are always computed from a configuration, never from a count. */
 export interface Configuration {
   readonly voters: readonly Member[];

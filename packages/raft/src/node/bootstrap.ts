@@ -9,9 +9,15 @@
  */
 
 import { type Cancel, type Clock, QuorateError, type Random, randomHex, unreachable } from "@quorate/base";
-import { maxVoters } from "../core/configuration.ts";
 import { votersOnly } from "../core/quorum.ts";
-import { type Configuration, type Member, type MemberId, type NodeId, nodeIdOf } from "../core/types.ts";
+import {
+  type Configuration,
+  type Member,
+  type MemberId,
+  maxVoters,
+  type NodeId,
+  nodeIdOf,
+} from "../core/types.ts";
 import type { BootstrapRecord, LogStore } from "../ports/index.ts";
 import type { BootstrapMessage, PeerAddress } from "../ports/transport.ts";
 import type { StandingState } from "./standing/contract.ts";

@@ -98,6 +98,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #leadership: LeadershipTransfer;
   #driver: CoreDriver<Result> | undefined;
   #readiness: Readiness | undefined;
+  #reportedReason: string | undefined;
   readonly #localMembership: LocalMembership;
   readonly #warnings: Warnings;
   readonly #roles: RoleLogger;
@@ -303,7 +304,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       options: resolved,
       disk: this.#disk,
       snapshotEvent: (event) => this.#snapshotEvent(event),
-      turnEnded: (nowMs) => this.#readiness?.turnEnded(nowMs),
+      turnEnded: (nowMs) => this.#turnEnded(nowMs),
       send: (to, messages) => this.#peers.send(to, messages),
       roleChanged: (change) => this.#roleChanged(change),
       membershipChanged: (view) => this.#membershipChanged(view),
@@ -316,6 +317,15 @@ class RunningNode<Result> implements RaftNode<Result> {
       logger.info(difference, "The peers option differs from the log. Using the members in the log.");
     }
     this.#warnings.add("RECOVERING", dataLossWarning(log.lifecycle));
+  }
+
+  #turnEnded(nowMs: number): void {
+    this.#readiness?.turnEnded(nowMs);
+    const { statusChanged, transport } = this.#options;
+    if (statusChanged === undefined) return;
+    const reason = this.#readiness?.notReadyReason(transport.brokenLinks());
+    if (reason !== this.#reportedReason) statusChanged();
+    this.#reportedReason = reason;
   }
 
   #roleChanged(change: RoleChange): void {
@@ -355,6 +365,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #emit(event: NodeEvent): void {
     for (const listener of this.#listeners) this.#guard(() => listener(event));
+    this.#options.statusChanged?.();
   }
 
   /** If `fn` throws or rejects, stops the node instead of the process. */

@@ -71,6 +71,11 @@ export interface StartOptions<Result> {
   readonly options?: RaftOptions;
   readonly logger?: Logger;
   readonly observer?: CoreObserver | undefined;
+  /**
+   * Called with each `NodeEvent`, and after a turn of the core in which the readiness has changed. It is not called if
+   * only indexes, times or warnings have changed. It must not throw.
+   */
+  readonly statusChanged?: (() => void) | undefined;
 }
 
 /** `StartOptions` after validation, with the defaults applied. */
