@@ -233,24 +233,29 @@ it("is not ready while its child process is frozen, or after that process has di
   await expect(node.waitUntilReady()).rejects.toMatchObject({ code: "NODE_CRASHED" });
 });
 
-it("sends an idle application nothing but responses", async () => {
+it("sends its status unasked while it starts, but only with responses once it is idle", async () => {
   const port = await freePortBlock(2);
   const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };
   const options = { peers, memory: true, autopilot: false, electionTimeoutMs: { min: 1_000, max: 1_500 } };
-  const workers: Worker[] = [];
-  const onWorker = (worker: Worker): void => void workers.push(worker);
-  process.on("worker", onWorker);
-  onTestFinished(() => void process.off("worker", onWorker));
-  await using a = await join({ id: "a", ...options });
-  await using b = await join({ id: "b", ...options });
-  await Promise.all([a.node.waitUntilReady(), b.node.waitUntilReady()]);
-  const leader = workers[a.node.status().role === "leader" ? 0 : 1]!;
-  const batches: string[] = [];
-  leader.on("message", (batch: Message[]) =>
-    batches.push(batch.map((message) => (message.kind === "call" ? message.method : message.kind)).join()),
+  const nameOf = (message: Message): string => (message.kind === "call" ? message.method : message.kind);
+  async function start(id: string) {
+    const batches: string[] = [];
+    process.once("worker", (worker) =>
+      worker.on("message", (batch) => batches.push(batch.map(nameOf).join())),
+    );
+    const cluster = await join({ id, ...options });
+    onTestFinished(() => cluster.close());
+    return { node: cluster.node, batches };
+  }
+  const replicas = [await start("a"), await start("b")];
+  const { batches } = await until("a leader is ready", () =>
+    replicas.find(({ node }) => node.isReady && node.status().role === "leader"),
   );
-  await until("two responses follow each other", () =>
-    batches.join(" ").includes("resolve,status resolve,status"),
+  expect(batches).toContain("status");
+  // A leader's status differs after each heartbeat.
+  await until(
+    "nothing arrives between two responses",
+    () => batches.slice(-2).join(" ") === "resolve,status resolve,status",
   );
 });
 
