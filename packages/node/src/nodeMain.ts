@@ -30,7 +30,7 @@ const methods: NodeMethods = {
     );
     const { node, local } = running;
     // If the status has changed, add it to the next batch, so that the host's copy of the status is at least as recent
-    // as any response that the host receives. That includes the response to `metrics`, which the host calls each second.
+    // as any response that the host receives. The host calls `metrics` each second, so no timer is needed.
     link.beforePost = sendStatus;
     void node.closed
       .then(() => undefined, encode)

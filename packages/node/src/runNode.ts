@@ -1,4 +1,4 @@
-/** Runs a node on the real disk, network and clock. The application's thread loads this module only for an inline node. */
+/** Runs a node on the real disk, network and clock. Only the node's own thread loads this module. */
 
 import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
