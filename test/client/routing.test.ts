@@ -334,6 +334,18 @@ describe("a client", () => {
     nodes.node("a").handler = (_request, respond) => respond();
   });
 
+  it("keeps its connection if the application blocks right after a call", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    await cluster.kv.get("n");
+    nodes.node("a").handler = (_request, respond) =>
+      new Promise((resolve) => nodes.clock.after(400, () => resolve(respond())));
+    const get = cluster.kv.get("n");
+    nodes.clock.stall(3_000);
+    await advance(nodes.clock, 450, get);
+    expect(nodes.node("a").dials).toBe(1);
+  });
+
   it("reads from another node if the home node fails", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();

@@ -147,7 +147,7 @@ export class Connection {
   #lastReceivedMs = 0;
   /** An upper bound: the shortest time that the handshake or a request has taken. */
   #roundTripMs: number;
-  #probed = false;
+  #isOverdue = false;
   #cancelIdleTimer: Cancel | undefined;
 
   constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, dialMs = 0) {
@@ -336,7 +336,7 @@ export class Connection {
 
   #recordActivity(): void {
     this.#lastReceivedMs = this.#clock.nowMs();
-    this.#probed = false;
+    this.#isOverdue = false;
   }
 
   /** Keeps one timer running while requests or streams are open. */
@@ -359,34 +359,37 @@ export class Connection {
     return this.announcement.term < this.#successorTerm;
   }
 
-  /** True if the node owes a response or an announcement. */
-  get #expectsInput(): boolean {
-    return this.#due > 0 || this.#probed || this.#isDeposed;
+  get #silenceMs(): number {
+    const { silenceMs, deposedSilenceMs } = this.#limits;
+    return Math.max(this.#isDeposed ? deposedSilenceMs : silenceMs, Math.ceil(4 * this.#roundTripMs));
   }
 
-  /** How long the node may be silent before it is given up, or probed if it owes nothing. */
+  /** How long the node may be silent before `#timeOut` runs. */
   get #quietLimitMs(): number {
-    const { silenceMs, deposedSilenceMs, streamQuietMs } = this.#limits;
-    if (!this.#expectsInput) return streamQuietMs;
-    return Math.max(this.#isDeposed ? deposedSilenceMs : silenceMs, Math.ceil(4 * this.#roundTripMs));
+    if (this.#isDeposed) return this.#silenceMs;
+    return this.#due > 0 || this.#isOverdue ? this.#silenceMs / 2 : this.#limits.streamQuietMs;
   }
 
   #checkIdle(): void {
     this.#disarmIdleTimer();
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
-    if (this.#clock.nowMs() - this.#lastReceivedMs >= this.#quietLimitMs) this.#probeOrClose();
+    if (this.#clock.nowMs() - this.#lastReceivedMs >= this.#quietLimitMs) this.#timeOut();
     this.#armIdleTimer();
   }
 
-  #probeOrClose(): void {
-    if (this.#expectsInput) {
+  /**
+   * The first timeout only starts the second. It may be due to a pause of this process, before which the request had
+   * not even been sent, or to a pause of the host, which has paused the node too.
+   */
+  #timeOut(): void {
+    if (this.#isOverdue || this.#isDeposed) {
       const successor = this.#isDeposed ? `, and another node leads in term ${this.#successorTerm}` : "";
-      this.close("TIMED_OUT", `${this.endpoint} did not respond for ${this.#quietLimitMs} ms${successor}`);
+      this.close("TIMED_OUT", `${this.endpoint} did not respond for ${this.#silenceMs} ms${successor}`);
       return;
     }
     this.#recordActivity();
-    this.#probed = true;
-    this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
+    this.#isOverdue = true;
+    if (this.#due === 0) this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
   }
 
   #end(reason: string): void {

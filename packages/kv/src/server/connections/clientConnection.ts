@@ -31,7 +31,7 @@ import {
   type RequestCounts,
   type ResponseBody,
 } from "@quorate/protocol";
-import { requestBytes, responseBytes } from "@quorate/transport/links";
+import { requestBytes, responseBytes, responseFrames } from "@quorate/transport/links";
 import { type Resource, unitsOf } from "../access/accounts.ts";
 import { type Guard, permissionsChanged } from "../access/guard.ts";
 import type { WriteCost } from "../costs/weights.ts";
@@ -178,8 +178,10 @@ export class ClientConnection {
     this.#channel.close(code, reason);
   }
 
+  /** Bypasses the queue of responses, which is slowest when an announcement matters most. */
   announce(): void {
-    this.#writer.send(0, this.#ports.announcement());
+    for (const frame of responseFrames([{ id: 0, body: this.#ports.announcement() }]))
+      this.#channel.send(frame);
   }
 
   /**
@@ -196,7 +198,8 @@ export class ClientConnection {
       );
       this.#respond(pending, failure);
     }
-    if (this.#requests.size === 0 || nowMs - this.#silentSinceMs < maxSilenceMs) return;
+    const isWaiting = this.#requests.size > 0 || this.#reader.isReadDue;
+    if (!isWaiting || this.#channel.bufferedBytes > 0 || nowMs - this.#silentSinceMs < maxSilenceMs) return;
     this.#silentSinceMs = nowMs;
     this.announce();
   }
