@@ -40,6 +40,17 @@ it("shares time equally between classes and between the queues of a class", () =
   expect(usages.map(({ usedMs }) => Math.round(usedMs / 100))).toEqual([20, 10, 10]);
 });
 
+it("does not stall a queue among many busy ones after one slow step", () => {
+  for (let count = 0; count < 256; count += 1) keepBusy("client", 0.1);
+  const startsMs: number[] = [];
+  scheduler.queue("client").repeat(() => {
+    nowMs += 10;
+    return startsMs.push(nowMs) < 2;
+  });
+  while (startsMs.length < 2) deferred.shift()?.();
+  expect(startsMs[1]! - startsMs[0]!).toBeLessThan(150);
+});
+
 it("reports a task that throws and continues with the next", () => {
   const queue = scheduler.queue("node");
   queue.repeat(() => {

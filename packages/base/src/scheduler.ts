@@ -36,6 +36,11 @@ const defaultBudgetMs = 5;
  * simulator.
  */
 const minStepMs = 1 / 512;
+/**
+ * After a step, a queue waits until each other busy queue has used as much time. The charge is limited so that they use
+ * at most this much together. Otherwise one garbage collection would stall a queue for seconds on a busy node.
+ */
+const maxDebtMs = 100;
 
 type Classes = Record<WorkClass, FairSet>;
 
@@ -199,7 +204,7 @@ class FairSet implements Member {
     const item = this.#items.pop() as Member;
     this.#virtualMs = item.usedMs;
     const costMs = item.runStep(measure);
-    item.usedMs += costMs;
+    item.usedMs += Math.min(costMs, maxDebtMs / (this.#items.length + 1));
     item.isActive = false;
     if (item.hasWork) this.add(item);
     return costMs;
