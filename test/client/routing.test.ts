@@ -334,6 +334,20 @@ describe("a client", () => {
     nodes.node("a").handler = (_request, respond) => respond();
   });
 
+  it("waits longer for a node that was slow, also after reconnecting, until the node is fast again", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect({ requestTimeoutMs: 10_000 });
+    const node = nodes.node("a");
+    const dials: number[] = [];
+    for (const delayMs of [0, 600, 2_000, 0, 0, 0, 2_000]) {
+      node.handler = (_request, respond) =>
+        new Promise((resolve) => nodes.clock.after(delayMs, () => resolve(respond())));
+      await advance(nodes.clock, 4_000, cluster.kv.get("n"));
+      dials.push(node.dials);
+    }
+    expect(dials).toEqual([1, 1, 1, 1, 1, 1, 2]);
+  });
+
   it("keeps its connection if the application blocks right after a call", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();

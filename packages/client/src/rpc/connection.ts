@@ -46,7 +46,7 @@ export interface ConnectionLimits {
   readonly dialTimeoutMs: number;
   /**
    * If a response is expected and nothing arrives for this long, the connection is closed. The time is at least four
-   * round trips.
+   * round trips, and four times `Connection.recentWaitMs`.
    */
   readonly silenceMs: number;
   /** Replaces `silenceMs` while the node is a leader that has missed the election of its successor. */
@@ -88,6 +88,7 @@ interface Pending {
 
 /** Long polls are cheap, so a connection allows up to `longPollFactor * maxRequests` of them. */
 const longPollFactor = 8;
+const maxRecentWaitMs = 1_000;
 
 /**
  * Connects to `endpoint`, through the node at `relay` if `relay` is given. Rejects like `Network.dial`. If the server's
@@ -128,6 +129,11 @@ export class Connection {
   clusterId = "";
   /** The leader that the node has last reported, in its hello or since. */
   announcement: Announcement = { kind: "announcement", term: 0, leader: "" };
+  /**
+   * How long the node has lately taken to send anything. A connection to a busy node stays open for longer, because
+   * reconnecting would add to that node's load.
+   */
+  recentWaitMs = 0;
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
@@ -312,6 +318,7 @@ export class Connection {
 
   #receive(bytes: Uint8Array): void {
     if (this.#closeReason !== undefined) return;
+    if (this.#due > 0) this.#recordWait();
     this.#recordActivity();
     const responses = readResponses(bytes);
     if (responses === undefined) {
@@ -332,6 +339,11 @@ export class Connection {
     const { term, leader } = this.announcement;
     this.announcement = announcement;
     if (announcement.term !== term || announcement.leader !== leader) this.#announcementListener?.();
+  }
+
+  #recordWait(): void {
+    const waitedMs = this.#clock.nowMs() - this.#lastReceivedMs + (this.#isOverdue ? this.#silenceMs / 2 : 0);
+    this.recentWaitMs = Math.min(maxRecentWaitMs, Math.max(waitedMs, this.recentWaitMs / 2));
   }
 
   #recordActivity(): void {
@@ -361,7 +373,8 @@ export class Connection {
 
   get #silenceMs(): number {
     const { silenceMs, deposedSilenceMs } = this.#limits;
-    return Math.max(this.#isDeposed ? deposedSilenceMs : silenceMs, Math.ceil(4 * this.#roundTripMs));
+    const limitMs = this.#isDeposed ? deposedSilenceMs : Math.max(silenceMs, 4 * this.recentWaitMs);
+    return Math.ceil(Math.max(limitMs, 4 * this.#roundTripMs));
   }
 
   /** How long the node may be silent before `#timeOut` runs. */
@@ -384,7 +397,9 @@ export class Connection {
   #timeOut(): void {
     if (this.#isOverdue || this.#isDeposed) {
       const successor = this.#isDeposed ? `, and another node leads in term ${this.#successorTerm}` : "";
-      this.close("TIMED_OUT", `${this.endpoint} did not respond for ${this.#silenceMs} ms${successor}`);
+      const reason = `${this.endpoint} did not respond for ${this.#silenceMs} ms${successor}`;
+      this.#recordWait();
+      this.close("TIMED_OUT", reason);
       return;
     }
     this.#recordActivity();

@@ -36,6 +36,7 @@ export class ConnectionPool {
   readonly #slowDials: Map<string, Promise<Connection>> = new Map();
   readonly #redialUntilMs: Map<string, number> = new Map();
   readonly #dials = new AbortController();
+  #lastClosed: Connection | undefined;
 
   /** The pool records the result of each dial in `endpoints`, and passes each connection that it keeps to `opened`. */
   constructor(
@@ -118,10 +119,13 @@ export class ConnectionPool {
 
   #adopt(connection: Connection): void {
     const { endpoint } = connection;
+    // Otherwise the clients of a busy node would give up one connection after the other.
+    if (this.#lastClosed?.endpoint === endpoint) connection.recentWaitMs = this.#lastClosed.recentWaitMs;
     this.#open.set(endpoint, connection);
     this.#endpoints.record(endpoint, "connected");
     connection.onClosed(() => {
       this.#open.delete(endpoint);
+      this.#lastClosed = connection;
       this.#endpoints.record(endpoint, connection.closeReason ?? "closed");
       this.#ports.logger.debug(
         { endpoint, reason: connection.closeReason },

@@ -198,8 +198,8 @@ export class ClientConnection {
       );
       this.#respond(pending, failure);
     }
-    const isWaiting = this.#requests.size > 0 || this.#reader.isReadDue;
-    if (!isWaiting || this.#channel.bufferedBytes > 0 || nowMs - this.#silentSinceMs < maxSilenceMs) return;
+    const isSilent = this.#channel.bufferedBytes === 0 && nowMs - this.#silentSinceMs >= maxSilenceMs;
+    if (this.#requests.size === 0 || !isSilent) return;
     this.#silentSinceMs = nowMs;
     this.announce();
   }

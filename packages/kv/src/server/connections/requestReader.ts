@@ -47,11 +47,6 @@ export class RequestReader {
     this.#ports = ports;
   }
 
-  /** True if input has arrived that the node has had no time to read. */
-  get isReadDue(): boolean {
-    return this.#isReadDue;
-  }
-
   /** See `ChannelHandlers.readable`. */
   readable(read: () => number): void {
     if (this.#isReadDue) return;
