@@ -288,8 +288,9 @@ export class WarmConnections {
     this.#open = open;
   }
 
-  /** Like `check`, which has no effect until the first call of this method. */
+  /** Schedules the first connections. Later calls have no effect. */
   start(): void {
+    if (this.#isStarted) return;
     this.#isStarted = true;
     this.check();
   }

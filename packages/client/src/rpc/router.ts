@@ -6,8 +6,8 @@
  * the leader, that hint only determines which node is tried first. All waiting calls share one search, so the cost of a
  * failover does not depend on the number of calls.
  *
- * The router never asks whether a slow leader has been replaced, because all clients of a busy leader would ask at once.
- * It stays connected to the other members, which announce a new leader.
+ * The router never asks whether a slow leader has been replaced, because all clients of a busy leader would ask at
+ * once. It stays connected to the other members, which announce a new leader.
  *
  * The router uses one cluster at a time. If the router finds no leader in that cluster, it can switch to another
  * cluster, for example after a restore (see `ClusterChoice`). The new cluster must have a leader, and one of its nodes
@@ -436,6 +436,7 @@ export class Router {
     this.#lateStatus = undefined;
     this.#newestTerm = status.term;
     this.#leader = connection;
+    this.#warmConnections.check();
     this.#warmConnections.start();
     // If the leader dies with this client, the next leader must have seen a connection break.
     if (this.#ports.clientId !== undefined) void this.#connectToMembers();
