@@ -17,6 +17,7 @@ export const warningCodes = [
   "REFUSED_BY_PEER",
   "PEER_OUTDATED",
   "LINK_BROKEN",
+  "ELECTION_TIMEOUT_SHORT",
   "ELECTIONS_REPEATING",
   "DISK_STALLED",
   // The store and its host

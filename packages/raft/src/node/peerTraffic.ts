@@ -161,7 +161,7 @@ export class PeerTraffic<Result> {
 
   #transportHandlers(): TransportHandlers {
     const { self: member, log, address, resolved, isVolatile } = this.#options;
-    const { priority } = resolved;
+    const { priority, heartbeatMs } = resolved;
     const supportedVersion = this.#options.machine.versions?.known ?? 1;
     return {
       hello: () => {
@@ -169,7 +169,7 @@ export class PeerTraffic<Result> {
         const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
         const features = this.#options.features?.offered();
         const counters = this.rollback.counters();
-        const fixed = { member, address, priority, supportedVersion, isVolatile };
+        const fixed = { member, address, priority, heartbeatMs, supportedVersion, isVolatile };
         return { ...fixed, clusterId, ...counters, features, precedence: this.duplicates.precedence };
       },
       sequence: () => this.#options.log.sequence,
@@ -263,9 +263,21 @@ export class PeerTraffic<Result> {
     this.rollback.connected(peer, isKnownAddress);
     this.registry.connected(peer);
     this.#ports.warnings.clear(nodeIdOf(peer.member));
+    this.#checkHeartbeat(peer);
     this.bootstrapper.connected(peer.member, peer.clusterId);
     this.#ports.leadership.peersChanged();
     this.#ports.emit({ kind: "peerConnected", peer: nodeIdOf(peer.member) });
+  }
+
+  #checkHeartbeat({ member, heartbeatMs = 0 }: PeerHello): void {
+    const { electionTimeoutMinMs } = this.#options.resolved;
+    if (2 * heartbeatMs <= electionTimeoutMinMs) return;
+    const node = nodeIdOf(member);
+    const message =
+      `${node} sends a heartbeat every ${heartbeatMs} ms, but this node's election timeout starts at ` +
+      `${electionTimeoutMinMs} ms, so this node cannot stay ready while ${node} leads. ` +
+      "Raise electionTimeoutMs on every node before you raise heartbeatMs.";
+    this.#ports.warnings.add("ELECTION_TIMEOUT_SHORT", message, node);
   }
 
   #disconnected(peer: MemberId): void {

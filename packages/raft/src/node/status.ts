@@ -267,7 +267,8 @@ const maxBacklog = 65_536;
 
 /** Why the core is not running yet, for each lifecycle state. */
 const notRunningReason: Readonly<Record<Lifecycle["kind"], string>> = {
-  uninitialized: "This node does not belong to a cluster yet. It is waiting for all its peers.",
+  uninitialized:
+    "This node does not belong to a cluster yet. It is waiting for all its peers, and for bootstrapDelayMs.",
   metadataLost: "This node lost its cluster metadata and is waiting for a member to send it.",
   initialized: "This node is starting, and may be restoring its newest snapshot. Try again shortly.",
 };

@@ -37,6 +37,8 @@ export interface PeerHello {
   readonly address: string;
   /** See `RaftOptions.priority`. */
   readonly priority: number;
+  /** See `RaftOptions.heartbeatMs`. It is used only for a warning. */
+  readonly heartbeatMs?: number | undefined;
   /** The peer's highest supported cluster version. See `ClusterVersions`. */
   readonly supportedVersion: number;
   /** True if the peer has no disk, and therefore loses its data when it stops. */

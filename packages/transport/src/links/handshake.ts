@@ -6,7 +6,7 @@
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
- * A challenge has `challenge=1` instead of `to`. `precedence` is optional.
+ * A challenge has `challenge=1` instead of `to`. `precedence` and `heartbeat-ms` are optional.
  * `cluster-version` is the latest cluster version that the node supports. It and `priority` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
@@ -37,6 +37,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     sequence: String(peer.sequence),
     address: peer.address,
     priority: String(peer.priority),
+    ...(peer.heartbeatMs && { "heartbeat-ms": String(peer.heartbeatMs) }),
     "cluster-version": String(peer.supportedVersion),
     ...(peer.features?.size ? { features: formatFeatures(peer.features) } : {}),
     ...(peer.isVolatile && { volatile: "1" }),
@@ -70,6 +71,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
   const precedence = readCount(hello.precedence);
   if (hello.precedence !== undefined && precedence === undefined)
     return fault("precedence", hello.precedence);
+  const heartbeatMs = readCount(hello["heartbeat-ms"]);
   return {
     member: memberId(node, incarnation),
     clusterId: cluster,
@@ -79,6 +81,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     address,
     priority,
     supportedVersion,
+    ...(heartbeatMs && { heartbeatMs }),
     ...(features && { features }),
     ...(precedence === undefined ? {} : { precedence }),
     ...(hello.volatile === "1" && { isVolatile: true }),
