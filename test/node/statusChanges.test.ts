@@ -70,7 +70,7 @@ it("reports each change of readiness and leadership, and nothing while the clust
   const reasons = () => replicas.map((replica) => reported(replica).notReadyReason);
   const counts = () => replicas.map(({ reports }) => reports.length);
 
-  await pass(1_000);
+  for (let ms = 0; ms < 1_000; ms += 10) await pass(10);
   expect(reasons()).toEqual([undefined, undefined, undefined]);
   const leader = replicas.find((replica) => reported(replica).role === "leader")!;
   const before = counts();

@@ -310,7 +310,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       membershipChanged: (view) => this.#membershipChanged(view),
       failed: (error) => this.#fail(error),
     });
-    this.#readiness = new Readiness(this.#driver, clock, logger);
+    this.#readiness = new Readiness(this.#driver, clock, logger, () => this.#reportReadiness());
     this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
     this.#followConfiguration(this.#driver.state);
     for (const difference of this.#peers.registry.differences()) {
@@ -321,6 +321,10 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #turnEnded(nowMs: number): void {
     this.#readiness?.turnEnded(nowMs);
+    this.#reportReadiness();
+  }
+
+  #reportReadiness(): void {
     const { statusChanged, transport } = this.#options;
     if (statusChanged === undefined) return;
     const reason = this.#readiness?.notReadyReason(transport.brokenLinks());

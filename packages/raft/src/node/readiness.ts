@@ -39,12 +39,15 @@ export class Readiness {
   readonly #driver: Driver;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #onRead: () => void;
   #read:
     | { readonly kind: "due" | "pending" }
     | { readonly kind: "applied"; readonly index: Index; readonly term: Term } = { kind: "due" };
   #wasStalled = false;
 
-  constructor(driver: Driver, clock: Clock, logger: Logger) {
+  /** `onRead` is called when the read has completed, which can make the node ready between two turns. */
+  constructor(driver: Driver, clock: Clock, logger: Logger, onRead: () => void) {
+    this.#onRead = onRead;
     this.#driver = driver;
     this.#clock = clock;
     this.#logger = logger;
@@ -65,6 +68,7 @@ export class Readiness {
         this.hasCaughtUp = true;
         await this.#driver.machineCaughtUp();
         this.#read = { kind: "applied", index, term };
+        this.#onRead();
       },
       // The next turn repeats the read. Until then, the node reports that it is catching up.
       () => {

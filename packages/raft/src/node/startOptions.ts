@@ -72,8 +72,8 @@ export interface StartOptions<Result> {
   readonly logger?: Logger;
   readonly observer?: CoreObserver | undefined;
   /**
-   * Called with each `NodeEvent`, and after a turn of the core in which the readiness has changed. It is not called if
-   * only indexes, times or warnings have changed. It must not throw.
+   * Called with each `NodeEvent`, and when the readiness has changed. It is not called if only
+   * indexes, times or warnings have changed. It must not throw.
    */
   readonly statusChanged?: (() => void) | undefined;
 }
