@@ -360,6 +360,30 @@ describe("a client", () => {
     expect(nodes.node("a").dials).toBe(1);
   });
 
+  it("does not take its own stall for a slow node", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    await cluster.kv.get("n");
+    nodes.node("a").handler = (_request, respond) => {
+      nodes.clock.stall(1_200);
+      return respond();
+    };
+    await cluster.kv.get("n");
+    nodes.node("a").handler = () => "silence";
+    await errorFrom(advance(nodes.clock, 1_200, cluster.kv.get("n", { timeoutMs: 1_100 })));
+    expect(nodes.node("a").dials).toBe(2);
+  });
+
+  it("gives up a silent connection even if each call times out sooner", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect({ requestTimeoutMs: 300 });
+    await cluster.kv.get("n");
+    nodes.node("a").handler = () => "silence";
+    for (let count = 0; count < 4; count += 1)
+      await errorFrom(advance(nodes.clock, 300, cluster.kv.get("n")));
+    expect(nodes.node("a").dials).toBe(2);
+  });
+
   it("reads from another node if the home node fails", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();

@@ -4,7 +4,9 @@ import type { Cluster, Lease } from "@quorate/client";
 import { LeaseLostError } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { connectClient } from "../../../packages/sim/src/cluster/client.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
+import { onStage, within } from "../../harness/simulated/stage.ts";
 
 /** Connects a client whose packets to all other nodes are dropped. */
 function behind(world: VirtualWorld, node: string, name: string, knowsAll = false): Cluster {
@@ -82,4 +84,28 @@ describe("a client that reaches only a follower", () => {
       await Promise.all([faults(), ...world.nodes.map(work)]);
     });
   });
+});
+
+describe("a client that reaches every node, but only at a mapped address", () => {
+  itWithSeeds("leaves a paused leader right after the election", { count: 6 }, (seed) =>
+    onStage({ seed }, async (world, stage) => {
+      const mapped = new Map(
+        stage.cluster.hosts.map(({ address }, at) => [`ws://gateway:${at + 1}`, address]),
+      );
+      const { kv } = connectClient(stage.world, stage.world.process("client"), {
+        endpoints: [...mapped.keys()],
+        requestTimeoutMs: 5_000,
+        sessionTtlMs: 30_000,
+        session: true,
+        wrap: ({ dial, listen }) => ({
+          listen,
+          dial: (address, ...rest) => dial(mapped.get(address) ?? "ws://unreachable:1", ...rest),
+        }),
+      });
+      await kv.put("k", 1);
+      await world.sleep(2_000);
+      world.pause(world.leader!);
+      await within(world, 700, kv.put("k", 2));
+    }),
+  );
 });

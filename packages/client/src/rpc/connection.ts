@@ -115,6 +115,7 @@ export async function dialNode(
   const connection = new Connection(ports.clock, endpoint, channel, limits, ports.clock.nowMs() - startMs);
   connection.clusterId = hello.cluster ?? "";
   connection.announcement = announcementIn(hello);
+  if (relay === undefined) connection.directTo = hello.node;
   if (typeof negotiated === "string")
     connection.close("REFUSED", `${endpoint} is incompatible: ${negotiated}`);
   return connection;
@@ -127,6 +128,8 @@ export class Connection {
    * the id is valid for every request on this connection.
    */
   clusterId = "";
+  /** The id of the node, unless the connection goes through a relay. */
+  directTo: string | undefined;
   /** The leader that the node has last reported, in its hello or since. */
   announcement: Announcement = { kind: "announcement", term: 0, leader: "" };
   /**
@@ -153,7 +156,10 @@ export class Connection {
   #lastReceivedMs = 0;
   /** An upper bound: the shortest time that the handshake or a request has taken. */
   #roundTripMs: number;
-  #isOverdue = false;
+  /** Set after the first timeout, to the wait until then. */
+  #overdueMs: number | undefined;
+  /** True if a call has given up and nothing has arrived since. The next request then continues that silence. */
+  #isAbandoned = false;
   #cancelIdleTimer: Cancel | undefined;
 
   constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, dialMs = 0) {
@@ -265,11 +271,12 @@ export class Connection {
         if (startMs !== undefined && attempt.kind === "answered")
           this.#roundTripMs = Math.min(this.#roundTripMs, this.#clock.nowMs() - startMs);
         if (this.#pending.delete(id)) this.#due -= due;
+        if (due > 0 && attempt.kind === "unanswered") this.#isAbandoned = true;
         cancelEnd?.();
         resolve(attempt);
       };
       if (this.#due === 0) {
-        this.#recordActivity();
+        if (!this.#isAbandoned) this.#recordActivity();
         this.#disarmIdleTimer();
       }
       this.#pending.set(id, { finish });
@@ -341,14 +348,21 @@ export class Connection {
     if (announcement.term !== term || announcement.leader !== leader) this.#announcementListener?.();
   }
 
+  /** The time since the last activity, or 0 if the idle timer is so late that this process must have stalled. */
+  get #waitedMs(): number {
+    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
+    return quietMs > 2 * this.#quietLimitMs ? 0 : quietMs;
+  }
+
   #recordWait(): void {
-    const waitedMs = this.#clock.nowMs() - this.#lastReceivedMs + (this.#isOverdue ? this.#silenceMs / 2 : 0);
+    const waitedMs = this.#waitedMs + (this.#overdueMs ?? 0);
     this.recentWaitMs = Math.min(maxRecentWaitMs, Math.max(waitedMs, this.recentWaitMs / 2));
   }
 
   #recordActivity(): void {
     this.#lastReceivedMs = this.#clock.nowMs();
-    this.#isOverdue = false;
+    this.#overdueMs = undefined;
+    this.#isAbandoned = false;
   }
 
   /** Keeps one timer running while requests or streams are open. */
@@ -380,7 +394,7 @@ export class Connection {
   /** How long the node may be silent before `#timeOut` runs. */
   get #quietLimitMs(): number {
     if (this.#isDeposed) return this.#silenceMs;
-    return this.#due > 0 || this.#isOverdue ? this.#silenceMs / 2 : this.#limits.streamQuietMs;
+    return this.#due > 0 || this.#overdueMs !== undefined ? this.#silenceMs / 2 : this.#limits.streamQuietMs;
   }
 
   #checkIdle(): void {
@@ -395,15 +409,15 @@ export class Connection {
    * not even been sent, or to a pause of the host, which has paused the node too.
    */
   #timeOut(): void {
-    if (this.#isOverdue || this.#isDeposed) {
+    if (this.#overdueMs !== undefined || this.#isDeposed) {
       const successor = this.#isDeposed ? `, and another node leads in term ${this.#successorTerm}` : "";
       const reason = `${this.endpoint} did not respond for ${this.#silenceMs} ms${successor}`;
-      this.#recordWait();
+      this.recentWaitMs = maxRecentWaitMs;
       this.close("TIMED_OUT", reason);
       return;
     }
-    this.#recordActivity();
-    this.#isOverdue = true;
+    this.#overdueMs = this.#waitedMs;
+    this.#lastReceivedMs = this.#clock.nowMs();
     if (this.#due === 0) this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
   }
 

@@ -256,13 +256,6 @@ function formatResult(message: string, endpoint: string): string {
  * slowly, because a restarted node is running again within a second and may soon become leader.
  */
 const connectBackoff: Backoff = { firstMs: 150, factor: 1.15, capMs: 30_000 };
-const maxWarmConnections = 8;
-
-/** Returns the members' advertised endpoints, or the configured endpoints if the members are not known yet. */
-export function warmEndpoints({ members, configured }: EndpointSet): readonly string[] {
-  const known = members.length > 0 ? members.map(({ endpoint }) => endpoint) : configured;
-  return known.slice(0, maxWarmConnections);
-}
 
 /**
  * Keeps connections open to possible leaders, because connecting to a new leader after a failover would take longer

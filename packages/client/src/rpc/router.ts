@@ -26,7 +26,6 @@ import {
   hedge,
   shuffle,
   WarmConnections,
-  warmEndpoints,
 } from "./discovery.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
 
@@ -79,6 +78,7 @@ const clusterSwitchMs = 2_000;
 const memberListMs = 5_000;
 /** A client that cannot read from any node for this long has had an outage. An election is shorter. */
 const outageMs = 1_000;
+const maxWarmConnections = 8;
 
 export class Router {
   readonly endpointSet: EndpointSet;
@@ -250,9 +250,9 @@ export class Router {
     return response;
   }
 
-  /** Closes idle connections, except those to the leader, the home node and possible leaders (see `warmEndpoints`). */
+  /** Closes idle connections, except those to the leader, the home node and possible leaders (see `#warmEndpoints`). */
   trim(): void {
-    const kept = warmEndpoints(this.endpointSet);
+    const kept = this.#warmEndpoints;
     for (const connection of this.#pool.open.values()) {
       const isInUse =
         connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
@@ -451,7 +451,8 @@ export class Router {
       return;
     this.#newestTerm = term;
     const endpoint = this.endpointSet.endpointOf(leader);
-    const successor = this.#usableAt(endpoint);
+    const direct = [...this.#pool.open.values()].find(({ directTo }) => directTo === leader);
+    const successor = this.#usableAt(direct?.endpoint ?? endpoint);
     if (successor !== this.#leader) this.#leader?.depose(term);
     this.#leader = successor;
     this.#hint = successor === undefined ? endpoint : undefined;
@@ -538,12 +539,23 @@ export class Router {
     const source = this.#knowsMembers ? undefined : shuffle(this.random, sources)[0];
     await Promise.allSettled([
       source && this.fetchStatus(source.endpoint),
-      ...warmEndpoints(this.endpointSet).map((endpoint) => this.#pool.connect(endpoint)),
+      ...this.#warmEndpoints.map((endpoint) => this.#pool.connect(endpoint)),
     ]);
-    const isComplete =
-      this.#knowsMembers && warmEndpoints(this.endpointSet).every((at) => this.#pool.open.has(at));
+    const isComplete = this.#knowsMembers && this.#warmEndpoints.every((at) => this.#pool.open.has(at));
     if (isComplete) this.trim();
     return isComplete;
+  }
+
+  /**
+   * The members' advertised endpoints. The configured endpoints count too if the members are not known yet, or if a
+   * member is reached through a relay, which may fail together with the leader.
+   */
+  get #warmEndpoints(): readonly string[] {
+    const { members, configured } = this.endpointSet;
+    const advertised = members.slice(0, maxWarmConnections).map(({ endpoint }) => endpoint);
+    const isRelayed = [...this.#pool.open.values()].some(({ directTo }) => directTo === undefined);
+    if (members.length > 0 && !isRelayed) return advertised;
+    return [...new Set([...advertised, ...configured.slice(0, maxWarmConnections)])];
   }
 
   get #knowsMembers(): boolean {
@@ -562,7 +574,7 @@ export class Router {
       this.#warmConnections.check();
       if (this.#ports.clientId === undefined) return;
       const { endpoint } = connection;
-      if (connection === this.#leader || warmEndpoints(this.endpointSet).includes(endpoint))
+      if (connection === this.#leader || this.#warmEndpoints.includes(endpoint))
         void this.#pool.redial(endpoint);
       this.#ports.connectionClosed?.();
     });
