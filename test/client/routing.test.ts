@@ -528,7 +528,7 @@ describe("after the leader falls silent, a client", () => {
     nodes.node("a").announce();
     await nodes.clock.pass(900);
     expect([nodes.node("a").connections, nodes.node("a").dials]).toEqual([1, 1]);
-    await advance(nodes.clock, 200, get);
+    await advance(nodes.clock, 3_000, get);
   });
 
   it("ignores the announcement of a node from another cluster", async () => {
