@@ -378,6 +378,7 @@ describe("a client", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect({ requestTimeoutMs: 300 });
     await cluster.kv.get("n");
+    await nodes.clock.pass(150);
     nodes.node("a").handler = () => "silence";
     for (let count = 0; count < 4; count += 1)
       await errorFrom(advance(nodes.clock, 300, cluster.kv.get("n")));
