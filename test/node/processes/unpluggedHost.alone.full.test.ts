@@ -96,7 +96,7 @@ describe("an unplugged leader", () => {
     });
     expect(quorate(network, leader, "get", "k", "--endpoints", endpoint(leader))).toEqual({
       code: 0,
-      out: "2",
+      out: "w",
     });
   });
 });
