@@ -98,9 +98,9 @@ function withLoad(script: (world: VirtualWorld, load: Load) => Promise<void>): P
     const load = new Load(world, stage);
     await load.start();
     await script(world, load);
-    const after = await load.during(() => world.sleep(2 * writeGapMs));
+    const after = await load.during(() => world.sleep(2.2 * writeGapMs));
     expect(after.extra).toEqual({});
-    expect(after.writes, "the rate is back").toBeGreaterThan(0.95 * 2 * clientCount);
+    expect(after.writes, "the rate is back").toBeGreaterThanOrEqual(2 * clientCount);
     expect(load.lostSessions).toBe(0);
     expect(await world.node(world.leader!).kv.count({ prefix: "alive/" })).toMatchObject({
       count: clientCount,
@@ -115,9 +115,10 @@ const slowdowns: Record<string, (world: VirtualWorld) => Promise<void>> = {
       world.pause(leader, 95);
   },
   "waits seconds for the disks": async (world) => {
-    for (const node of ["n1", "n2", "n3"])
-      world.inject({ kind: "slowDisk", node, meanLatencyMs: 700, forMs: slowMs });
-    await world.sleep(slowMs);
+    for (let round = 0; round < 2; round += 1) {
+      for (const node of world.nodes) world.inject({ kind: "hangingDisk", node, forMs: slowMs / 2 });
+      await world.sleep(slowMs / 2 + 20);
+    }
   },
 };
 
