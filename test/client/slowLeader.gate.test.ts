@@ -12,7 +12,10 @@ const slowMs = 5_000;
 const writeGapMs = 500;
 const sessionTtlMs = 10_000;
 
-/** Every client holds an attached key and a watch, and writes in a loop. */
+/**
+ * Every client holds an attached key, and writes in a loop. Only half of them have a watch, because its progress also
+ * shows that the node is alive.
+ */
 class Load {
   /** The dials, and the requests by kind, since the last call of `during`. */
   #sent: Record<string, number> = {};
@@ -38,7 +41,7 @@ class Load {
     const starts = this.#clients.map(async ({ kv }, at) => {
       await this.#world.sleep((writeGapMs * at) / clientCount);
       await kv.put(`alive/${at}`, true, { attached: true });
-      await kv.watch({ key: "settings" }).started();
+      if (at % 2 === 0) await kv.watch({ key: "settings" }).started();
       void this.#write(kv, `key/${at}`);
     });
     await Promise.all(starts);
@@ -143,7 +146,7 @@ describe("256 clients", () => {
       const { dial = 0, execute = 0, status = 0, ...rest } = extra;
       expect(dial, "about one for each second").toBeLessThanOrEqual(5 * clientCount);
       expect(execute + status).toBeLessThanOrEqual(2 * clientCount);
-      expect(rest).toEqual({ watch: clientCount });
+      expect(rest).toEqual({ watch: clientCount / 2 });
     }));
 
   it("send few requests while there is no quorum", () =>
