@@ -175,7 +175,7 @@ export const replication: readonly Mutant[] = [
     source: "slow is not dead",
     file: "packages/client/src/rpc/connection.ts",
     killedBy: "test/raft/cluster/slowLinks.test.ts",
-    find: "progress: () => this.#recordActivity(),",
+    find: "progress: () => this.silence.restart(),",
     replace: "",
     search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 2_000, as: ["slow links"] },
   },

@@ -32,6 +32,7 @@ import {
   validateServerHello,
 } from "@quorate/transport/client";
 import type { CallContext } from "./context.ts";
+import { SilenceDetector, type SilenceLimits } from "./silence.ts";
 
 export type Attempt =
   | { readonly kind: "answered"; readonly body: ResponseBody }
@@ -40,19 +41,10 @@ export type Attempt =
   /** The request may have arrived, but the connection was lost or the call was cancelled. */
   | { readonly kind: "unanswered"; readonly reason: string };
 
-export interface ConnectionLimits {
+export interface ConnectionLimits extends SilenceLimits {
   readonly maxRequests: number;
   readonly maxBufferedBytes: number;
   readonly dialTimeoutMs: number;
-  /**
-   * If a response is expected and nothing arrives for this long, the connection is closed. The time is at least four
-   * round trips, and four times `Connection.recentWaitMs`.
-   */
-  readonly silenceMs: number;
-  /** Replaces `silenceMs` while the node is a leader that has missed the election of its successor. */
-  readonly deposedSilenceMs: number;
-  /** If a connection has only streams and long polls, it is probed after this much silence. */
-  readonly streamQuietMs: number;
 }
 
 export const connectionLimits: ConnectionLimits = {
@@ -88,7 +80,6 @@ interface Pending {
 
 /** Long polls are cheap, so a connection allows up to `longPollFactor * maxRequests` of them. */
 const longPollFactor = 8;
-const maxRecentWaitMs = 1_000;
 
 /**
  * Connects to `endpoint`, through the node at `relay` if `relay` is given. Rejects like `Network.dial`. If the server's
@@ -132,11 +123,7 @@ export class Connection {
   directTo: string | undefined;
   /** The leader that the node has last reported, in its hello or since. */
   announcement: Announcement = { kind: "announcement", term: 0, leader: "" };
-  /**
-   * How long the node has lately taken to send anything. A connection to a busy node stays open for longer, because
-   * reconnecting would add to that node's load.
-   */
-  recentWaitMs = 0;
+  readonly silence: SilenceDetector;
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
@@ -151,26 +138,21 @@ export class Connection {
   #nextId = 1;
   #closeReason: string | undefined;
   #announcementListener: (() => void) | undefined;
-  /** See `depose`. */
-  #successorTerm = 0;
-  #lastReceivedMs = 0;
-  /** An upper bound: the shortest time that the handshake or a request has taken. */
-  #roundTripMs: number;
-  /** Set after the first timeout, to the wait until then. */
-  #overdueMs: number | undefined;
-  /** True if a call has given up and nothing has arrived since. The next request then continues that silence. */
-  #isAbandoned = false;
   #cancelIdleTimer: Cancel | undefined;
 
   constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, dialMs = 0) {
-    this.#roundTripMs = dialMs;
     this.endpoint = endpoint;
     this.#clock = clock;
     this.#channel = channel;
     this.#limits = limits;
+    this.silence = new SilenceDetector(
+      { clock, isResponseDue: () => this.#due > 0, announcedTerm: () => this.announcement.term },
+      limits,
+      dialMs,
+    );
     channel.open({
       frame: (bytes) => this.#receive(bytes),
-      progress: () => this.#recordActivity(),
+      progress: () => this.silence.restart(),
       closed: (_cause, reason) => this.#end(reason),
     });
   }
@@ -200,8 +182,7 @@ export class Connection {
    * connection is closed unless the node soon announces that term too.
    */
   depose(term: number): void {
-    this.#successorTerm = term;
-    if (this.#due === 0) this.#recordActivity();
+    this.silence.depose(term);
     // The node's announcement may have arrived together with that of its successor.
     this.#clock.defer(() => this.#checkIdle());
   }
@@ -228,7 +209,7 @@ export class Connection {
   openStream(body: RequestBody, stream: Stream): OpenedStream {
     if (this.#closeReason !== undefined) return { kind: "unsent", reason: this.#closeReason };
     const id = this.#nextId++;
-    if (this.#pending.size + this.#streams.size === 0) this.#recordActivity();
+    if (this.#pending.size + this.#streams.size === 0) this.silence.restart();
     this.#streams.set(id, stream);
     this.#post({ id, timeoutMs: 1, body });
     this.#armIdleTimer();
@@ -262,23 +243,19 @@ export class Connection {
     const id = this.#nextId++;
     // A delayed response to a long poll does not indicate a stalled node.
     const due = longPollKinds.has(body.kind) ? 0 : 1;
-    const startMs = 4 * this.#roundTripMs > this.#limits.deposedSilenceMs ? this.#clock.nowMs() : undefined;
+    const startMs = this.silence.requestStarted();
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;
       let isOver = false;
       const finish = (attempt: Attempt): void => {
         isOver = true;
-        if (startMs !== undefined && attempt.kind === "answered")
-          this.#roundTripMs = Math.min(this.#roundTripMs, this.#clock.nowMs() - startMs);
+        if (startMs !== undefined && attempt.kind === "answered") this.silence.requestAnswered(startMs);
         if (this.#pending.delete(id)) this.#due -= due;
-        if (due > 0 && attempt.kind === "unanswered") this.#isAbandoned = true;
+        if (due > 0 && attempt.kind === "unanswered") this.silence.requestAbandoned();
         cancelEnd?.();
         resolve(attempt);
       };
-      if (this.#due === 0) {
-        if (!this.#isAbandoned) this.#recordActivity();
-        this.#disarmIdleTimer();
-      }
+      if (this.#due === 0) this.#disarmIdleTimer();
       this.#pending.set(id, { finish });
       this.#due += due;
       this.#outgoing.push({ id, timeoutMs: Math.min(context.remainingMs, maxRequestTimeoutMs), body });
@@ -325,8 +302,7 @@ export class Connection {
 
   #receive(bytes: Uint8Array): void {
     if (this.#closeReason !== undefined) return;
-    if (this.#due > 0) this.#recordWait();
-    this.#recordActivity();
+    this.silence.frameReceived();
     const responses = readResponses(bytes);
     if (responses === undefined) {
       this.close("PROTOCOL_ERROR", `${this.endpoint} sent a malformed frame`);
@@ -348,28 +324,10 @@ export class Connection {
     if (announcement.term !== term || announcement.leader !== leader) this.#announcementListener?.();
   }
 
-  /** The time since the last activity, or 0 if the idle timer is so late that this process must have stalled. */
-  get #waitedMs(): number {
-    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
-    return quietMs > 2 * this.#quietLimitMs ? 0 : quietMs;
-  }
-
-  #recordWait(): void {
-    const waitedMs = this.#waitedMs + (this.#overdueMs ?? 0);
-    this.recentWaitMs = Math.min(maxRecentWaitMs, Math.max(waitedMs, this.recentWaitMs / 2));
-  }
-
-  #recordActivity(): void {
-    this.#lastReceivedMs = this.#clock.nowMs();
-    this.#overdueMs = undefined;
-    this.#isAbandoned = false;
-  }
-
   /** Keeps one timer running while requests or streams are open. */
   #armIdleTimer(): void {
     if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
-    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
-    this.#cancelIdleTimer = this.#clock.after(Math.max(1, this.#quietLimitMs - quietMs), () => {
+    this.#cancelIdleTimer = this.#clock.after(Math.max(1, this.silence.remainingMs), () => {
       // Data may have arrived while this process was stalled. Defer the check until the event loop's poll phase has
       // read that data.
       this.#clock.defer(() => this.#checkIdle());
@@ -381,44 +339,14 @@ export class Connection {
     this.#cancelIdleTimer = undefined;
   }
 
-  get #isDeposed(): boolean {
-    return this.announcement.term < this.#successorTerm;
-  }
-
-  get #silenceMs(): number {
-    const { silenceMs, deposedSilenceMs } = this.#limits;
-    const limitMs = this.#isDeposed ? deposedSilenceMs : Math.max(silenceMs, 4 * this.recentWaitMs);
-    return Math.ceil(Math.max(limitMs, 4 * this.#roundTripMs));
-  }
-
-  /** How long the node may be silent before `#timeOut` runs. */
-  get #quietLimitMs(): number {
-    if (this.#isDeposed) return this.#silenceMs;
-    return this.#due > 0 || this.#overdueMs !== undefined ? this.#silenceMs / 2 : this.#limits.streamQuietMs;
-  }
-
   #checkIdle(): void {
     this.#disarmIdleTimer();
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
-    if (this.#clock.nowMs() - this.#lastReceivedMs >= this.#quietLimitMs) this.#timeOut();
+    const verdict = this.silence.check();
+    if (verdict.kind === "dead") this.close("TIMED_OUT", `${this.endpoint} ${verdict.reason}`);
+    else if (verdict.kind === "overdue" && this.#due === 0)
+      this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
     this.#armIdleTimer();
-  }
-
-  /**
-   * The first timeout only starts the second. It may be due to a pause of this process, before which the request had
-   * not even been sent, or to a pause of the host, which has paused the node too.
-   */
-  #timeOut(): void {
-    if (this.#overdueMs !== undefined || this.#isDeposed) {
-      const successor = this.#isDeposed ? `, and another node leads in term ${this.#successorTerm}` : "";
-      const reason = `${this.endpoint} did not respond for ${this.#silenceMs} ms${successor}`;
-      this.recentWaitMs = maxRecentWaitMs;
-      this.close("TIMED_OUT", reason);
-      return;
-    }
-    this.#overdueMs = this.#waitedMs;
-    this.#lastReceivedMs = this.#clock.nowMs();
-    if (this.#due === 0) this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
   }
 
   #end(reason: string): void {

@@ -120,7 +120,8 @@ export class ConnectionPool {
   #adopt(connection: Connection): void {
     const { endpoint } = connection;
     // Otherwise the clients of a busy node would give up one connection after the other.
-    if (this.#lastClosed?.endpoint === endpoint) connection.recentWaitMs = this.#lastClosed.recentWaitMs;
+    if (this.#lastClosed?.endpoint === endpoint)
+      connection.silence.recentWaitMs = this.#lastClosed.silence.recentWaitMs;
     this.#open.set(endpoint, connection);
     this.#endpoints.record(endpoint, "connected");
     connection.onClosed(() => {
