@@ -214,13 +214,16 @@ export class Router {
     if (hint !== "" && hint !== connection.endpoint) this.#hint = hint;
     if (this.#leader !== connection) return;
     this.#leader = undefined;
-    const hinted = this.#usableAt(this.#hint);
+    const hinted = this.#ifUsable(this.#openAt(this.#hint));
     if (hinted !== undefined) this.#assumeLeader(hinted);
   }
 
-  #usableAt(endpoint: string | undefined): Connection | undefined {
-    const open = endpoint === undefined ? undefined : this.#pool.open.get(endpoint);
-    return open !== undefined && this.#isUsable(open) ? open : undefined;
+  #openAt(endpoint: string | undefined): Connection | undefined {
+    return endpoint === undefined ? undefined : this.#pool.open.get(endpoint);
+  }
+
+  #ifUsable(connection: Connection | undefined): Connection | undefined {
+    return connection !== undefined && this.#isUsable(connection) ? connection : undefined;
   }
 
   /**
@@ -318,14 +321,13 @@ export class Router {
       (isLeader ? leaders : others).push(result);
       return isLeader && result.status.term >= this.#newestTerm;
     };
-    const own = this.#cluster.id === undefined ? this.#options.preferred : undefined;
     const late = this.#lateStatus;
     this.#lateStatus = undefined;
     const knownTerm = this.#newestTerm;
     const response =
       late !== undefined && late.connection.closeReason === undefined && accept(late)
         ? late
-        : await this.#queryForLeader(this.#candidates([own, this.#hint]), accept);
+        : await this.#queryForLeader(accept);
     // A leader that was announced during this round is newer than the responses.
     if (response === undefined && this.#newestTerm > knownTerm) return this.known("leader");
     this.#hint = undefined;
@@ -411,11 +413,10 @@ export class Router {
     return this.#assumeLeader(candidate.connection);
   }
 
-  /** Returns the first acceptable status from `candidates` or from the leaders that they report. */
-  async #queryForLeader(
-    candidates: readonly string[],
-    accept: (result: NodeStatus) => boolean,
-  ): Promise<NodeStatus | undefined> {
+  /** Returns the first acceptable status from the known nodes or from the leaders that they report. */
+  async #queryForLeader(accept: (result: NodeStatus) => boolean): Promise<NodeStatus | undefined> {
+    const own = this.#cluster.id === undefined ? this.#options.preferred : undefined;
+    const candidates = this.#candidates([own, this.#hint]);
     const response = await hedge<StatusResult>({
       clock: this.clock,
       candidates,
@@ -452,7 +453,7 @@ export class Router {
     this.#newestTerm = term;
     const endpoint = this.endpointSet.endpointOf(leader);
     const direct = [...this.#pool.open.values()].find(({ directTo }) => directTo === leader);
-    const successor = this.#usableAt(direct?.endpoint ?? endpoint);
+    const successor = this.#ifUsable(direct ?? this.#openAt(endpoint));
     if (successor !== this.#leader) this.#leader?.depose(term);
     this.#leader = successor;
     this.#hint = successor === undefined ? endpoint : undefined;
