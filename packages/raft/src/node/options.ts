@@ -105,6 +105,11 @@ export function resolveRaftOptions(options?: RaftOptions): ResolvedRaftOptions {
   return Object.freeze(resolved);
 }
 
+/** Returns true if one late heartbeat would start an election. */
+export function isHeartbeatTooSlow(heartbeatMs: number, electionTimeoutMinMs: number): boolean {
+  return 2 * heartbeatMs > electionTimeoutMinMs;
+}
+
 function validateCombinations(resolved: ResolvedRaftOptions): void {
   const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs } = resolved;
   if (electionTimeoutMinMs >= electionTimeoutMaxMs) {
@@ -113,7 +118,7 @@ function validateCombinations(resolved: ResolvedRaftOptions): void {
         "because identical timeouts cause split votes",
     );
   }
-  if (heartbeatMs * 2 > electionTimeoutMinMs) {
+  if (isHeartbeatTooSlow(heartbeatMs, electionTimeoutMinMs)) {
     throw invalidArgument(
       `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMinMs (${electionTimeoutMinMs}): ` +
         "otherwise one late heartbeat deposes a healthy leader",

@@ -20,6 +20,7 @@ import { DuplicateGuard } from "./duplicateGuard.ts";
 import { formatFeatures } from "./features.ts";
 import { Greeter } from "./greeter.ts";
 import type { LeadershipTransfer } from "./leadership.ts";
+import { isHeartbeatTooSlow } from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
 import type { NodeEvent } from "./raftNode.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
@@ -271,7 +272,7 @@ export class PeerTraffic<Result> {
 
   #checkHeartbeat({ member, heartbeatMs = 0 }: PeerHello): void {
     const { electionTimeoutMinMs } = this.#options.resolved;
-    if (2 * heartbeatMs <= electionTimeoutMinMs) return;
+    if (!isHeartbeatTooSlow(heartbeatMs, electionTimeoutMinMs)) return;
     const node = nodeIdOf(member);
     const message =
       `${node} sends a heartbeat every ${heartbeatMs} ms, but this node's election timeout starts at ` +
