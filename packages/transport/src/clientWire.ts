@@ -32,7 +32,7 @@ import {
   responsesToWire,
   resultBytes,
 } from "@quorate/protocol";
-import { formatVersions, type Negotiated, negotiate, type VersionRange } from "./codec/hello.ts";
+import { formatVersions, type Negotiated, negotiate, readCount, type VersionRange } from "./codec/hello.ts";
 import { pack, unpack, unpackBatches } from "./codec/msgpack.ts";
 import { frameTargetBytes } from "./limits.ts";
 
@@ -165,8 +165,8 @@ export function serverHello(node: string, clusterId?: string, announcement?: Ann
 }
 
 /** Returns the leader that a server's hello names. The term is 0 if it names none. */
-export function announcementIn({ term = "", leader = "" }: Hello): Announcement {
-  return { kind: "announcement", term: /^[0-9]{1,15}$/.test(term) ? Number(term) : 0, leader };
+export function announcementIn({ term, leader = "" }: Hello): Announcement {
+  return { kind: "announcement", term: readCount(term) ?? 0, leader };
 }
 
 /** Returns the negotiated version, or the reason why the server is incompatible. */

@@ -1,4 +1,4 @@
-/** The parts of a hello that members and clients share: the role and the protocol version. */
+/** The parts of a hello that members and clients share: the role, the protocol version and numbers. */
 import type { Refusal } from "@quorate/base";
 
 /** The value of `role` in the hello of a member. */
@@ -24,6 +24,13 @@ export function parseVersions(text: string | undefined): VersionRange | undefine
   if (match === null) return undefined;
   const range = { min: Number(match[1]), max: Number(match[2]) };
   return range.min <= range.max ? range : undefined;
+}
+
+/** Returns undefined unless `text` is a safe integer in decimal, without a sign or leading zeros. */
+export function readCount(text: string | undefined): number | undefined {
+  if (text === undefined || !/^(0|[1-9][0-9]{0,15})$/.test(text)) return undefined;
+  const value = Number(text);
+  return Number.isSafeInteger(value) ? value : undefined;
 }
 
 export type Negotiated = { readonly kind: "agreed"; readonly version: number } | Refusal;

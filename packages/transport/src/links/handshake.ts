@@ -22,8 +22,8 @@ import {
   type PeerHello,
   parseFeatures,
 } from "@quorate/raft";
-import { isAddress, isClusterId, isCount, isNode } from "../codec/fields.ts";
-import { formatVersions, peerRole, type VersionRange } from "../codec/hello.ts";
+import { isAddress, isClusterId, isNode } from "../codec/fields.ts";
+import { formatVersions, peerRole, readCount, type VersionRange } from "../codec/hello.ts";
 
 export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: NodeId): Hello {
   return {
@@ -91,10 +91,4 @@ export function readPeerHello(hello: Hello): PeerHello | string {
 function fault(field: string, value: string | undefined): string {
   const received = value === undefined ? "is missing" : `is ${JSON.stringify(value.slice(0, 80))}`;
   return `Invalid peer hello: field ${field} ${received}.`;
-}
-
-function readCount(text: string | undefined): number | undefined {
-  if (text === undefined || !/^(0|[1-9][0-9]{0,15})$/.test(text)) return undefined;
-  const value = Number(text);
-  return isCount(value) ? value : undefined;
 }
