@@ -53,6 +53,10 @@ export function responseFrames(responses: readonly Response[]): Uint8Array[] {
   );
 }
 
+export function announcementFrame(body: Announcement): Uint8Array {
+  return pack(responsesToWire([{ id: 0, body }]));
+}
+
 /** Returns undefined if any part of the frame is malformed. */
 export function readRequests(frame: Uint8Array): readonly Request[] | undefined {
   const requests = requestsFromWire(unpack(frame));

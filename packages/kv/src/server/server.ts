@@ -21,6 +21,7 @@ import type { Announcement, CommandResult } from "@quorate/protocol";
 import { type GrantEnd, grantEnds, RequestCounts } from "@quorate/protocol";
 import { type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
 import {
+  announcementFrame,
   clientRole,
   effectiveCaller,
   onBehalfOf,
@@ -126,6 +127,7 @@ class Server implements ClientServer {
   readonly #queue: WorkQueue;
   readonly #stopObserving: Cancel;
   #announcement: Announcement;
+  #announcementFrame: Uint8Array;
   #cancelDeadlines: Cancel | undefined;
   #isClosed = false;
 
@@ -167,6 +169,7 @@ class Server implements ClientServer {
     });
     this.#followMachine(checker);
     this.#announcement = announcementOf(node.status());
+    this.#announcementFrame = announcementFrame(this.#announcement);
     this.#stopObserving = node.observe((event) => {
       if (event.kind === "roleChanged") this.#roleChanged(announcementOf(event));
     });
@@ -183,6 +186,7 @@ class Server implements ClientServer {
     const isNews = announcement.leader === "" ? isNewTerm && hasLed : isNewTerm || last.leader === "";
     if (!isNews) return;
     this.#announcement = announcement;
+    this.#announcementFrame = announcementFrame(announcement);
     this.#queue.run(this.#announce());
   }
 
@@ -277,7 +281,7 @@ class Server implements ClientServer {
             counts: this.requestCounts,
             logger: this.#ports.logger,
             scheduler: this.#ports.node.scheduler,
-            announcement: () => this.#announcement,
+            announcementFrame: () => this.#announcementFrame,
             expect: () => this.#watchDeadlines(),
             closed: (closed, code, reason) => {
               this.#connections.delete(closed);

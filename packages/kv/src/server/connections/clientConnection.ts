@@ -22,7 +22,6 @@ import {
   type WorkQueue,
 } from "@quorate/base";
 import {
-  type Announcement,
   idKey,
   longPollKinds,
   type Request,
@@ -31,7 +30,7 @@ import {
   type RequestCounts,
   type ResponseBody,
 } from "@quorate/protocol";
-import { requestBytes, responseBytes, responseFrames } from "@quorate/transport/links";
+import { requestBytes, responseBytes } from "@quorate/transport/links";
 import { type Resource, unitsOf } from "../access/accounts.ts";
 import { type Guard, permissionsChanged } from "../access/guard.ts";
 import type { WriteCost } from "../costs/weights.ts";
@@ -57,7 +56,7 @@ export interface ConnectionPorts {
   readonly limits: ServerLimits;
   readonly unsent: UnsentResponses;
   readonly counts: RequestCounts;
-  readonly announcement: () => Announcement;
+  readonly announcementFrame: () => Uint8Array;
   /** Tells the server to start checking deadlines, because a request is in flight. */
   readonly expect: () => void;
   readonly closed: (connection: ClientConnection, code: CloseCode, reason: string) => void;
@@ -180,8 +179,7 @@ export class ClientConnection {
 
   /** Bypasses the queue of responses, which is slowest when an announcement matters most. */
   announce(): void {
-    for (const frame of responseFrames([{ id: 0, body: this.#ports.announcement() }]))
-      this.#channel.send(frame);
+    this.#channel.send(this.#ports.announcementFrame());
   }
 
   /**
