@@ -108,7 +108,6 @@ it.each([
     await cluster.close();`);
     // The application's thread checks the options, starts the node, and runs its client.
     expect(sources.filter((source) => serverSource.test(source)).sort()).toEqual([
-      "node/application/tuning.js",
       "node/autopilot/options.js",
       "node/claims.js",
       "node/dashboard/supervision.js",
@@ -124,6 +123,7 @@ it.each([
       "node/network.js",
       "node/nodeControl.js",
       "node/options.js",
+      "node/raftMachine/tuning.js",
       "raft/core/quorum.js",
       "raft/node/options.js",
     ]);

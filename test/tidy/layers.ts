@@ -78,7 +78,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "kv/src": "machine server",
   "kv/src/machine": "mvcc access queue snapshot",
   "kv/src/server": "access hosting costs tasks watches handlers connections",
-  "node/src": "application autopilot hosting jobs restore etcd isolation http dashboard",
+  "node/src": "raftMachine autopilot hosting jobs restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
@@ -183,7 +183,7 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
   if (!allowed.includes(packageOf(specifier))) return `packages/${name} must not import it`;
   if (!specifier.startsWith("@quorate/")) return;
   const entry = specifier.split("/").slice(2).join("/");
-  return entry === "" || /^[a-z]+(?:\/[a-z]+)?$/.test(entry)
+  return entry === "" || /^[a-z]+(?:\/[a-z]+)?$/i.test(entry)
     ? undefined
     : "import only a package's entry points";
 }

@@ -7,7 +7,7 @@ export type {
   SnapshotContext,
   SnapshotSource,
   StateMachine,
-} from "@quorate/node/application";
+} from "@quorate/node/raftMachine";
 export {
   decodeConfiguration,
   type Effects,

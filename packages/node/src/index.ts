@@ -7,7 +7,6 @@ export {
   StaleTermError,
 } from "@quorate/client";
 export type { NodeStatus } from "@quorate/raft";
-export type { SnapshotOptions } from "./application/tuning.ts";
 export type { NodeCluster } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
 export type { EnvironmentOptions } from "./environment.ts";
@@ -15,3 +14,4 @@ export type { EtcdOptions } from "./etcdOptions.ts";
 export { join } from "./join.ts";
 export type { NodeControl } from "./nodeControl.ts";
 export type { Isolation, JoinOptions } from "./options.ts";
+export type { SnapshotOptions } from "./raftMachine/tuning.ts";

@@ -50,13 +50,6 @@ import {
   tlsOptions,
 } from "@quorate/transport/links";
 import {
-  type ResolvedTuning,
-  resolveTuning,
-  type TuningOptions,
-  type TuningSettings,
-  tuning,
-} from "./application/tuning.ts";
-import {
   type AutopilotOptions,
   type AutopilotSettings,
   autopilotOptions,
@@ -64,6 +57,13 @@ import {
 } from "./autopilot/options.ts";
 import { type EtcdOptions, type EtcdSettings, etcdOptions, resolveEtcd } from "./etcdOptions.ts";
 import type { MachineSource } from "./hosting/runner.ts";
+import {
+  type ResolvedTuning,
+  resolveTuning,
+  type TuningOptions,
+  type TuningSettings,
+  tuning,
+} from "./raftMachine/tuning.ts";
 
 export type Isolation = "inline" | "worker" | "process";
 

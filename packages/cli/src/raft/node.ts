@@ -34,7 +34,7 @@ import {
   type TuningSettings,
   throwIfStartAborted,
   tuning,
-} from "@quorate/node/application";
+} from "@quorate/node/raftMachine";
 import {
   type MemberChange as AnyMemberChange,
   type ChangeOptions,

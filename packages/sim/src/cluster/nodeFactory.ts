@@ -6,8 +6,8 @@
 
 import { type Logger, type Network, QuorateError, type Random, sleep, withTimeout } from "@quorate/base";
 import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/machine";
-import { MachineAdapter } from "@quorate/node/application";
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
+import { MachineAdapter } from "@quorate/node/raftMachine";
 import {
   admission,
   type LogStore,

@@ -15,7 +15,7 @@ import {
   type RestoreContext,
   type SnapshotContext,
   type StateMachine,
-} from "@quorate/node/application";
+} from "@quorate/node/raftMachine";
 import type { InvariantName } from "../invariants/history.ts";
 import { inRealTime } from "../runtime/context.ts";
 import type { SimulatedProcess } from "../world/process.ts";

@@ -5,7 +5,7 @@
 
 import { inspect } from "node:util";
 import { invalidArgument } from "@quorate/base";
-import type { CommandEntry } from "@quorate/node/application";
+import type { CommandEntry } from "@quorate/node/raftMachine";
 import { withoutPrototypes } from "../checker/verdict.ts";
 import type { History } from "../invariants/history.ts";
 import { Run } from "../runtime/run.ts";

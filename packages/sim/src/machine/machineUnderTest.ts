@@ -2,7 +2,7 @@
  * Describes a custom state machine to the simulator. The simulator runs the machine on the production Raft node, log
  * and transport.
  */
-import type { StateMachine } from "@quorate/node/application";
+import type { StateMachine } from "@quorate/node/raftMachine";
 import type { Model } from "../checker/model.ts";
 
 /** The context in which a state machine starts. */

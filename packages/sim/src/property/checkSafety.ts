@@ -22,7 +22,7 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
-import type { StateMachine } from "@quorate/node/application";
+import type { StateMachine } from "@quorate/node/raftMachine";
 import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import type { FaultKind } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";

@@ -1,4 +1,4 @@
-/** @quorate/node/application: runs the state machine of `quorate/raft`. It loads no WebSocket or disk code. */
+/** @quorate/node/raftMachine: runs the state machine of `quorate/raft`. It loads no WebSocket or disk code. */
 export { type AdapterPorts, MachineAdapter, throwIfStartAborted } from "./adapter.ts";
 export type {
   CommandEntry,

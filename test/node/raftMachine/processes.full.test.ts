@@ -18,7 +18,7 @@ it.for(["node22", "node24"])("the SQLite example passes its property test on %s"
 });
 
 it.for([
-  { name: "a machine on level", program: "../test/node/application/levelReplica.js", node: undefined },
+  { name: "a machine on level", program: "../test/node/raftMachine/levelReplica.js", node: undefined },
   { name: "the SQLite example", program: "sqlite/replica.js", node: "node24" },
 ])(
   "$name survives kills, a wiped node and a rebuild",
