@@ -205,7 +205,7 @@ importers:
         version: 0.3.25
       quorate:
         specifier: workspace:*
-        version: link:packages/cli
+        version: link:packages/quorate
       rolldown:
         specifier: 'catalog:'
         version: 1.2.19
@@ -265,7 +265,7 @@ importers:
         version: 8.23.1
       quorate:
         specifier: workspace:*
-        version: link:../packages/cli
+        version: link:../packages/quorate
       redis-semaphore:
         specifier: 'catalog:'
         version: 5.8.0(ioredis@5.11.1(supports-color@7.2.0))(supports-color@7.2.0)
@@ -293,7 +293,7 @@ importers:
         version: 0.18.15
       quorate:
         specifier: workspace:*
-        version: link:../packages/cli
+        version: link:../packages/quorate
       ws:
         specifier: 'catalog:'
         version: 8.23.0
@@ -346,21 +346,12 @@ importers:
       commander:
         specifier: 'catalog:'
         version: 14.0.3
-      level:
-        specifier: 'catalog:'
-        version: 10.0.0
-      msgpackr:
-        specifier: 'catalog:'
-        version: 2.1.4
       pino:
         specifier: 'catalog:'
         version: 10.4.0
       reflect-metadata:
         specifier: 'catalog:'
         version: 0.2.2
-      ws:
-        specifier: 'catalog:'
-        version: 8.23.0
     devDependencies:
       '@electric-sql/pglite':
         specifier: 'catalog:'
@@ -427,7 +418,7 @@ importers:
         version: 11.2.14(@nestjs/common@11.2.14(reflect-metadata@0.2.2)(rxjs@7.8.2)(supports-color@7.2.0))(reflect-metadata@0.2.2)(rxjs@7.8.2)
       quorate:
         specifier: workspace:*
-        version: link:../cli
+        version: link:../quorate
 
   packages/node:
     dependencies:
@@ -468,6 +459,58 @@ importers:
       '@quorate/base':
         specifier: workspace:*
         version: link:../base
+
+  packages/quorate:
+    dependencies:
+      '@grpc/grpc-js':
+        specifier: 'catalog:'
+        version: 1.14.7
+      '@peculiar/x509':
+        specifier: 'catalog:'
+        version: 3.1.0(@peculiar/asn1-schema@3.1.1(asn1js@4.1.0))(asn1js@4.1.0)
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
+      '@quorate/cli':
+        specifier: workspace:*
+        version: link:../cli
+      '@quorate/client':
+        specifier: workspace:*
+        version: link:../client
+      '@quorate/node':
+        specifier: workspace:*
+        version: link:../node
+      '@quorate/raft':
+        specifier: workspace:*
+        version: link:../raft
+      '@quorate/sim':
+        specifier: workspace:*
+        version: link:../sim
+      '@quorate/storage':
+        specifier: workspace:*
+        version: link:../storage
+      '@quorate/transport':
+        specifier: workspace:*
+        version: link:../transport
+      level:
+        specifier: 'catalog:'
+        version: 10.0.0
+      msgpackr:
+        specifier: 'catalog:'
+        version: 2.1.4
+      pino:
+        specifier: 'catalog:'
+        version: 10.4.0
+      reflect-metadata:
+        specifier: 'catalog:'
+        version: 0.2.2
+      ws:
+        specifier: 'catalog:'
+        version: 8.23.0
+    devDependencies:
+      '@electric-sql/pglite':
+        specifier: 'catalog:'
+        version: 0.5.16
 
   packages/raft:
     dependencies:
@@ -655,7 +698,7 @@ importers:
         version: 7.6.6
       quorate:
         specifier: workspace:*
-        version: link:../packages/cli
+        version: link:../packages/quorate
       rxjs:
         specifier: 'catalog:'
         version: 7.8.2

@@ -49,7 +49,7 @@ function exportsOf(folder) {
 
 /** Returns the exports of a distributed package. `quorate` adds the private packages that the simulator runs. */
 export function entryPoints(folder) {
-  if (folder !== "cli") return exportsOf(folder);
+  if (folder !== "quorate") return exportsOf(folder);
   const shared = Object.keys(manifestOf("sim").dependencies)
     .filter(isPrivate)
     .map((name) => name.split("/")[1]);
@@ -59,7 +59,7 @@ export function entryPoints(folder) {
       return { subpath: `./${name}`, file, name };
     }),
   );
-  return [...exportsOf("cli"), ...internal];
+  return [...exportsOf("quorate"), ...internal];
 }
 
 /** Returns the compiled file of a specifier such as `@quorate/base/pure`. */
@@ -90,7 +90,7 @@ function dependencyFields(folder) {
   const { version, dependencies: own = {}, peerDependencies, peerDependenciesMeta } = manifestOf(folder);
   const installed = (name) => readJson(`${root}packages/${folder}/node_modules/${name}/package.json`).version;
   const pinned = (names) => Object.fromEntries(names.map((name) => [name, installed(name)]));
-  if (folder !== "cli")
+  if (folder !== "quorate")
     return {
       dependencies: pinned(Object.keys(own).filter((name) => !isPrivate(name))),
       peerDependencies: { ...peerDependencies, quorate: version },
@@ -157,15 +157,14 @@ export async function bundlePackage(folder, target) {
   const manifest = distributedManifest(folder);
   const externals = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
   const input = Object.fromEntries(entryPoints(folder).map(({ name, file }) => [name, file]));
-  if (folder === "cli")
+  if (folder === "quorate")
     for (const [name, from] of Object.entries(scripts))
       input[name] = `${root}packages/${from}/dist/${name}.js`;
   const plugin = {
     name: "quorate",
     resolveId(id) {
       if (isBuiltin(id) || externals.some((name) => `${id}/`.startsWith(`${name}/`))) return false;
-      if (id === "quorate") return input.index;
-      if (folder !== "cli" && isPrivate(id)) return { id: internalSpecifier(id), external: true };
+      if (folder !== "quorate" && isPrivate(id)) return { id: internalSpecifier(id), external: true };
     },
     // The chunk of a module is not known yet, so `renderChunk` completes the replacement.
     transform: (code, id) =>
@@ -199,10 +198,10 @@ export async function bundlePackage(folder, target) {
     },
   });
   const modules = output.flatMap((chunk) => chunk.moduleIds ?? []);
-  if (folder === "cli") writeFileSync(`${target}/THIRD-PARTY-NOTICES.txt`, notices(modules));
+  if (folder === "quorate") writeFileSync(`${target}/THIRD-PARTY-NOTICES.txt`, notices(modules));
   // The manifest comes last, because its age is the age of the bundle.
   writeFileSync(`${target}/package.json`, `${JSON.stringify(manifest, undefined, 2)}\n`);
 }
 
 /** The folders of the distributed packages. */
-export const distributed = ["cli", "sim", "nestjs"];
+export const distributed = ["quorate", "sim", "nestjs"];

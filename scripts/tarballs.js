@@ -15,7 +15,10 @@ import {
 } from "./bundlePackage.js";
 
 /** The built files that a package reads at run time. */
-const assets = { cli: ["node/dist/ui", "dist/ui"], sim: ["sim/dist/viewer/browser", "dist/viewer/browser"] };
+const assets = {
+  quorate: ["node/dist/ui", "dist/ui"],
+  sim: ["sim/dist/viewer/browser", "dist/viewer/browser"],
+};
 
 /** The bundled libraries that Quorate's declarations mention: the package that uses each, and its declarations. */
 const libraryTypes = {
@@ -38,7 +41,7 @@ function copyDeclarations(folder, target) {
           );
         return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}/index.js`);
       }
-      if (!isRelative && folder !== "cli") return internalSpecifier(specifier);
+      if (!isRelative && folder !== "quorate") return internalSpecifier(specifier);
       const imported = isRelative
         ? posix.join(posix.dirname(file), specifier).replace(/\.ts$/, ".js")
         : workspaceFile(specifier);

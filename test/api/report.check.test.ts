@@ -16,7 +16,7 @@ const advice = `The public types have changed.
 To record an intended change, run: pnpm api -u
 `;
 
-const entryPoints = ["cli", "sim", "nestjs"].flatMap((name) => {
+const entryPoints = ["quorate", "sim", "nestjs"].flatMap((name) => {
   const folder = join(root, "packages", name);
   const manifest = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   return Object.entries<{ types: string }>(manifest.exports)
@@ -41,7 +41,7 @@ function compile(config: ExtractorConfig): CompilerState {
   const { readFile } = sys;
   using _ = vi.spyOn(sys, "readFile").mockImplementation((path) => {
     const text: string | undefined = readFile(path);
-    if (!/\/packages\/\w+\/dist\//.test(String(path))) return text;
+    if (!/\/packages\/[\w-]+\/dist\//.test(String(path))) return text;
     return text?.replace(/@internal\s*\*\/\n.*;$/gm, "*/").replace(/\s*\/\*\*.*?\*\//gs, "");
   });
   return CompilerState.create(config);

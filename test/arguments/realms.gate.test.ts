@@ -12,7 +12,7 @@ let inner: typeof outer;
 
 beforeAll(async () => {
   const bundle = await rolldown({
-    input: `${root}/packages/cli/src/index.ts`,
+    input: `${root}/packages/quorate/src/index.ts`,
     platform: "node",
     external: [/^level$|^@grpc\/|^protobufjs|^bufferutil$|^utf-8-validate$/],
     resolve: { conditionNames: ["development", "node", "import", "default"] },

@@ -88,7 +88,7 @@ describe("the CLI with a cluster", () => {
 
 describe("the CLI without a cluster", () => {
   it("prints the package version", async () => {
-    const manifest = readFileSync(new URL("../../packages/cli/package.json", import.meta.url), "utf8");
+    const manifest = readFileSync(new URL("../../packages/quorate/package.json", import.meta.url), "utf8");
     expect(await run("--version")).toEqual(success(`${JSON.parse(manifest).version}\n`));
   });
 

@@ -46,7 +46,7 @@ export const details = [
 it("lets an application emit declarations for the values that the API returns", () => {
   const project = temporaryDirectory();
   mkdirSync(`${project}/node_modules`);
-  symlinkSync(`${root}/packages/cli`, `${project}/node_modules/quorate`);
+  symlinkSync(`${root}/packages/quorate`, `${project}/node_modules/quorate`);
   writeFileSync(`${project}/app.mts`, application);
   const flags = "--declaration --emitDeclarationOnly --strict --skipLibCheck --module nodenext --types node";
   const args = [

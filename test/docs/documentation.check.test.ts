@@ -51,7 +51,7 @@ describe("the documentation", () => {
   });
 
   it("has no TypeScript on the pages that a new user pastes from", () => {
-    const pages = /^(README|packages\/cli\/README|docs\/guide\/getting-started)\.md/;
+    const pages = /^(README|packages\/quorate\/README|docs\/guide\/getting-started)\.md/;
     const languages = allCodeBlocks().flatMap(({ place, language }) => (pages.test(place) ? [language] : []));
     expect(new Set(languages)).toEqual(new Set(["js", "sh"]));
   });

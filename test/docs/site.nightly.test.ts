@@ -37,7 +37,7 @@ const captures = (text: string, pattern: RegExp): string[] =>
 
 /** Returns the source file of each entry point of a workspace package, by the name to import. */
 function entryPointsOf(name: string): [string, URL][] {
-  const directory = name === "quorate" ? "cli" : name.replace("@quorate/", "");
+  const directory = name.replace("@quorate/", "");
   const manifest = pathToFileURL(`${root}/packages/${directory}/package.json`);
   return Object.entries<Record<string, string>>(JSON.parse(readFileSync(manifest, "utf8")).exports)
     .filter(([subpath]) => !/internal|package\.json/.test(subpath))

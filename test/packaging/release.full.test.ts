@@ -7,7 +7,7 @@ import { root } from "../tidy/repoFiles.ts";
 import { emptyProject, run } from "./project.ts";
 
 const next = "98.76.5-rc.4";
-const tarballs = { cli: "quorate", sim: "quorate-sim", nestjs: "quorate-nestjs" };
+const tarballs = { quorate: "quorate", sim: "quorate-sim", nestjs: "quorate-nestjs" };
 const records = ["CHANGELOG.md", "docs/reference/compatibility.md", "test/golden/README.md"];
 const history = `\nInstall quorate-${release}.tgz.\n`;
 const read = (...path: string[]): string => readFileSync(join(...path), "utf8");
@@ -26,7 +26,7 @@ async function preparedCopy(...flags: string[]): Promise<string> {
     writeFileSync(path, JSON.stringify({ ...JSON.parse(read(path)), repository: undefined }));
   }
   for (const file of records) appendFileSync(join(copy, file), history);
-  appendFileSync(`${copy}/packages/cli/README.md`, "![An image](../../docs/images/dashboard.png)\n");
+  appendFileSync(`${copy}/packages/quorate/README.md`, "![An image](../../docs/images/dashboard.png)\n");
   await run("sh", ["-c", "git init && git add --intent-to-add ."], copy);
   await run(process.execPath, ["scripts/release.js", "--prepare", next, ...flags], copy);
   return copy;

@@ -38,7 +38,7 @@ function missedCases(counts: Counts): string[] {
 function buildCommand(mutant: string, namespace: MountNamespace): string {
   const { directory, directoryFromOutside } = namespace;
   const root = buildMutant(mutant, directoryFromOutside).replace(directoryFromOutside, directory);
-  return join(root, "packages/cli/bin/quorate.js");
+  return join(root, "packages/quorate/bin/quorate.js");
 }
 
 async function run(plan: Plan, { skip }: TestContext) {

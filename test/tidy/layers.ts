@@ -63,6 +63,15 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@peculiar/x509",
     "reflect-metadata",
   ],
+  quorate: [
+    "@quorate/base",
+    "@quorate/cli",
+    "@quorate/client",
+    "@quorate/node",
+    "@quorate/raft",
+    "@quorate/storage",
+    "@quorate/transport",
+  ],
 };
 
 /**
@@ -70,7 +79,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
  * The files beside the subfolders have no fixed place, but an import counts even if it passes through them.
  */
 const folderOrder: Readonly<Record<string, string>> = {
-  "cli/src": "fencing raft lease node sim cluster commands demo",
+  "cli/src": "lease node sim cluster commands demo",
   "cli/src/commands": "cert import",
   "client/src": "api supervision fencing rpc session lease kv recipes metrics",
   "client/src/recipes": "group queue schedule shards",
@@ -80,6 +89,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "kv/src/server": "access hosting costs tasks watches handlers connections",
   "node/src": "raftMachine autopilot hosting jobs restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",
+  "quorate/src": "fencing raft",
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
   "raft/src/node": "snapshot standing",

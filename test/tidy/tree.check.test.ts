@@ -43,7 +43,7 @@ describe("the repository", () => {
   it("loads gRPC only with the etcd port and the import command", () => {
     const grpc = new Set(["@quorate/etcd", "@grpc/grpc-js"]);
     for (const entry of [
-      "cli/src/index",
+      "quorate/src/index",
       "cli/src/main",
       "cli/src/commands/kv",
       "cli/src/commands/maintenance",

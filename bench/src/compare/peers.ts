@@ -54,7 +54,7 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     return `etcd's Go client (Go ${version("go", "version")})`;
   };
   const gateway = () => {
-    const help = output(process.execPath, `${root}/packages/cli/bin/quorate.js`, "cluster", "--help");
+    const help = output(process.execPath, `${root}/packages/quorate/bin/quorate.js`, "cluster", "--help");
     if (!help.includes("--etcd-base-port"))
       throw new Error("quorate cluster has no --etcd-base-port option.");
     return `${quorate()}, etcd port open`;

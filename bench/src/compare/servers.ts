@@ -200,7 +200,7 @@ export class Servers {
     const id = `n${index}`;
     const dir = join(this.#directory, id);
     mkdirSync(dir, { recursive: true, mode: 0o700 });
-    const cli = [process.execPath, `${this.#checkout}/packages/cli/bin/quorate.js`];
+    const cli = [process.execPath, `${this.#checkout}/node_modules/quorate/bin/quorate.js`];
     const peers = (scheme: string, offset: number) =>
       this.indexes.map((other) => `n${other}=${scheme}://${this.endpoint(other + offset)}`);
     switch (this.#kind) {

@@ -20,7 +20,7 @@ export function endpointOf(node: NodeAddress): string {
 }
 
 export function quorateCommand(root: string): readonly string[] {
-  return [process.execPath, join(root, "packages/cli/bin/quorate.js")];
+  return [process.execPath, join(root, "packages/quorate/bin/quorate.js")];
 }
 
 /** Fetches a node's metrics and returns a lookup function. The function throws if the requested metric is missing. */

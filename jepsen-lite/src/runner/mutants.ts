@@ -54,7 +54,8 @@ export const mutants: Readonly<Record<string, Mutant>> = {
 export function buildMutant(name: string, directory: string): string {
   const root = join(directory, "mutant");
   // Omit the bundle, so that the CLI loads the patched modules. Package symlinks are relative and stay inside the copy.
-  const filter = (path: string): boolean => !/(\/bundle|\/src|\.ts|\.map)$/.test(relative(repository, path));
+  const filter = (path: string): boolean =>
+    !/(\/dist\/package|\/src|\.ts|\.map)$/.test(relative(repository, path));
   for (const folder of ["packages", "jepsen-lite"]) {
     cpSync(join(repository, folder), join(root, folder), { recursive: true, verbatimSymlinks: true, filter });
   }

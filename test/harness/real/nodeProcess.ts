@@ -6,7 +6,7 @@ import { diagnostics, within } from "./waiting.ts";
 const root = join(import.meta.dirname, "..", "..", "..");
 
 /** The built command, as an installed package would run it. */
-export const quorateCommand: string = join(root, "packages", "cli", "bin", "quorate.js");
+export const quorateCommand: string = join(root, "packages", "quorate", "bin", "quorate.js");
 
 export interface CommandResult {
   readonly code: number;

@@ -168,7 +168,7 @@ function releaseIn(folder: string): Release {
 /** Installs the tarball that `QUORATE_TEST_PREVIOUS` names. Otherwise returns the build of this checkout. */
 export async function previousRelease(directory: string): Promise<Release> {
   const tarball = process.env.QUORATE_TEST_PREVIOUS;
-  if (tarball === undefined) return releaseIn(join(root, "packages/cli/dist/package"));
+  if (tarball === undefined) return releaseIn(join(root, "packages/quorate/dist/package"));
   await run("npm", ["install", "--prefix", directory, resolve(tarball)]);
   return releaseIn(join(directory, "node_modules/quorate"));
 }
@@ -195,7 +195,7 @@ export async function buildNextRelease(directory: string): Promise<Release> {
     });
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
   for (const [file, text] of patchedSources()) writeFileSync(join(directory, "packages", file), text);
-  await run(join(root, "node_modules/.bin/tsc"), ["-b", "packages/cli"], directory);
-  await run(process.execPath, ["packages/cli/makeBundle.js"], directory);
-  return releaseIn(join(directory, "packages/cli/dist/package"));
+  await run(join(root, "node_modules/.bin/tsc"), ["-b", "packages/quorate"], directory);
+  await run(process.execPath, ["packages/quorate/makeBundle.js"], directory);
+  return releaseIn(join(directory, "packages/quorate/dist/package"));
 }

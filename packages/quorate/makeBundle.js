@@ -37,5 +37,5 @@ async function bundleDashboard() {
 }
 
 await bundleDashboard();
-if (!bundleIsCurrent()) await bundlePackage("cli", here("dist/package"));
+if (!bundleIsCurrent()) await bundlePackage("quorate", here("dist/package"));
 cpSync(here(dashboard), here("dist/package/dist/ui"), { recursive: true });

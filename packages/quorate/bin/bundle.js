@@ -11,6 +11,7 @@ const parts = [
   "kv/dist",
   "kv/dist/machine",
   "node/dist",
+  "quorate/dist",
   "raft/dist",
   "raft/dist/core",
   "storage/dist",
