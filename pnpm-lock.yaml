@@ -282,9 +282,9 @@ importers:
       '@observablehq/plot':
         specifier: 'catalog:'
         version: 0.6.17
-      '@quorate/sim':
+      '@quorate/sim-cluster':
         specifier: workspace:*
-        version: link:../packages/sim
+        version: link:../packages/sim-cluster
       commander:
         specifier: 'catalog:'
         version: 14.0.3
@@ -529,24 +529,15 @@ importers:
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
-      '@quorate/kv':
-        specifier: workspace:*
-        version: link:../kv
       '@quorate/node':
         specifier: workspace:*
         version: link:../node
-      '@quorate/protocol':
-        specifier: workspace:*
-        version: link:../protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
-      '@quorate/storage':
+      '@quorate/sim-cluster':
         specifier: workspace:*
-        version: link:../storage
-      '@quorate/transport':
-        specifier: workspace:*
-        version: link:../transport
+        version: link:../sim-cluster
       get-tsconfig:
         specifier: 'catalog:'
         version: 4.14.8
@@ -569,6 +560,33 @@ importers:
       fast-check:
         specifier: 'catalog:'
         version: 4.11.0
+
+  packages/sim-cluster:
+    dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
+      '@quorate/client':
+        specifier: workspace:*
+        version: link:../client
+      '@quorate/kv':
+        specifier: workspace:*
+        version: link:../kv
+      '@quorate/node':
+        specifier: workspace:*
+        version: link:../node
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
+      '@quorate/raft':
+        specifier: workspace:*
+        version: link:../raft
+      '@quorate/storage':
+        specifier: workspace:*
+        version: link:../storage
+      '@quorate/transport':
+        specifier: workspace:*
+        version: link:../transport
 
   packages/storage:
     dependencies:
@@ -654,6 +672,9 @@ importers:
       '@quorate/sim':
         specifier: workspace:*
         version: link:../packages/sim
+      '@quorate/sim-cluster':
+        specifier: workspace:*
+        version: link:../packages/sim-cluster
       '@quorate/storage':
         specifier: workspace:*
         version: link:../packages/storage

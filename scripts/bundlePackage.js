@@ -15,6 +15,8 @@ const readJson = (path) => JSON.parse(readFileSync(path, "utf8"));
 export const manifestOf = (folder) => readJson(`${root}packages/${folder}/package.json`);
 
 const isPrivate = (name) => name.startsWith("@quorate/");
+/** True for the private packages that `quorate` contains. `@quorate/sim` contains the cluster simulator. */
+export const isInQuorate = (name) => isPrivate(name) && !name.startsWith("@quorate/sim-cluster");
 
 /** The dependencies of `quorate`. Its other libraries are small, and are bundled. */
 const dependencies = ["level", "msgpackr", "pino", "ws"];
@@ -50,9 +52,7 @@ function exportsOf(folder) {
 /** Returns the exports of a distributed package. `quorate` adds the private packages that the simulator runs. */
 export function entryPoints(folder) {
   if (folder !== "quorate") return exportsOf(folder);
-  const shared = Object.keys(manifestOf("sim").dependencies)
-    .filter(isPrivate)
-    .map((name) => name.split("/")[1]);
+  const shared = Object.keys(manifestOf("sim-cluster").dependencies).map((name) => name.split("/")[1]);
   const internal = shared.flatMap((each) =>
     exportsOf(each).map(({ subpath, file }) => {
       const name = posix.join("internal", each, subpath);
@@ -164,7 +164,7 @@ export async function bundlePackage(folder, target) {
     name: "quorate",
     resolveId(id) {
       if (isBuiltin(id) || externals.some((name) => `${id}/`.startsWith(`${name}/`))) return false;
-      if (folder !== "quorate" && isPrivate(id)) return { id: internalSpecifier(id), external: true };
+      if (folder !== "quorate" && isInQuorate(id)) return { id: internalSpecifier(id), external: true };
     },
     // The chunk of a module is not known yet, so `renderChunk` completes the replacement.
     transform: (code, id) =>

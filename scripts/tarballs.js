@@ -8,6 +8,7 @@ import {
   distributed,
   entryPoints,
   internalSpecifier,
+  isInQuorate,
   manifestOf,
   root,
   typesPath,
@@ -17,7 +18,7 @@ import {
 /** The built files that a package reads at run time. */
 const assets = {
   quorate: ["node/dist/ui", "dist/ui"],
-  sim: ["sim/dist/viewer/browser", "dist/viewer/browser"],
+  sim: ["sim-cluster/dist/viewer/browser", "dist/viewer/browser"],
 };
 
 /** The bundled libraries that Quorate's declarations mention: the package that uses each, and its declarations. */
@@ -41,7 +42,7 @@ function copyDeclarations(folder, target) {
           );
         return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}/index.js`);
       }
-      if (!isRelative && folder !== "quorate") return internalSpecifier(specifier);
+      if (folder !== "quorate" && isInQuorate(specifier)) return internalSpecifier(specifier);
       const imported = isRelative
         ? posix.join(posix.dirname(file), specifier).replace(/\.ts$/, ".js")
         : workspaceFile(specifier);

@@ -1,5 +1,5 @@
 /** The interface between the runner and a workload. */
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import type { Cluster, Json } from "quorate";
 import type { CheckResult, History } from "./history.ts";
 

@@ -4,7 +4,7 @@ import type { Cluster } from "@quorate/client";
 import type { VirtualWorld } from "@quorate/sim";
 import { readRequests } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
-import { connectClient } from "../../packages/sim/src/cluster/client.ts";
+import { connectClient } from "../../packages/sim-cluster/src/cluster/client.ts";
 import { onStage, type Stage } from "../harness/simulated/stage.ts";
 
 const clientCount = 256;

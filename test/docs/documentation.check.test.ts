@@ -4,7 +4,7 @@ import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
 import * as protocol from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { nodeOptions } from "../../packages/node/src/options.ts";
-import { excuses } from "../../packages/sim/src/liveness/excuses.ts";
+import { excuses } from "../../packages/sim-cluster/src/phases/liveness/excuses.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { allCodeBlocks, codeBlocksOf, localLinks } from "./codeBlocks.ts";
 import { compile } from "./compile.ts";

@@ -4,7 +4,7 @@ import { guardLogger, QuorateError, type Steps, type WorkQueue } from "@quorate/
 import { type Message, methods, protobuf } from "@quorate/etcd/internal";
 import type { AssembledNode } from "@quorate/node/internal";
 import type { VirtualWorld } from "@quorate/sim";
-import { createRandom } from "@quorate/sim/internal";
+import { createRandom } from "@quorate/sim-cluster/random";
 import { type EtcdError, toEtcdError } from "../../packages/etcd/src/errors.ts";
 import type { Call, Handler } from "../../packages/etcd/src/services/call.ts";
 import { Services } from "../../packages/etcd/src/services/services.ts";

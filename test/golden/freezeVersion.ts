@@ -8,7 +8,7 @@ import { simulate } from "@quorate/sim";
 import fc from "fast-check";
 import { hashMachineState, saveState } from "../../packages/node/src/hosting/savedState.ts";
 import { saveStoreSnapshot } from "../../packages/node/src/restore/index.ts";
-import { ReferenceStore } from "../../packages/sim/src/workload/referenceStore.ts";
+import { ReferenceStore } from "../../packages/sim-cluster/src/workloads/referenceStore.ts";
 import { longHistories } from "../kv/machine/harness/histories.ts";
 import { longLeaseHistories } from "../kv/machine/harness/leaseHistories.ts";
 import { anonymous, createLog, put, remove } from "../kv/machine/harness/log.ts";

@@ -3,7 +3,7 @@ import { checkLinearizable } from "@quorate/jepsen-lite/checkers/linearizable";
 import { operationsOf } from "@quorate/jepsen-lite/checkers/operations";
 import type { HistoryEvent } from "@quorate/jepsen-lite/history";
 import { workloads } from "@quorate/jepsen-lite/workloads/index";
-import { sessionCounterModel } from "@quorate/sim/internal";
+import { sessionCounterModel } from "@quorate/sim-cluster/linearizability";
 import { describe, expect, it } from "vitest";
 import { fault, historyOf, observe, op } from "./histories.ts";
 

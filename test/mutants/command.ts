@@ -10,7 +10,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { writeSchedule } from "@quorate/sim";
-import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
+import { sizeOf } from "../../packages/sim-cluster/src/schedule/schedule.ts";
 import { mutants } from "./catalogue.ts";
 import { runKillingTests, survivalReason } from "./killingTests.ts";
 import type { Mutant } from "./mutant.ts";

@@ -1,6 +1,6 @@
 import type { InvariantName, Profile } from "@quorate/sim";
-import type { ProfileName } from "../../packages/sim/src/faults/profile.ts";
-import { healthyLink } from "../../packages/sim/src/network/paths.ts";
+import { healthyLink } from "../../packages/sim-cluster/src/environment/network/paths.ts";
+import type { ProfileName } from "../../packages/sim-cluster/src/faults/profile.ts";
 import type { Patch } from "./sources.ts";
 
 export interface Mutant extends Patch {

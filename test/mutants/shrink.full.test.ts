@@ -1,6 +1,6 @@
 import { readSchedule, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { sizeOf } from "../../packages/sim/src/schedule/schedule.ts";
+import { sizeOf } from "../../packages/sim-cluster/src/schedule/schedule.ts";
 import { isNightly } from "../harness/settings.ts";
 import { mutants } from "./catalogue.ts";
 import { shrink } from "./shrink.ts";

@@ -1,5 +1,5 @@
 import type { Schedule } from "@quorate/sim";
-import type { Minimized } from "../../packages/sim/src/minimize/minimize.ts";
+import type { Minimized } from "../../packages/sim-cluster/src/minimize/minimize.ts";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
 import { searchSeeds } from "./search.ts";

@@ -5,7 +5,7 @@ import { hashState } from "@quorate/kv/machine";
 import type { NodeEvent } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
-import type { DiskPorts } from "../../packages/sim/src/disk/stores.ts";
+import type { DiskPorts } from "../../packages/sim-cluster/src/environment/disk/stores.ts";
 import { toMessage } from "../harness/notices.ts";
 import { Fleet, idleFleet } from "../harness/simulated/fleet.ts";
 import { metWithin, onStage } from "../harness/simulated/stage.ts";

@@ -1,5 +1,5 @@
 /** Chooses the disk request at which the power fails. */
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import type { Trigger } from "./volumes.ts";
 
 export interface Aim {

@@ -5,7 +5,7 @@
  */
 import { join } from "node:path";
 import { buildMutant } from "@quorate/jepsen-lite/runner/mutants";
-import { createRandom } from "@quorate/sim/internal";
+import { createRandom } from "@quorate/sim-cluster/random";
 import { describe, expect, it, type TestContext } from "vitest";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";

@@ -1,7 +1,7 @@
 /** A series of power cuts of one cluster, from empty disks on. */
 import { join } from "node:path";
 import { type Cluster, connect } from "@quorate/client";
-import { createRandom, type DeterministicRandom } from "@quorate/sim/internal";
+import { createRandom, type DeterministicRandom } from "@quorate/sim-cluster/random";
 import type { Report } from "@quorate/storage";
 import { durabilityViolations, tally } from "../harness/real/history.ts";
 import type { RealCluster } from "../harness/real/realCluster.ts";

@@ -1,4 +1,4 @@
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 
 interface Write {
   readonly offset: number;

@@ -9,7 +9,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { missingRequirement } from "../harness/real/requirements.ts";
 import { type Files, firstInode, serveFiles } from "./fuse.ts";
 import type { MountNamespace } from "./mountNamespace.ts";

@@ -1,6 +1,6 @@
 import { QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { orderViolations, type WriteRecord } from "../harness/real/history.ts";
 import { outcomeOf } from "../harness/real/load.ts";
 

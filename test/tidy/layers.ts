@@ -1,9 +1,10 @@
 /**
  * The allowed imports between packages and layers. Type imports count too.
  *
- *   cli, sim ─▶ node ─▶ kv, client, etcd ─▶ storage, transport ─▶ raft, protocol ─▶ base
+ *   nestjs ─▶ quorate ─▶ cli ─▶ sim ─▶ sim-cluster ─▶ node ─▶ kv, client, etcd ─▶ storage, transport
+ *          ─▶ raft, protocol ─▶ base
  *
- * The simulator may import every package except cli, but must not load ws or LevelDB.
+ * The simulators must not load ws or LevelDB.
  */
 import { posix } from "node:path";
 import type { RepoFile } from "./repoFiles.ts";
@@ -29,7 +30,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@quorate/storage",
     "@quorate/transport",
   ],
-  sim: [
+  "sim-cluster": [
     "@quorate/protocol",
     "@quorate/base",
     "@quorate/kv",
@@ -38,6 +39,13 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@quorate/storage",
     "@quorate/transport",
     "@quorate/raft",
+  ],
+  sim: [
+    "@quorate/base",
+    "@quorate/client",
+    "@quorate/node",
+    "@quorate/raft",
+    "@quorate/sim-cluster",
     "fast-check",
     "get-tsconfig",
     "oxc-resolver",
@@ -93,10 +101,13 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
   "raft/src/node": "snapshot standing",
-  "sim/src":
-    "checker viewer world disk network invariants runtime sockets machine cluster workload faults " +
-    "recording schedule liveness replacement minimize postgres virtual modules property",
-  "sim/src/workload": "raft lease features kv",
+  "sim/src": "story nodejs postgres virtualCluster checkSafety checkService",
+  "sim/src/nodejs": "runtime net modules",
+  "sim-cluster/src":
+    "linearizability viewer environment invariants cluster workloads faults schedule phases minimize",
+  "sim-cluster/src/environment": "disk network",
+  "sim-cluster/src/phases": "liveness replacement",
+  "sim-cluster/src/workloads": "raft lease features kv",
   "storage/src": "leveldb snapshots log recovery directory",
   "transport/src": "codec links network websocket",
 };
@@ -192,6 +203,8 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
   const allowed = packages[name] ?? [];
   if (!allowed.includes(packageOf(specifier))) return `packages/${name} must not import it`;
   if (!specifier.startsWith("@quorate/")) return;
+  if (packageOf(specifier) === "@quorate/sim" && specifier !== "@quorate/sim/internal")
+    return "it replaces globals: import @quorate/sim/internal";
   const entry = specifier.split("/").slice(2).join("/");
   return entry === "" || /^[a-z]+(?:\/[a-z]+)?$/i.test(entry)
     ? undefined
@@ -199,13 +212,15 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
 }
 
 /**
- * jepsen-lite is a black-box test: it may import the public API and the simulator's checkers. The only other internal
- * that it may import finds free ports, which reveals nothing about a node.
+ * jepsen-lite is a black-box test: it may import the public API, the linearizability checker and the random generator.
+ * The only other internal that it may import finds free ports, which reveals nothing about a node.
  */
 function blackBoxViolations(file: RepoFile): string[] {
   return importsOf(mask(file.text))
     .filter(({ specifier }) =>
-      /^@quorate\/(?!sim(\/internal)?$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(specifier),
+      /^@quorate\/(?!sim-cluster\/(linearizability|random)$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(
+        specifier,
+      ),
     )
     .map(({ specifier }) => `${file.path}: imports ${specifier}: jepsen-lite may use only the public API`);
 }

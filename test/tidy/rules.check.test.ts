@@ -57,7 +57,11 @@ describe("layering", () => {
     ["kv/src/machine/a.ts", "@quorate/client"],
     ["kv/src/server/a.ts", "@quorate/node"],
     ["sim/src/a.ts", "ws"],
-    ["sim/src/a.ts", "level"],
+    ["sim-cluster/src/a.ts", "level"],
+    ["sim-cluster/src/a.ts", "@quorate/sim/internal"],
+    ["sim-cluster/src/a.ts", "../../sim/src/nodejs/runtime/globals.ts"],
+    ["cli/src/a.ts", "@quorate/sim"],
+    ["cli/src/a.ts", "quorate"],
   ])("forbids packages/%s to import %s", (path, specifier) => {
     expect(imports(path, specifier)).toHaveLength(1);
   });
@@ -71,10 +75,21 @@ describe("layering", () => {
     ["kv/src/machine/a.ts", "@quorate/protocol"],
     ["kv/src/machine/a.ts", "sorted-btree"],
     ["node/src/join.ts", "@quorate/storage/internal"],
+    ["sim/src/a.ts", "@quorate/sim-cluster"],
+    ["cli/src/a.ts", "@quorate/sim/internal"],
     ["cli/src/a.ts", "commander"],
     ["cli/src/a.ts", "@quorate/client/fencing/sql"],
   ])("allows packages/%s to import %s", (path, specifier) => {
     expect(imports(path, specifier)).toEqual([]);
+  });
+
+  it.each([
+    ["@quorate/sim-cluster/random", 0],
+    ["@quorate/sim-cluster", 1],
+    ["@quorate/sim", 1],
+  ])("finds in an import of %s by jepsen-lite %d violations", (specifier, count) => {
+    const text = `import { a } from "${specifier}";\n`;
+    expect(layeringViolations({ path: "jepsen-lite/src/a.ts", text })).toHaveLength(count);
   });
 
   it("follows imports across packages, except type imports and lazy imports", () => {

@@ -37,7 +37,7 @@ describe("the repository", () => {
 
   it("loads fast-check only with the simulator's property tests", () => {
     expect(loadedWith("packages/sim/src/index.ts", new Set(["fast-check"]), files)).toEqual([]);
-    expect(loadedWith("packages/sim/src/property/index.ts", new Set(["fast-check"]), files)).not.toEqual([]);
+    expect(loadedWith("packages/sim/src/property.ts", new Set(["fast-check"]), files)).not.toEqual([]);
   });
 
   it("loads gRPC only with the etcd port and the import command", () => {

@@ -5,7 +5,7 @@ import {
   type FencedOutput,
   type FencedState,
   fencedResourceModel,
-} from "@quorate/sim/internal";
+} from "@quorate/sim-cluster/linearizability";
 import type { CheckResult, History, Step } from "../history.ts";
 import { checkLinearizable, type Specification } from "./linearizable.ts";
 import {

@@ -1,12 +1,13 @@
 /** Runs the simulator's linearizability checker on a history, and reduces a failure to a short counterexample. */
+
+import type { IllegalVerdict } from "@quorate/sim-cluster/linearizability";
 import {
   type CheckOptions,
   checkLinearizability,
   type Model,
   type Operation as ModelOperation,
   noResponse,
-} from "@quorate/sim";
-import type { IllegalVerdict } from "@quorate/sim/internal";
+} from "@quorate/sim-cluster/linearizability";
 import type { CheckResult } from "../history.ts";
 import { groupBy, illegalStep, type Operation, resultOf, step, type Violation } from "./operations.ts";
 

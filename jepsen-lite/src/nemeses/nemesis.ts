@@ -1,5 +1,5 @@
 /** The interface of a nemesis, and the ways to choose its targets. */
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { type Cluster, connect } from "quorate";
 import { endpointOf } from "../databases/quorate.ts";
 import type { Clients } from "../runner/clients.ts";

@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { crc32 } from "node:zlib";
-import type { DeterministicRandom } from "@quorate/sim/internal";
+import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { type Cluster, QuorateError } from "quorate";
 import { WebSocket } from "ws";
 import { connectAdmin, idsOf, type Nemesis } from "./nemesis.ts";

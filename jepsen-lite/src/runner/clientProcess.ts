@@ -1,7 +1,7 @@
 /** A client process. It runs workers of every workload and sends their events to the runner. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
-import { createRandom } from "@quorate/sim/internal";
+import { createRandom } from "@quorate/sim-cluster/random";
 import type { Database } from "../database.ts";
 import { databases } from "../databases/index.ts";
 import type { Completion, Invocation, Worker, Workload } from "../workload.ts";

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createRandom } from "@quorate/sim/internal";
+import { createRandom } from "@quorate/sim-cluster/random";
 import type { Database } from "../database.ts";
 import { databases } from "../databases/index.ts";
 import type { History } from "../history.ts";

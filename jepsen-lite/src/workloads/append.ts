@@ -2,8 +2,7 @@
  * Transactions that read and append to lists, in the format of Elle's list-append test. Each transaction uses one
  * group of lists. If the group is linearizable as a single object, the transactions are strictly serializable.
  */
-import { noResponse } from "@quorate/sim";
-import { appendListModel, type ListValue } from "@quorate/sim/internal";
+import { appendListModel, type ListValue, noResponse } from "@quorate/sim-cluster/linearizability";
 import type { Cluster } from "quorate";
 import { checkLinearizable, RotatingKey, type Specification } from "../checkers/linearizable.ts";
 import { isOk, operationsOf } from "../checkers/operations.ts";

@@ -2,7 +2,11 @@
  * Counters that expose duplicated writes. A counter is the version of a key, so every put increments it. The client
  * retries a put whose response was lost, and the cluster must apply it only once. Values are `[key, count]`.
  */
-import { type CounterInput, type CounterOutput, sessionCounterModel } from "@quorate/sim/internal";
+import {
+  type CounterInput,
+  type CounterOutput,
+  sessionCounterModel,
+} from "@quorate/sim-cluster/linearizability";
 import { checkLinearizable, RotatingKey, type Specification } from "../checkers/linearizable.ts";
 import { operationsOf } from "../checkers/operations.ts";
 import type { Workload } from "../workload.ts";

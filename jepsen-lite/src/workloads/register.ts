@@ -2,7 +2,12 @@
  * Compare-and-set registers. Values have the format of Jepsen's independent registers: `[key, value]` for `read` and
  * `write`, and `[key, [expected, value]]` for `cas`. No value is written twice.
  */
-import { type RegisterInput, type RegisterOutput, type RegisterState, registerModel } from "@quorate/sim";
+import {
+  type RegisterInput,
+  type RegisterOutput,
+  type RegisterState,
+  registerModel,
+} from "@quorate/sim-cluster/linearizability";
 import { checkLinearizable, RotatingKey, type Specification } from "../checkers/linearizable.ts";
 import { operationsOf } from "../checkers/operations.ts";
 import { uniqueValues, type Worker, type WorkerContext, type Workload } from "../workload.ts";

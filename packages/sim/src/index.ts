@@ -3,32 +3,58 @@
  * faults, and checks the safety invariants after every event. One seed determines the whole run.
  */
 
-export { assertLinearizable, type CheckOptions, checkLinearizability } from "./checker/linearizability.ts";
-export { type Model, type NoResponse, noResponse } from "./checker/model.ts";
-export { type KeyValueInput, type KeyValueOutput, keyValueModel } from "./checker/models/keyValue.ts";
+export type {
+  Fault,
+  FaultKind,
+  InvariantName,
+  ReplayOptions,
+  Schedule,
+  ScriptedFault,
+  SimulationOptions,
+  Violation,
+  WorldOptions,
+} from "@quorate/sim-cluster";
 export {
+  assertNoViolation,
+  healthyProfile,
+  type MinimizeOptions,
+  minimize,
+  type Profile,
+  type ProfileName,
+  RunRecorder,
+  readSchedule,
+  renderPage,
+  type SimulationResult,
+  writeSchedule,
+} from "@quorate/sim-cluster";
+export type { Verdict } from "@quorate/sim-cluster/linearizability";
+export {
+  assertLinearizable,
+  type CheckOptions,
+  checkLinearizability,
+  type KeyValueInput,
+  type KeyValueOutput,
+  keyValueModel,
+  type Model,
+  type NoResponse,
+  noResponse,
+  type Operation,
+  OperationRecorder,
   type RegisterInput,
   type RegisterOutput,
   type RegisterState,
   registerModel,
-} from "./checker/models/register.ts";
-export { type Operation, OperationRecorder } from "./checker/operation.ts";
-export type { Verdict } from "./checker/verdict.ts";
-export type { Fault, FaultKind, ScriptedFault } from "./faults/fault.ts";
-export { healthyProfile, type Profile, type ProfileName } from "./faults/profile.ts";
-export type { InvariantName, Violation } from "./invariants/history.ts";
-export { firstViolation, type MinimizeOptions, minimize } from "./minimize/minimize.ts";
-export type { ReplayOptions, SimulationOptions, WorldOptions } from "./options.ts";
+} from "@quorate/sim-cluster/linearizability";
+export { firstViolation, simulate } from "./checkSafety/simulate.ts";
+export type { HttpHost } from "./nodejs/net/httpHost.ts";
+export type { ProcessExit } from "./nodejs/runtime/runtime.ts";
+export type { RemoteFault } from "./nodejs/runtime/service.ts";
 export { type Postgres, postgres } from "./postgres/postgres.ts";
-export { RunRecorder } from "./recording/recorder.ts";
-export type { ProcessExit } from "./runtime/runtime.ts";
-export type { RemoteFault } from "./runtime/service.ts";
-export { readSchedule, writeSchedule } from "./schedule/json.ts";
-export type { Schedule } from "./schedule/schedule.ts";
-export { assertNoViolation, type SimulationResult, simulate } from "./simulate.ts";
-export type { HttpHost } from "./sockets/httpHost.ts";
-export { renderPage } from "./viewer/renderPage.ts";
-export type { ProcessContext } from "./virtual/processes.ts";
-export type { Remote, RemoteOptions } from "./virtual/remote.ts";
-export { type VirtualClusterOptions, type VirtualRun, virtualCluster } from "./virtual/virtualCluster.ts";
-export type { Host, VirtualWorld } from "./virtual/virtualWorld.ts";
+export type { ProcessContext } from "./virtualCluster/processes.ts";
+export type { Remote, RemoteOptions } from "./virtualCluster/remote.ts";
+export {
+  type VirtualClusterOptions,
+  type VirtualRun,
+  virtualCluster,
+} from "./virtualCluster/virtualCluster.ts";
+export type { Host, VirtualWorld } from "./virtualCluster/virtualWorld.ts";

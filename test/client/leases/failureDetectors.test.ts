@@ -2,7 +2,7 @@ import type { Cluster, ConnectOptions } from "@quorate/client";
 import { resolveClientOptions } from "@quorate/client/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { connectClient } from "../../../packages/sim/src/cluster/client.ts";
+import { connectClient } from "../../../packages/sim-cluster/src/cluster/client.ts";
 import { toMessage } from "../../harness/notices.ts";
 import { onStage, type Stage } from "../../harness/simulated/stage.ts";
 

@@ -2,7 +2,7 @@
 import type { LeaseInfo } from "@quorate/client";
 import { healthyProfile } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
-import { connectClient } from "../../../packages/sim/src/cluster/client.ts";
+import { connectClient } from "../../../packages/sim-cluster/src/cluster/client.ts";
 import { countedNetwork, type FrameCount } from "../../harness/simulated/countedNetwork.ts";
 import { withLeases } from "../../harness/simulated/leases.ts";
 import { onStage, type Stage } from "../../harness/simulated/stage.ts";

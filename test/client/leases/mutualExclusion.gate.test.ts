@@ -5,7 +5,7 @@
 
 import { QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { createRandom, type DeterministicRandom } from "@quorate/sim/internal";
+import { createRandom, type DeterministicRandom } from "@quorate/sim-cluster/random";
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { killLeader, type Leases, ttlMs, withLeases } from "../../harness/simulated/leases.ts";

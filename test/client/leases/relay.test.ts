@@ -4,7 +4,7 @@ import type { Cluster, Lease } from "@quorate/client";
 import { LeaseLostError } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { connectClient } from "../../../packages/sim/src/cluster/client.ts";
+import { connectClient } from "../../../packages/sim-cluster/src/cluster/client.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { onStage, within } from "../../harness/simulated/stage.ts";
 

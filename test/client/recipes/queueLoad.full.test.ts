@@ -1,5 +1,5 @@
 import { virtualCluster } from "@quorate/sim";
-import { createRandom } from "@quorate/sim/internal";
+import { createRandom } from "@quorate/sim-cluster/random";
 import { expect, it } from "vitest";
 import { isNightly } from "../../harness/settings.ts";
 

@@ -3,7 +3,7 @@
 import { type Clock, type Deferred, deferred, QuorateError } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { type VirtualClusterOptions, type VirtualWorld, virtualCluster } from "@quorate/sim";
-import { createRandom, type DeterministicRandom } from "@quorate/sim/internal";
+import { createRandom, type DeterministicRandom } from "@quorate/sim-cluster/random";
 import { itWithSeeds } from "../seeds.ts";
 
 export const sessionTtlMs = 1_500;

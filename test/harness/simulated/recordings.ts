@@ -1,4 +1,4 @@
-import type { RunRecording } from "../../../packages/sim/src/viewer/browser/recording.ts";
+import type { RunRecording } from "../../../packages/sim-cluster/src/viewer/browser/recording.ts";
 
 /** Returns the total number of rows in all tables. */
 export function rowCount(recording: RunRecording): number {

@@ -1,6 +1,6 @@
 /** Steps for tests of the simulator's own workloads, checkers and injectors, and of the bare Raft layer. */
 
-import { haveLeader, pending } from "../../../packages/sim/src/liveness/pending.ts";
+import { haveLeader, pending } from "../../../packages/sim-cluster/src/phases/liveness/pending.ts";
 import type { SimulatedHost, Simulation } from "./simulator.ts";
 import * as sim from "./simulator.ts";
 

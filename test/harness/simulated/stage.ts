@@ -1,8 +1,8 @@
 /** `virtualCluster` for tests that also need the hosts and the history behind the world. */
 import { healthyProfile, type Profile, type VirtualWorld } from "@quorate/sim";
-import { resolveProfile } from "../../../packages/sim/src/faults/profile.ts";
-import { openStage, type Stage } from "../../../packages/sim/src/stage.ts";
-import { runScript } from "../../../packages/sim/src/virtual/virtualCluster.ts";
+import { runScript } from "../../../packages/sim/src/virtualCluster/virtualCluster.ts";
+import { resolveProfile } from "../../../packages/sim-cluster/src/faults/profile.ts";
+import { openStage, type Stage } from "../../../packages/sim-cluster/src/setup.ts";
 
 export type { Stage };
 

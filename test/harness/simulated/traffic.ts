@@ -1,6 +1,6 @@
 /** One simulated connection that carries numbered frames. */
 import type { Channel } from "@quorate/base";
-import { World } from "../../../packages/sim/src/world.ts";
+import { World } from "../../../packages/sim-cluster/src/environment/world.ts";
 
 export interface Traffic {
   readonly world: World;

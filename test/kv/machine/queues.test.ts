@@ -11,7 +11,7 @@ import {
   maxFailedWorkers,
   messageStates,
 } from "@quorate/protocol";
-import { createRandom } from "@quorate/sim/internal";
+import { createRandom } from "@quorate/sim-cluster/random";
 import { expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { anonymous, createLog, restoredCopy } from "./harness/log.ts";

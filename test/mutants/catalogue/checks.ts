@@ -3,12 +3,16 @@ import type { InvariantName } from "@quorate/sim";
 import { type Mutant, type Search, swarmRuns, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
-const liveness = "packages/sim/src/liveness";
+const liveness = "packages/sim-cluster/src/phases/liveness";
 const common = {
   source: "each check of the simulator can fail",
   killedBy: "test/raft/cluster/partialPartitions.gate.test.ts",
 };
-const history = { ...common, killedBy: "test/sim/oracle.full.test.ts", search: swarmRuns("linearizability") };
+const history = {
+  ...common,
+  killedBy: "test/sim-cluster/oracle.full.test.ts",
+  search: swarmRuns("linearizability"),
+};
 
 function raftRuns(invariant: InvariantName): Search {
   return { kind: "seeds", layer: "raft", nodes: 5, durationMs: 2_000, as: [invariant] };
@@ -38,7 +42,7 @@ export const checks: readonly Mutant[] = [
     ...common,
     id: "states-diverge",
     name: "equal logs lead to different states",
-    file: "packages/sim/src/cluster/nodeFactory.ts",
+    file: "packages/sim-cluster/src/cluster/nodeFactory.ts",
     find: "machine }, digest: machine.digest };",
     replace: "machine }, digest: () => host.name + machine.digest() };",
     search: raftRuns("replica equality"),
@@ -119,7 +123,7 @@ export const checks: readonly Mutant[] = [
     ...history,
     id: "history-has-stale-read",
     name: "a read is recorded with the previous value",
-    file: "packages/sim/src/workload/kv/clients.ts",
+    file: "packages/sim-cluster/src/workloads/kv/clients.ts",
     find: 'call.ok({ kind: "value", value: serial });',
     replace: 'call.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
   },
@@ -127,7 +131,7 @@ export const checks: readonly Mutant[] = [
     ...history,
     id: "history-undecided",
     name: "the check of linearizability exceeds its step limit",
-    file: "packages/sim/src/workload/clientHistory.ts",
+    file: "packages/sim-cluster/src/workloads/clientHistory.ts",
     find: "const maxSteps = 2_000_000;",
     replace: "const maxSteps = 3;",
   },
@@ -135,13 +139,13 @@ export const checks: readonly Mutant[] = [
 
 const falseAlarm = {
   source: "a false alarm of a random run",
-  killedBy: "test/sim/liveness/checks.test.ts",
+  killedBy: "test/sim-cluster/liveness/checks.test.ts",
   search: unsearched("it is a fault of the simulator that few seeds reach"),
 };
 const excuses = {
   ...falseAlarm,
   file: `${liveness}/excuses.ts`,
-  killedBy: "test/sim/liveness/excuses.test.ts",
+  killedBy: "test/sim-cluster/liveness/excuses.test.ts",
 };
 
 /** Each of these reverts the fix of a false alarm. */
@@ -177,10 +181,10 @@ export const falseAlarms: readonly Mutant[] = [
     ...falseAlarm,
     id: "snapshot-error-lasts",
     name: "an error of a snapshot file makes all later writes of the simulated disk fail",
-    file: "packages/sim/src/disk/stores.ts",
+    file: "packages/sim-cluster/src/environment/disk/stores.ts",
     find: "currentError(diskProfile, needsSpace) ?? failed;",
     replace: 'diskProfile.isFull && needsSpace ? "ENOSPC" : failure(false);',
-    killedBy: "test/sim/processFaults.full.test.ts",
+    killedBy: "test/sim-cluster/processFaults.full.test.ts",
   },
   {
     ...excuses,

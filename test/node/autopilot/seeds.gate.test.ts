@@ -12,10 +12,10 @@ import {
   simulate,
   writeSchedule,
 } from "@quorate/sim";
-import { namedProfiles } from "@quorate/sim/internal";
+import { namedProfiles } from "@quorate/sim-cluster";
 import { describe, expect, it } from "vitest";
-import type { AutopilotProfile } from "../../../packages/sim/src/cluster/deployment.ts";
-import { scheduleVersion } from "../../../packages/sim/src/schedule/schedule.ts";
+import type { AutopilotProfile } from "../../../packages/sim-cluster/src/cluster/deployment.ts";
+import { scheduleVersion } from "../../../packages/sim-cluster/src/schedule/schedule.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
 

@@ -7,7 +7,7 @@ import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import { bootstrapFromStore, type NewCluster } from "@quorate/node/restore";
 import { openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
-import { openDirectory } from "../../../packages/sim/src/disk/stores.ts";
+import { openDirectory } from "../../../packages/sim-cluster/src/environment/disk/stores.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { type Leases, withLeases } from "../../harness/simulated/leases.ts";
 import { simulateSafely } from "../../harness/simulated/seedRuns.ts";

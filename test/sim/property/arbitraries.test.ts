@@ -1,10 +1,10 @@
 import { readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
-import { faultKinds } from "@quorate/sim/internal";
 import { schedules } from "@quorate/sim/property";
+import { faultKinds } from "@quorate/sim-cluster";
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
-import { healthyLink } from "../../../packages/sim/src/network/paths.ts";
-import { clusters, commandWorkloads, faultLists } from "../../../packages/sim/src/property/arbitraries.ts";
+import { clusters, commandWorkloads, faultLists } from "../../../packages/sim/src/checkSafety/arbitraries.ts";
+import { healthyLink } from "../../../packages/sim-cluster/src/environment/network/paths.ts";
 import { hasFixedSeeds } from "../../harness/settings.ts";
 import { increments } from "./machines.ts";
 

@@ -11,7 +11,7 @@ import { checkSafety, type MachineStart, type SafetyOptions } from "@quorate/sim
 import { Level } from "level";
 import type { CommandEntry, SnapshotContext } from "quorate/raft";
 import { describe, expect, it } from "vitest";
-import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
+import { sizeOf } from "../../../packages/sim-cluster/src/schedule/schedule.ts";
 import { type Bug, type Latency, Ledger, latencies } from "./ledger.ts";
 import { counterModel, decoded, failureOf, type Increment, increments } from "./machines.ts";
 

@@ -3,7 +3,7 @@ import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
 import { checkSafety, type SafetyOptions } from "@quorate/sim/property";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { sizeOf } from "../../../packages/sim/src/schedule/schedule.ts";
+import { sizeOf } from "../../../packages/sim-cluster/src/schedule/schedule.ts";
 import {
   Counter,
   counterModel,

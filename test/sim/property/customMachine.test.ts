@@ -1,6 +1,6 @@
 import { firstViolation, healthyProfile, minimize, type Schedule, simulate } from "@quorate/sim";
 import { describe, expect, expectTypeOf, it } from "vitest";
-import type { AppliedCommand } from "../../../packages/sim/src/machine/machineUnderTest.ts";
+import type { AppliedCommand } from "../../../packages/sim-cluster/src/machineUnderTest.ts";
 import { Counter, type Increment } from "./machines.ts";
 
 const starts: string[] = [];

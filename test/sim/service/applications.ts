@@ -2,11 +2,11 @@ import { checkService, type ServiceReport } from "@quorate/sim/property";
 
 /** Each file in `apps` has a coordination bug from a public report, and a correct twin. */
 export const applications: readonly string[] = [
-  "1-unfenced-write",
-  "3-ack-before-effect",
-  "4-list-then-watch",
-  "5-retry-unknown-outcome",
-  "7-lost-update",
+  "unfenced-write",
+  "ack-before-effect",
+  "list-then-watch",
+  "retry-unknown-outcome",
+  "lost-update",
 ];
 
 export async function checkApplication(

@@ -7,18 +7,18 @@ import { emptyProject, env, install, run, tarball } from "../../packaging/projec
 
 /** The calls that make up each bug, as its story must show them. */
 const stories: readonly (readonly [string, RegExp])[] = [
-  ["01-outbox-relay", /SELECT id FROM outbox.*POST broker[^\n]*("row":\d)[^\n]*mjs:20.*POST broker[^\n]*\1/s],
-  ["02-webhook-credit", /(INSERT INTO credits VALUES \(\d+,)[^\n]*mjs:15.*\1/s],
-  ["04-shutdown-buffer", /(\w) {2}answers POST \/events[^\n]* with 202.*\1 {2}exits with code 0/s],
+  ["outbox-relay", /SELECT id FROM outbox.*POST broker[^\n]*("row":\d)[^\n]*mjs:20.*POST broker[^\n]*\1/s],
+  ["webhook-credit", /(INSERT INTO credits VALUES \(\d+,)[^\n]*mjs:15.*\1/s],
+  ["shutdown-buffer", /(\w) {2}answers POST \/events[^\n]* with 202.*\1 {2}exits with code 0/s],
   [
-    "05-token-refresh",
+    "token-refresh",
     /^(?=.*kv\.update\("credential")(?=.*invalid_grant[^\n]*mjs:11.*kv\.put\("credential"[^\n]*mjs:16)/s,
   ],
-  ["06-stale-allocator", /(invoices \{"number":\d+\}).*holds "invoices".*\1/s],
-  ["08-setnx-expire", /setnx[^\n]*(returns 1|takes effect).*setnx[^\n]*returns 0/s],
-  ["09-wallet-read-committed", /(update "?wallets"? set "?balance"? = \d+ )[^\n]*mjs:19.*\1/s],
+  ["stale-allocator", /(invoices \{"number":\d+\}).*holds "invoices".*\1/s],
+  ["setnx-expire", /setnx[^\n]*(returns 1|takes effect).*setnx[^\n]*returns 0/s],
+  ["wallet-read-committed", /(update "?wallets"? set "?balance"? = \d+ )[^\n]*mjs:19.*\1/s],
   [
-    "11-lease-clock-skew",
+    "lease-clock-skew",
     /^(?=.*CLOCK).* (\w) {2}UPDATE lease[^\n]*returns \{.* (?!\1)\w {2}UPDATE lease[^\n]*returns \{/s,
   ],
 ];
@@ -38,7 +38,7 @@ beforeAll(async () => {
 describe.for(stories)("%s", { timeout: 600_000 }, ([name, story]) => {
   const search = (...given: string[]) => run(process.execPath, ["search.js", name, ...given], project);
   beforeEach(({ skip }) =>
-    skip(name.startsWith("09") && postgresqlIsMissing !== undefined, postgresqlIsMissing),
+    skip(name.startsWith("wallet") && postgresqlIsMissing !== undefined, postgresqlIsMissing),
   );
 
   it("fails with a story that shows the bug", async () => {

@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Remote } from "@quorate/sim";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import { expect, it } from "vitest";
-import { Story } from "../../../packages/sim/src/runtime/story.ts";
-import { World } from "../../../packages/sim/src/world.ts";
+import { Story } from "../../../packages/sim/src/story/story.ts";
+import { World } from "../../../packages/sim-cluster/src/environment/world.ts";
 
 class Store {
   isOpen = true;

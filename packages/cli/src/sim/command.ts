@@ -1,5 +1,5 @@
 /** `quorate sim` runs a range of seeds or replays a schedule (the saved faults and operations of a run). */
-import type { ReplayOptions, SimulationOptions } from "@quorate/sim";
+import type { ReplayOptions, SimulationOptions } from "@quorate/sim/internal";
 import { exitCodes } from "../errors.ts";
 import { readOptionFile } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -49,7 +49,7 @@ async function runRange(settings: SimOptions): Promise<number> {
 }
 
 async function replay(settings: SimOptions, file: string): Promise<number> {
-  const { readSchedule } = await import("@quorate/sim");
+  const { readSchedule } = await import("@quorate/sim/internal");
   const schedule = readSchedule(readOptionFile(file, "--replay"), file);
   requireBuiltInOperations(schedule, file);
   const onLine = (line: string): void => {

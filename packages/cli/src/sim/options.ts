@@ -1,5 +1,4 @@
-import type { Schedule } from "@quorate/sim";
-import type { Layer, ProfileName } from "@quorate/sim/internal";
+import type { Layer, ProfileName, Schedule } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { choiceOption, durationOption, textOption } from "../optionValues.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import type { ReplayOptions, Schedule, SimulationOptions } from "@quorate/sim";
 import type * as Sim from "@quorate/sim/internal";
+import type { ReplayOptions, Schedule, SimulationOptions } from "@quorate/sim/internal";
 import { textTable } from "../textTable.ts";
 import type { SimOptions } from "./options.ts";
 import type { SeedFailure, SeedOutcome } from "./seedRun.ts";
@@ -10,7 +10,7 @@ const shownLines = 40;
 
 /** Prints the violation and saves its schedule, minimized if requested. Returns the saved schedule. */
 export async function reportFailure(failure: SeedFailure, settings: SimOptions): Promise<Schedule> {
-  const { readSchedule, writeSchedule } = await import("@quorate/sim");
+  const { readSchedule, writeSchedule } = await import("@quorate/sim/internal");
   const found = readSchedule(failure.schedule);
   const schedule = settings.minimize ? await minimizeFailure(failure) : found;
   const file = `quorate-sim-${found.seed}${settings.minimize ? "-minimal" : ""}.json`;
@@ -20,8 +20,7 @@ export async function reportFailure(failure: SeedFailure, settings: SimOptions):
 }
 
 async function minimizeFailure(failure: SeedFailure): Promise<Schedule> {
-  const { firstViolation, minimize, readSchedule } = await import("@quorate/sim");
-  const { sizeOf } = await import("@quorate/sim/internal");
+  const { firstViolation, minimize, readSchedule, sizeOf } = await import("@quorate/sim/internal");
   const schedule = readSchedule(failure.schedule);
   const small = await minimize(schedule, firstViolation, {
     onStep: (step, runs) => {
@@ -190,7 +189,7 @@ export function listLines(sim: Catalogue, asJson: boolean, withProbes: boolean):
 
 /** Repeats the run with a recorder and writes an HTML timeline. Recording does not affect the run. */
 export async function writeTimeline(run: SimulationOptions | ReplayOptions, file: string): Promise<void> {
-  const { RunRecorder, renderPage, simulate } = await import("@quorate/sim");
+  const { RunRecorder, renderPage, simulate } = await import("@quorate/sim/internal");
   const recorder = new RunRecorder();
   await simulate({ ...run, recorder });
   writeFileSync(file, renderPage(recorder.recording()));

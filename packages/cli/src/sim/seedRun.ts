@@ -1,5 +1,4 @@
-import type { ReplayOptions, SimulationOptions, Violation } from "@quorate/sim";
-import type { RunSummary } from "@quorate/sim/internal";
+import type { ReplayOptions, RunSummary, SimulationOptions, Violation } from "@quorate/sim/internal";
 
 export type SeedTask = SimulationOptions;
 
@@ -21,8 +20,7 @@ export interface SeedFailure {
 }
 
 export async function runSeed(task: SeedTask | ReplayOptions): Promise<SeedOutcome> {
-  const { simulate, writeSchedule } = await import("@quorate/sim");
-  const { summarize } = await import("@quorate/sim/internal");
+  const { simulate, summarize, writeSchedule } = await import("@quorate/sim/internal");
   const result = await simulate(task);
   const violation = result.violations[0];
   return {

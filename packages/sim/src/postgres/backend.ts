@@ -1,7 +1,7 @@
 /** A real connection to a PostgreSQL server. `pg` opens it and authenticates, and then it carries raw messages. */
 import type { Duplex } from "node:stream";
 import { deferred, errorText, invalidArgument, QuorateError, timers } from "@quorate/base";
-import { duration } from "../runtime/story.ts";
+import { duration } from "../story/story.ts";
 import { requirePg } from "./engine.ts";
 import { errorIn, Framer, message, Reply, rowsIn, typeOf } from "./wire.ts";
 

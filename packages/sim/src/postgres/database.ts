@@ -1,8 +1,8 @@
 /** The database of one run. It works in events of its own, during which virtual time stops. */
 import { invalidArgument } from "@quorate/base";
-import { inRealTime } from "../runtime/context.ts";
-import type { Run } from "../runtime/run.ts";
-import type { Endpoint } from "../sockets/endpoint.ts";
+import type { Endpoint } from "../nodejs/net/endpoint.ts";
+import { inRealTime } from "../nodejs/runtime/context.ts";
+import type { Run } from "../nodejs/runtime/run.ts";
 import type { Engine } from "./engine.ts";
 import { PgliteEngine } from "./pgliteEngine.ts";
 import { ServerEngine } from "./serverEngine.ts";

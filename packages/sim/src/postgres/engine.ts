@@ -1,6 +1,6 @@
 /** What PGlite and a PostgreSQL server have in common. */
 import { createRequire } from "node:module";
-import type { Run } from "../runtime/run.ts";
+import type { Run } from "../nodejs/runtime/run.ts";
 import type { Statement } from "./sql.ts";
 import { isFlushed, message, sync } from "./wire.ts";
 

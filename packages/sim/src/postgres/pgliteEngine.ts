@@ -1,6 +1,6 @@
 /** Shares the one session of PGlite. Connections take turns by transaction. */
 import { type Cancel, invalidArgument } from "@quorate/base";
-import { brief, duration } from "../runtime/story.ts";
+import { brief, duration } from "../story/story.ts";
 import {
   abort,
   dropEverything,

@@ -4,7 +4,7 @@ import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { runInThisContext } from "node:vm";
 import { errorCode, invalidArgument } from "@quorate/base";
-import { realProcess } from "../runtime/replacements.ts";
+import { realProcess } from "../nodejs/runtime/replacements.ts";
 import { Framer } from "./wire.ts";
 
 /** PGlite's own declarations need those of Emscripten and the DOM. */

@@ -1,8 +1,8 @@
 /** The server's end of one virtual connection. */
 import { type Cancel, invalidArgument, unreachable } from "@quorate/base";
-import type { Run } from "../runtime/run.ts";
-import { brief } from "../runtime/story.ts";
-import type { Endpoint } from "../sockets/endpoint.ts";
+import type { Endpoint } from "../nodejs/net/endpoint.ts";
+import type { Run } from "../nodejs/runtime/run.ts";
+import { brief } from "../story/story.ts";
 import { type Engine, type EngineRequest, failing, type Peer } from "./engine.ts";
 import type { Statement } from "./sql.ts";
 import { hideSubstitutes, substituteChance } from "./substitutes.ts";

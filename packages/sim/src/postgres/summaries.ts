@@ -1,6 +1,7 @@
 /** Describes statements and their results for the story. */
-import { brief, briefList, counted } from "../runtime/story.ts";
-import type { ProtocolReader, RequestSummary, ResponseSummary } from "../sockets/endpoint.ts";
+
+import type { ProtocolReader, RequestSummary, ResponseSummary } from "../nodejs/net/endpoint.ts";
+import { brief, briefList, counted } from "../story/story.ts";
 import type { Statement } from "./sql.ts";
 import {
   errorIn,

@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Cluster, HealthCheck, Lease, Shard, StopOptions } from "@quorate/client";
-import { currentContext } from "../../../../packages/sim/src/runtime/context.ts";
-import type { Runtime } from "../../../../packages/sim/src/runtime/runtime.ts";
+import { currentContext } from "../../../../packages/sim/src/nodejs/runtime/context.ts";
+import type { Runtime } from "../../../../packages/sim/src/nodejs/runtime/runtime.ts";
 
 /** The name of every recipe under test. */
 export const name = "subject";

@@ -12,7 +12,10 @@ import {
   needsTime,
   type Origin,
 } from "@quorate/protocol";
-import { createRandom, type DeterministicRandom } from "../../../../packages/sim/src/world/random.ts";
+import {
+  createRandom,
+  type DeterministicRandom,
+} from "../../../../packages/sim-cluster/src/environment/random.ts";
 import { type Hints, samplesOf } from "../../../base/tableChecks.ts";
 
 export const commandKinds = Object.keys(commandSpecs) as CommandKind[];

@@ -1,0 +1,75 @@
+import type { DeterministicRandom } from "../environment/random.ts";
+import type { PartitionShape, Path } from "./fault.ts";
+
+/** Returns the paths to cut for a partition shape. If the shape targets one node, that node is `focus`. */
+export function cutsOf(
+  shape: PartitionShape,
+  nodes: readonly string[],
+  focus: string,
+  random: DeterministicRandom,
+): readonly Path[] {
+  const mixed = random.shuffled(nodes);
+  switch (shape) {
+    case "halves": {
+      const cut = random.between(1, Math.max(1, nodes.length - 1));
+      return both(between(mixed.slice(0, cut), mixed.slice(cut)));
+    }
+    case "isolated":
+      return both(between([focus], without(nodes, focus)));
+    case "leader out only":
+      return between(without(nodes, focus), [focus]);
+    case "leader in only":
+      return between([focus], without(nodes, focus));
+    case "bridge": {
+      // The first node is the bridge, and keeps all its paths.
+      const rest = mixed.slice(1);
+      const half = rest.length >> 1;
+      return both(between(rest.slice(0, half), rest.slice(half)));
+    }
+    case "ring":
+      return keepOnly(mixed, (one, other) => {
+        const distance = Math.abs(one - other);
+        return distance === 1 || distance === mixed.length - 1;
+      });
+    case "chain":
+      return keepOnly(mixed, (one, other) => Math.abs(one - other) === 1);
+    case "one way": {
+      const [from, to] = mixed as [string, string];
+      return from === undefined || to === undefined ? [] : [[from, to]];
+    }
+  }
+}
+
+/** Returns all paths between nodes in different groups, in both directions. */
+export function cutsBetween(...groups: readonly (readonly string[])[]): readonly Path[] {
+  return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
+}
+
+function without(nodes: readonly string[], node: string): readonly string[] {
+  return nodes.filter((other) => other !== node);
+}
+
+function between(these: readonly string[], those: readonly string[]): readonly Path[] {
+  return these.flatMap((from) => those.map((to): Path => [from, to]));
+}
+
+function both(cuts: readonly Path[]): readonly Path[] {
+  return cuts.flatMap(([from, to]): Path[] => [
+    [from, to],
+    [to, from],
+  ]);
+}
+
+/** Returns all paths except those for which `isKept` is true. */
+function keepOnly(
+  nodes: readonly string[],
+  isKept: (one: number, other: number) => boolean,
+): readonly Path[] {
+  const cuts: Path[] = [];
+  for (const [one, from] of nodes.entries()) {
+    for (const [other, to] of nodes.entries()) {
+      if (one !== other && !isKept(one, other)) cuts.push([from, to]);
+    }
+  }
+  return cuts;
+}

@@ -1,0 +1,92 @@
+/**
+ * The cluster in virtual time: the exports for `@quorate/sim`, which chooses the public ones, and for `quorate sim`.
+ * Importing this package changes no global.
+ */
+
+export { invariants, minSeedsForProbes, requiredProbes, requiredProbesFor } from "./catalogue.ts";
+export { connectClient } from "./cluster/client.ts";
+export type { NodeFactory, SimulatedCluster } from "./cluster/cluster.ts";
+export type { SimulatedHost } from "./cluster/host.ts";
+export { startBare } from "./cluster/nodeFactory.ts";
+export { holds, requireSynchronous } from "./conditions.ts";
+export type { Files, MachineStorage, WritingMethod } from "./environment/disk/machineStorage.ts";
+export { hashBytes } from "./environment/hash.ts";
+export { addressOf } from "./environment/network/network.ts";
+export { healthyLink, type LinkProfile } from "./environment/network/paths.ts";
+export type { SimulatedProcess } from "./environment/process.ts";
+export { errorMessage } from "./environment/trace.ts";
+export type { World } from "./environment/world.ts";
+export {
+  deploymentKinds,
+  describeFault,
+  type Fault,
+  type FaultKind,
+  faultKinds,
+  faultLabel,
+  type RandomFault,
+  replacementKinds,
+  type ScriptedFault,
+  timedKinds,
+} from "./faults/fault.ts";
+export {
+  faultWeights,
+  healthyProfile,
+  namedProfiles,
+  type Profile,
+  type ProfileName,
+  profileNames,
+  resolveProfile,
+  settingsOf,
+  withoutKinds,
+} from "./faults/profile.ts";
+export type { History, InvariantName, Violation } from "./invariants/history.ts";
+export type {
+  AnyDefinitionUnderTest,
+  AnyMachineUnderTest,
+  AppliedCommand,
+  DefinitionUnderTest,
+  MachineStart,
+  MachineUnderTest,
+} from "./machineUnderTest.ts";
+export { firstViolation, type MinimizeOptions, minimize } from "./minimize/minimize.ts";
+export { cutAfter } from "./minimize/shrink.ts";
+export {
+  positive,
+  profileOrName,
+  type ReplayOptions,
+  type SimulationOptions,
+  type WorldOptions,
+} from "./options.ts";
+export { haveLeader } from "./phases/liveness/pending.ts";
+export { RunRecorder } from "./recorder.ts";
+export { faultSchema, partialLink, readSchedule, writeSchedule } from "./schedule/json.ts";
+export {
+  type Layer,
+  layers,
+  nodeCount,
+  type Schedule,
+  scheduleVersion,
+  seed,
+  sizeOf,
+} from "./schedule/schedule.ts";
+export { openStage, runFor, type Stage } from "./setup.ts";
+export {
+  assertNoViolation,
+  resolveSettings,
+  runPhases,
+  type SimulationResult,
+  simulate,
+  violationError,
+} from "./simulate.ts";
+export { type RunSummary, summarize } from "./summary.ts";
+export type { RecordedStep } from "./viewer/browser/recording.ts";
+export { renderPage } from "./viewer/renderPage.ts";
+export type { ClientOperation, ScheduledOperation } from "./workloads/operation.ts";
+export { abortAfter, readAt } from "./workloads/raft/reads.ts";
+export {
+  emptyStats,
+  outcomeOf,
+  type Workload,
+  type WorkloadEvent,
+  type WorkloadStats,
+} from "./workloads/workload.ts";

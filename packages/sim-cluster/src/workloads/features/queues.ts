@@ -1,0 +1,294 @@
+/** Sends, receives and answers messages, and manages their queue. */
+
+import { sleep } from "@quorate/base";
+import type { Queue, QueueMessage } from "@quorate/client";
+import { sizeOf } from "@quorate/kv/machine";
+import {
+  type CommandOf,
+  type CommandResult,
+  decodeUtf8,
+  formatMessageId,
+  maxCrashes,
+  type ReceivedMessage,
+} from "@quorate/protocol";
+import type { SimulatedClient } from "../../cluster/client.ts";
+import { epochMs } from "../../environment/process.ts";
+import type { DeterministicRandom } from "../../environment/random.ts";
+import type { LoggedCommand } from "../referenceStore.ts";
+import type { Feature, FeatureContext, Timer } from "./feature.ts";
+
+const name = "jobs";
+const options = {
+  visibilityTimeoutMs: 400,
+  maxAttempts: 3,
+  maxMessages: 20,
+  deduplicationWindowMs: 86_400_000,
+};
+
+interface Message {
+  readonly orderingKey: string | undefined;
+  attempts: number;
+  crashes: number;
+  /** The term of the latest delivery, or 0 if it has ended. */
+  term: number;
+  /** The delay or visibility timeout during which nobody may receive the message. */
+  hidden: Timer | undefined;
+  isDead: boolean;
+  /** The session of the latest delivery. */
+  session?: number;
+  /** The sessions whose attempts have failed or crashed, since one of them last did so again. */
+  failedBy: readonly number[];
+  /** The newest worker at the latest retry that no earlier worker was left for, or -1. */
+  newestWorker: number;
+}
+
+export class Queues implements Feature<"queues"> {
+  readonly expectedErrors: readonly string[] = ["LEASE_LOST", "STALE_TERM"];
+  /** The messages that the queue must hold by id, in the order of their sends and redrives. */
+  private readonly messages = new Map<number, Message>();
+  private readonly bodies = new Map<number, number>();
+  private readonly acked = new Set<number>();
+  private readonly deduplicated = new Map<string, number>();
+  /** The newest delivery of each message that a client has seen. */
+  private readonly deliveries = new Map<
+    string,
+    { readonly message: QueueMessage<number>; readonly sinceMs: number }
+  >();
+  private isPaused = false;
+  /** When the leader proposed the latest command, on its wall clock and since the start of the run. */
+  private proposedMs = 0;
+  private readonly context: FeatureContext;
+
+  constructor(context: FeatureContext) {
+    this.context = context;
+  }
+
+  async send(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
+    const body = random.uint32();
+    const { id, duplicate } = await queueOf(client).send(body, {
+      ...(random.happens(0.5) && { orderingKey: random.pick(["a", "b"]) }),
+      ...(random.happens(0.2) && { delayMs: 600 }),
+      ...(random.happens(0.2) && { deduplicationId: String(random.below(6)) }),
+    });
+    this.context.assert(duplicate || this.bodies.get(Number(id)) === body, `message ${id} is not in the log`);
+  }
+
+  async receive(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
+    const sinceMs = this.context.nowMs();
+    const messages = await queueOf(client).receiveMany(random.between(1, 3), {
+      timeoutMs: random.pick([20, 1_000]),
+    });
+    for (const message of messages) this.received(message, sinceMs);
+    for (const message of messages) {
+      if (random.happens(0.2)) await message.extend(600);
+      await sleep(client.processClock, random.pick([0, 0, 100, 700]));
+      const answer = random.pick(["ack", "ack", "ack", "nack", "nack", "fail", "release"] as const);
+      if (answer === "nack") await message.nack({ delayMs: random.pick([0, 300]) });
+      else await (answer === "fail" ? message.fail("poison") : message[answer]());
+    }
+  }
+
+  async cancel(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
+    await queueOf(client).cancel(formatMessageId(random.pick([1, ...this.messages.keys()])));
+  }
+
+  async pause(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
+    await queueOf(client).pause();
+    await sleep(client.processClock, random.below(400));
+    await queueOf(client).resume();
+  }
+
+  async redrive(client: SimulatedClient): Promise<void> {
+    await queueOf(client).redrive();
+  }
+
+  async purge(client: SimulatedClient): Promise<void> {
+    await queueOf(client).purge("dead");
+  }
+
+  applied(logged: LoggedCommand): void {
+    const { isEarly, assert, store } = this.context;
+    if ("name" in logged.command && logged.command.name === name) this.record(logged);
+    const queue = store.queues.byName.get(name);
+    const size = queue ? sizeOf(queue) : 0;
+    assert(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
+    for (const [id, message] of this.messages) {
+      const isDead = queue?.messages.dead.has(id) === true;
+      if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
+        // The deliveries of a dead process have no time left.
+        const seen = this.deliveries.get(formatMessageId(id))?.message;
+        if (
+          logged.command.kind === "endDeadSessions" &&
+          !(seen?.term === message.term && seen.remainingMs() > 0)
+        )
+          message.hidden = undefined;
+        else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        countFailure(message);
+        Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
+      }
+      assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
+    }
+  }
+
+  /** A worker must get every message that is not a dead letter. */
+  async finish(client: SimulatedClient): Promise<void> {
+    const { nowMs, until } = this.context;
+    const sinceMs = nowMs();
+    await queueOf(client).resume();
+    const worker = queueOf(client).process((message) => this.received(message, sinceMs), { concurrency: 4 });
+    await until(() => [...this.messages.values()].every(({ isDead }) => isDead));
+    await worker.close();
+  }
+
+  private received(message: QueueMessage<number>, sinceMs: number): void {
+    const { cluster, assert } = this.context;
+    const other = this.deliveries.get(message.id);
+    assert(this.bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
+    if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs)))
+      assert(
+        other.message.remainingMs() * message.remainingMs() === 0,
+        `two clients hold message ${message.id}`,
+      );
+    if (message.term > (other?.message.term ?? 0)) this.deliveries.set(message.id, { message, sinceMs });
+  }
+
+  private record({ command, result, session, timeMs }: LoggedCommand): void {
+    this.proposedMs = timeMs - epochMs;
+    if (command.kind === "sendMessage") this.sent(command, result);
+    if (command.kind === "pauseQueue" && result.kind === "done") this.isPaused = command.isPaused;
+    if (command.kind === "receiveMessages" && result.kind === "messagesReceived")
+      for (const each of result.messages) this.delivered(each, result.term, session, command.workers ?? []);
+    if (result.kind === "messageChanged" && "id" in command)
+      this.changed(command, result.outcome !== "missed");
+    if (result.kind === "messagesChanged") this.endDeadLetters(command.kind === "redriveMessages");
+  }
+
+  private endDeadLetters(isRedrive: boolean): void {
+    const dead = [...this.messages].filter(([, { isDead }]) => isDead).sort(([one], [other]) => one - other);
+    for (const [id, message] of dead) {
+      this.messages.delete(id);
+      if (isRedrive)
+        this.messages.set(id, {
+          ...message,
+          attempts: 0,
+          crashes: 0,
+          failedBy: [],
+          newestWorker: -1,
+          hidden: undefined,
+          isDead: false,
+        });
+    }
+  }
+
+  private sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
+    const { assert } = this.context;
+    const { value, orderingKey, deduplication, delayMs } = command;
+    const latest = (deduplication && this.deduplicated.get(deduplication.id)) ?? 0;
+    const original = this.messages.has(latest) || this.acked.has(latest) ? latest : undefined;
+    const isFull = original === undefined && this.messages.size >= options.maxMessages;
+    assert(
+      result.kind !== (isFull ? "messageSent" : "queueFull"),
+      `a send to ${this.messages.size} messages returns ${result.kind}`,
+    );
+    if (result.kind !== "messageSent") return;
+    const { id, duplicate } = result;
+    assert(original === (duplicate ? id : undefined), `message ${id} is deduplicated wrongly`);
+    if (original !== undefined) return;
+    if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
+    this.bodies.set(id, Number(decodeUtf8(value)));
+    this.messages.set(id, {
+      orderingKey,
+      attempts: 0,
+      crashes: 0,
+      failedBy: [],
+      newestWorker: -1,
+      term: 0,
+      hidden: this.delay(delayMs),
+      isDead: false,
+    });
+  }
+
+  private delivered(
+    { id, attempt }: ReceivedMessage,
+    term: number,
+    session: number,
+    workers: readonly number[],
+  ): void {
+    const { isEarly, nowMs, assert } = this.context;
+    const message = this.messages.get(id);
+    assert(
+      message?.isDead === false && !this.isPaused,
+      `message ${id} is delivered, but is deleted, dead or paused`,
+    );
+    if (message === undefined) return;
+    const { orderingKey, hidden, attempts, failedBy, newestWorker } = message;
+    const first = [...this.messages.values()].find(
+      (each) => each.orderingKey === orderingKey && !each.isDead,
+    );
+    assert(
+      orderingKey === undefined || first === message,
+      `message ${id} overtakes one with its ordering key`,
+    );
+    assert(hidden === undefined || !isEarly(hidden), `message ${id} is delivered while it must be hidden`);
+    assert(
+      attempt === attempts + 1 && attempts - message.crashes < options.maxAttempts,
+      `message ${id} has attempt ${attempt} after ${attempts}`,
+    );
+    const rankOf = (worker: number): number =>
+      failedBy.includes(worker) ? 2 : Number(worker > newestWorker);
+    assert(
+      workers.every((worker) => rankOf(worker) >= rankOf(session)),
+      `message ${id} returns to a worker that may have failed it, although another has not`,
+    );
+    if (attempts > 0 && rankOf(session) > 0) message.newestWorker = Math.max(session, ...workers);
+    Object.assign(message, {
+      session,
+      attempts: attempt,
+      term,
+      hidden: { sinceMs: nowMs(), forMs: options.visibilityTimeoutMs },
+    });
+  }
+
+  private changed(
+    command: CommandOf<"cancelMessage" | "extendMessage" | "settleMessage">,
+    isAccepted: boolean,
+  ): void {
+    const { nowMs, assert } = this.context;
+    const message = this.messages.get(command.id);
+    const isValid = message?.term === ("term" in command ? command.term : 0);
+    assert(
+      isAccepted === isValid,
+      `${command.kind} of ${command.id} is wrongly ${isValid ? "refused" : "accepted"}`,
+    );
+    if (!isValid) return;
+    if (command.kind === "cancelMessage") {
+      this.messages.delete(command.id);
+      return;
+    }
+    if (command.kind === "extendMessage") {
+      message.hidden = { sinceMs: nowMs(), forMs: command.visibilityTimeoutMs };
+      return;
+    }
+    const { answer, delayMs } = command;
+    const isDead =
+      answer === "fail" || (answer === "nack" && message.attempts - message.crashes >= options.maxAttempts);
+    Object.assign(message, { term: 0, hidden: this.delay(delayMs), isDead });
+    if (answer === "nack") countFailure(message);
+    if (answer === "release") message.attempts -= 1;
+    if (answer === "ack" && this.messages.delete(command.id)) this.acked.add(command.id);
+  }
+
+  /** A delay runs on wall clocks, which keep the error of any clock fault since the start of the run. */
+  private delay(delayMs: number = 0): Timer | undefined {
+    return delayMs === 0 ? undefined : { sinceMs: 0, forMs: this.proposedMs + delayMs };
+  }
+}
+
+function countFailure(message: Message): void {
+  const { session = 0, failedBy } = message;
+  message.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
+}
+
+function queueOf(client: SimulatedClient): Queue<number> {
+  return client.queue<number>(name, options);
+}

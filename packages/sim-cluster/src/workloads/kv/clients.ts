@@ -1,0 +1,479 @@
+/**
+ * Runs production clients against the store, in separate processes on one host. The clients write, read and watch
+ * concurrently. Every write stores a unique number, called its serial. Occasionally a client closes or crashes and is
+ * replaced. `StoreOracle` checks every response.
+ */
+
+import { QuorateError } from "@quorate/base";
+import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/client";
+import { hashState, type StoreState } from "@quorate/kv/machine";
+import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
+import type { Entry } from "@quorate/raft";
+import { connectClient, type SimulatedClient } from "../../cluster/client.ts";
+import type { SimulatedCluster } from "../../cluster/cluster.ts";
+import type { SimulatedHost } from "../../cluster/host.ts";
+import { clientsHost } from "../../environment/network/network.ts";
+import type { SimulatedProcess } from "../../environment/process.ts";
+import type { DeterministicRandom } from "../../environment/random.ts";
+import { type ClientCall, ClientHistory } from "../clientHistory.ts";
+import { depart } from "../departure.ts";
+import { Features } from "../features/features.ts";
+import { LeaseClients } from "../lease/clients.ts";
+import { type ClientOperation, isLeaseOperation, type WorkloadName } from "../operation.ts";
+import { ReferenceStore } from "../referenceStore.ts";
+import { type BatchAttempts, observeSends, probeBatches } from "../sentFrames.ts";
+import {
+  emptyStats,
+  type OperationStream,
+  outcomeOf,
+  type Workload,
+  type WorkloadStats,
+} from "../workload.ts";
+import { deletionOf, StoreOracle } from "./oracle.ts";
+import { WatchChecker } from "./watchChecker.ts";
+
+const keys = ["k/a", "k/b", "k/c", "k/d"] as const;
+const clientsAtOnce = 3;
+const maxInFlight = 4;
+/** Of every `historicalOneIn` reads, one asks for a past revision. */
+const historicalOneIn = 8;
+/** The share of put operations that become a burst: several writes in one turn, which the client sends as a batch. */
+const burstShare = 0.15;
+const watchTimeoutMs = 60_000;
+/**
+ * The mean time between lease operations. It is much longer than the time between reads and writes, because the effect
+ * of a lease operation can take a whole TTL to appear.
+ */
+const meanLeaseGapMs = 120;
+
+/** See `Profile`. */
+interface StoreSettings {
+  readonly readShare: number;
+  readonly leaseClients?: number;
+  readonly workloads?: readonly WorkloadName[];
+}
+
+interface StoreClient {
+  readonly name: string;
+  readonly process: SimulatedProcess;
+  readonly cluster: SimulatedClient;
+  readonly watchChecker: WatchChecker;
+  inFlight: number;
+  bursts: number;
+}
+
+interface RequestInfo {
+  readonly key: string;
+  readonly timeoutMs?: number | undefined;
+  /** The client whose in-flight count includes this request. */
+  readonly client?: StoreClient;
+}
+
+interface WriteInfo extends RequestInfo {
+  readonly kind: "put" | "conditional" | "transaction" | "delete";
+  readonly signal?: AbortSignal | undefined;
+  readonly fence?: Lease;
+}
+
+export class StoreWorkload implements Workload {
+  readonly stats: WorkloadStats = emptyStats();
+  readonly oracle: StoreOracle;
+  private readonly cluster: SimulatedCluster;
+  /**
+   * Only `generate` uses this random stream. A replay can therefore skip `generate` without changing other random
+   * choices.
+   */
+  private readonly generator: DeterministicRandom;
+  /** The random stream for client settings and for the operations of the liveness checks. */
+  private readonly random: DeterministicRandom;
+  private readonly readShare: number;
+  /** The random stream that chooses the keys to watch and the limits on the store's history. */
+  private readonly watching: DeterministicRandom;
+  private readonly bursting: DeterministicRandom;
+  /** The number of puts that `generate` skips, because bursts have replaced them. */
+  private replacedPuts = 0;
+  private getsBegun = 0;
+  private readonly clients: (StoreClient | undefined)[] = [];
+  private clientsMade = 0;
+  private lastSerial = 0;
+  private readonly recorded = new ClientHistory();
+  private readonly reference: ReferenceStore;
+  private readonly features: Features;
+  readonly leases: LeaseClients;
+  readonly streams: OperationStream[];
+
+  constructor(cluster: SimulatedCluster, { readShare, leaseClients = 0, workloads = [] }: StoreSettings) {
+    this.reference = new ReferenceStore(cluster.checks.history);
+    this.features = new Features(cluster, this.reference.store);
+    this.streams = workloads.map((name) => this.features.stream(name));
+    if (leaseClients > 0)
+      this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
+    this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
+      void this.send(name, client, { kind: "put", key, fence });
+    });
+    this.cluster = cluster;
+    this.generator = cluster.world.random("workload");
+    this.random = cluster.world.random("clients");
+    this.readShare = readShare;
+    this.watching = cluster.world.random("watches");
+    this.bursting = cluster.world.random("bursts");
+    this.oracle = new StoreOracle(cluster.checks.history);
+    cluster.checks.application.onFirst = (entry, result, state) => {
+      if (entry.kind !== "command") return;
+      const { batched } = result as EntryResult;
+      if (batched !== undefined) cluster.checks.history.probe("writes batched");
+      for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries())
+        this.applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
+      this.oracle.revisionIs((state as StoreState).revision);
+    };
+  }
+
+  private applied(entry: Entry, result: CommandResult): void {
+    const { store } = this.reference;
+    const logged = this.reference.apply(entry, result);
+    const serial = this.oracle.applied(entry, result);
+    if (serial !== undefined) this.recorded.tookEffect(serial);
+    this.oracle.revisionIs(store.revision, result.kind === "done" ? logged?.command : undefined);
+    if (logged === undefined) return;
+    this.leases.oracle.applied(logged, store);
+    this.features.applied(logged);
+  }
+
+  generate(): ClientOperation | undefined {
+    const { generator } = this;
+    const client = generator.below(clientsAtOnce);
+    const choice = generator.fraction();
+    const key = generator.pick(keys);
+    if (choice < 0.004) {
+      return { kind: "leave", client, graceful: generator.happens(0.5), silent: generator.happens(0.5) };
+    }
+    if ((this.clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
+    if (choice < this.readShare) return { kind: "get", client, key };
+    if (this.replacedPuts === 0) return { kind: "put", client, key, conditional: generator.happens(0.2) };
+    this.replacedPuts -= 1;
+    return undefined;
+  }
+
+  perform(operation: ClientOperation): void {
+    if (isLeaseOperation(operation)) this.leases.perform(operation);
+    if ("action" in operation) this.features.perform(operation, this.clientAt(operation.client));
+    if (operation.kind !== "get" && operation.kind !== "put" && operation.kind !== "leave") return;
+    const place = operation.client;
+    if (operation.kind === "leave") {
+      const leaving = this.clients[place];
+      if (leaving !== undefined) this.leave(leaving, operation.graceful, operation.silent);
+      return;
+    }
+    const client = this.clientAt(place);
+    const { key } = operation;
+    const kind = operation.kind === "put" && operation.conditional ? "conditional" : "put";
+    if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
+    else if (this.bursting.happens(burstShare)) void this.burst(client, key);
+    else void this.send(client.name, client.cluster, { kind, key, client });
+  }
+
+  /** Sends writes of mixed kinds in one turn. Some time out early, or are aborted before or after they are sent. */
+  private async burst(client: StoreClient, key: string): Promise<void> {
+    const random = this.bursting;
+    const kinds = random.shuffled(["put", "conditional", "transaction"] as const).slice(random.below(2));
+    const writes: WriteInfo[] = kinds.map((kind) => ({ kind, key }));
+    const created = `d/${this.lastSerial + writes.length + 1}`;
+    if (random.happens(0.4)) writes.push({ kind: "put", key: created }, { kind: "delete", key: created });
+    const aborter = new AbortController();
+    const calls = writes.map((write) => {
+      const signal = random.happens(0.25) ? aborter.signal : undefined;
+      const timeoutMs = random.happens(0.1) ? random.pick([1, 10, 100]) : undefined;
+      return this.send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
+    });
+    if (random.happens(0.2)) aborter.abort("at once");
+    else client.process.clock.after(random.pick([0, 5, 50, 200]), () => aborter.abort("later"));
+    this.replacedPuts += writes.length - 1;
+    client.bursts += 1;
+    await Promise.all(calls);
+    client.bursts -= 1;
+  }
+
+  private clientAt(place: number): StoreClient {
+    this.clients[place] ??= this.connect();
+    return this.clients[place];
+  }
+
+  finish(): ReadonlySet<WorkloadName> {
+    return this.features.finish();
+  }
+
+  afterEvent(): void {
+    this.leases.oracle.afterEvent();
+  }
+
+  write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
+    const store = host.running?.store;
+    if (store === undefined) return Promise.resolve(false);
+    const key = this.random.pick(keys);
+    const kind = this.random.happens(0.2) ? "conditional" : "put";
+    return this.send(host.name, store, { kind, key, timeoutMs });
+  }
+
+  read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
+    const store = host.running?.store;
+    if (store === undefined) return Promise.resolve(false);
+    return this.get(host.name, store, { key: this.random.pick(keys), timeoutMs });
+  }
+
+  takesWrites(): boolean {
+    return true;
+  }
+
+  checkFinalState(host: SimulatedHost): void {
+    const pairs = host.running?.store?.host.store.pairs;
+    const revisions = new Map<string, number>();
+    for (const { key, modRevision } of pairs?.records() ?? []) revisions.set(key, modRevision);
+    this.oracle.checkFinalState(pairs === undefined ? undefined : revisions);
+    this.cluster.checks.history.require(
+      host.running?.digest() === hashState(this.reference.store),
+      "replica equality",
+      () => `${host.name} ends in another state than a store that applied each command alone`,
+    );
+  }
+
+  checkHistory(): number {
+    return this.recorded.check(this.cluster.checks.history);
+  }
+
+  /** Closes all clients without waiting. */
+  closeAll(): void {
+    for (const client of this.clients.splice(0)) void client?.cluster.close();
+  }
+
+  connect(sessionTtlMs: number = 3_000): StoreClient {
+    const { world } = this.cluster;
+    this.clientsMade += 1;
+    const name = `k${this.clientsMade}`;
+    const process = world.process(name);
+    const attempts: BatchAttempts = new Map();
+    const sent = (frame: Uint8Array): void => {
+      if (client.bursts > 0) probeBatches(this.cluster.checks.history, attempts, frame);
+    };
+    const cluster = connectClient(world, process, {
+      host: clientsHost,
+      witnesses: this.clientsMade % 2 === 0 ? ["n1"] : [],
+      wrap: (network) => observeSends(network, sent),
+      endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
+      requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
+      sessionTtlMs,
+      session: true,
+    });
+    const key = this.watching.happens(0.5) ? undefined : this.watching.pick(keys);
+    const watchChecker = new WatchChecker(this.cluster.checks.history, this.oracle, name, key);
+    void this.watch(cluster, watchChecker);
+    if (this.watching.happens(0.3)) void this.limitHistory(cluster, 1 + this.watching.below(40));
+    const client: StoreClient = { name, process, cluster, watchChecker, inFlight: 0, bursts: 0 };
+    return client;
+  }
+
+  leave(
+    client: StoreClient,
+    isGraceful: boolean = this.random.happens(0.5),
+    isSilent: boolean = this.random.happens(0.5),
+  ): void {
+    const at = this.clients.indexOf(client);
+    if (at >= 0) this.clients[at] = undefined;
+    depart(this.cluster, client, "client", isGraceful, isSilent);
+  }
+
+  /** Describes the open watches that are missing events, or returns undefined if there are none. */
+  incompleteWatches(): string | undefined {
+    const lacking = this.clients.filter((client) => client !== undefined && !client.watchChecker.isComplete);
+    return lacking.length === 0
+      ? undefined
+      : lacking.map((client) => client?.watchChecker.description).join(", ");
+  }
+
+  /** Runs a watch until the client closes. Starts a new watch if the current watch ends because of compaction. */
+  private async watch(cluster: Cluster, watchChecker: WatchChecker): Promise<void> {
+    for (;;) {
+      const observedBefore = this.oracle.observedRevision;
+      const { key } = watchChecker;
+      const watch = cluster.kv.watch(key === undefined ? { prefix: "" } : { key }, { progress: true });
+      try {
+        const { revision } = await watch.started({ timeoutMs: watchTimeoutMs });
+        watchChecker.began(revision, observedBefore);
+        for await (const event of watch) {
+          if (event.kind === "progress") watchChecker.progressed(event.revision);
+          else if (this.oracle.keys.has(event.key))
+            watchChecker.delivered(
+              event.key,
+              event.revision,
+              event.kind === "put" ? event.entry.value : deletionOf(event.key),
+            );
+        }
+        this.cluster.world.trace.note(watchChecker.client, "its watch ended with the client");
+        return;
+      } catch (error) {
+        if (!(error instanceof QuorateError)) throw error;
+        await watch.return();
+        if (isCompacted(error)) watchChecker.compacted(error.oldestRevision);
+        else if (error.code !== "TIMED_OUT") {
+          this.cluster.world.trace.note(
+            watchChecker.client,
+            `its watch ended: ${error.code}: ${error.message}`,
+          );
+          return;
+        }
+      }
+    }
+  }
+
+  private async send(name: string, cluster: Cluster, write: WriteInfo): Promise<boolean> {
+    const { kind, key, client } = write;
+    const serial = kind === "delete" ? deletionOf(key) : ++this.lastSerial;
+    this.oracle.begins(key, serial);
+    const floor = this.oracle.floor(key);
+    const observedBefore = this.oracle.observedRevision;
+    const ended = this.cluster.world.trace.observer?.operated(name, "write", `${key} ← ${serial}`);
+    const call = this.recordPut(name, key, serial, kind === "conditional" ? floor.revision : undefined);
+    if (client !== undefined) client.inFlight += 1;
+    try {
+      const { revision, deleted } = await execute(cluster, write, serial, floor.revision);
+      this.stats.acknowledged += 1;
+      ended?.("ok");
+      call.ok({ kind: "done" });
+      if (deleted === false) this.oracle.writeFailed(serial);
+      else this.oracle.wrote(name, key, serial, revision, observedBefore);
+      return true;
+    } catch (error) {
+      ended?.(outcomeOf(error));
+      if (isConflict(error)) this.oracle.read(name, key, floor, error.currentRevision, undefined);
+      endFailed(call, error);
+      this.writeFailed(name, serial, error);
+      return isConflict(error);
+    } finally {
+      if (client !== undefined) client.inFlight -= 1;
+    }
+  }
+
+  /** `onRevision` is the required revision, 0 for an absent key, or undefined for an unconditional put. */
+  private recordPut(name: string, key: string, serial: number, onRevision: number | undefined): ClientCall {
+    if (onRevision === undefined) return this.recorded.put(name, key, serial);
+    return this.recorded.replace(name, key, this.oracle.serialOf(onRevision), serial);
+  }
+
+  private writeFailed(name: string, serial: number, error: unknown): void {
+    if (!(error instanceof QuorateError)) throw error;
+    this.cluster.world.trace.note(name, `write ${serial} failed: ${error.code}, outcome ${error.outcome}`);
+    if (error.outcome === "none") {
+      this.stats.failed += 1;
+      this.oracle.writeFailed(serial);
+    } else this.stats.unknown += 1;
+  }
+
+  private async get(
+    name: string,
+    cluster: Cluster,
+    { key, timeoutMs, client }: RequestInfo,
+  ): Promise<boolean> {
+    this.getsBegun += 1;
+    if (this.getsBegun % historicalOneIn === 0 && this.oracle.observedRevision > 0) {
+      return this.getHistorical(name, cluster, { key, timeoutMs });
+    }
+    const floor = this.oracle.floor(key);
+    const ended = this.cluster.world.trace.observer?.operated(name, "read", key);
+    const call = this.recorded.get(name, key);
+    if (client !== undefined) client.inFlight += 1;
+    try {
+      const pair = await cluster.kv.get(key, { timeoutMs });
+      this.stats.reads += 1;
+      ended?.("ok");
+      const serial = pair === undefined ? undefined : (pair.value as number);
+      call.ok({ kind: "value", value: serial });
+      this.oracle.read(name, key, floor, pair?.modRevision ?? 0, serial);
+      return true;
+    } catch (error) {
+      ended?.(outcomeOf(error));
+      if (!(error instanceof QuorateError)) throw error;
+      call.failed();
+      this.stats.readsFailed += 1;
+      return false;
+    } finally {
+      if (client !== undefined) client.inFlight -= 1;
+    }
+  }
+
+  /** Sets a low history limit, so that some watches and historical reads need revisions that are already compacted. */
+  private async limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
+    try {
+      await cluster.kv.limit({ historyRevisions });
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+    }
+  }
+
+  /**
+   * Reads the key at a past revision. That revision is at most the highest one that a client has observed. Every node
+   * must return the same value or report compaction.
+   */
+  private async getHistorical(
+    name: string,
+    cluster: Cluster,
+    { key, timeoutMs }: RequestInfo,
+  ): Promise<boolean> {
+    const { firstRevision, observedRevision } = this.oracle;
+    const revision = firstRevision + 1 + ((this.getsBegun * 7_919) % (observedRevision - firstRevision));
+    try {
+      const pair = await cluster.kv.get(key, { revision, timeoutMs });
+      this.stats.reads += 1;
+      this.oracle.checkHistoricalRead(name, key, revision, pair?.value);
+      return true;
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      if (isCompacted(error)) {
+        const { history } = this.cluster.checks;
+        history.probe("historical read compacted");
+        history.require(
+          error.oldestRevision > revision && error.oldestRevision <= this.oracle.revision,
+          "linearizable reads",
+          () =>
+            `${name} received COMPACTED for revision ${revision}, with oldest revision ${error.oldestRevision}`,
+        );
+        return true;
+      }
+      this.stats.readsFailed += 1;
+      return false;
+    }
+  }
+}
+
+function isCompacted(error: QuorateError): error is CompactedError {
+  return error.code === "COMPACTED";
+}
+
+/** A conditional put requires the key to be at `revision`, which is 0 for an absent key. */
+function execute(
+  { kv }: Cluster,
+  { kind, key, timeoutMs, signal, fence }: WriteInfo,
+  serial: number,
+  revision: number,
+): Promise<{ readonly revision: number; readonly deleted?: boolean }> {
+  const options = { timeoutMs, signal };
+  if (kind === "delete") return kv.delete(key, options);
+  if (kind === "transaction") return kv.txn({ then: [{ put: key, value: serial }] }, options);
+  const condition = revision === 0 ? ({ ifAbsent: true } as const) : { ifRevision: revision };
+  return kv.put(key, serial, { ...options, ...(kind === "conditional" ? condition : fence && { fence }) });
+}
+
+/**
+ * Records the end of a call that threw. A conflict is recorded as a normal response. Other errors are classified by
+ * their `outcome`.
+ */
+function endFailed(call: ClientCall, error: unknown): void {
+  if (isConflict(error)) call.ok({ kind: "refused" });
+  else if (error instanceof QuorateError && error.outcome === "none") call.failed();
+  else call.unknown();
+}
+
+/**
+ * Checks `error.code` instead of using `instanceof`, because importing `ConflictError` would load the socket modules.
+ */
+function isConflict(error: unknown): error is ConflictError {
+  return error instanceof QuorateError && error.code === "CONFLICT";
+}

@@ -1,0 +1,118 @@
+import { brandErrorClass, QuorateError } from "@quorate/base";
+import type { Violation, WorkloadEvent } from "@quorate/sim-cluster";
+import { describeFault, healthyLink, type Schedule, sizeOf } from "@quorate/sim-cluster";
+import { counted } from "../story/story.ts";
+import { formatCommand, formatValue } from "./instances.ts";
+
+/** The smallest failing case that was found. */
+export interface Counterexample {
+  /** The faults and commands up to the violation. */
+  readonly schedule: Schedule;
+  readonly violation: Violation;
+  /** The commands that clients sent again, and where each copy was applied. */
+  readonly retries: readonly WorkloadEvent[];
+  /** The seed of the search. To replay the case, call `checkSafety({ ...options, seed, path })`. */
+  readonly seed: number;
+  /** Identifies the case among those that `seed` generates. */
+  readonly path: string;
+  /** True if the case was replayed from a given path. */
+  readonly isReplay: boolean;
+  /** The number of runs until the first failure. */
+  readonly runs: number;
+  /** The number of runs that were spent on shrinking the case. */
+  readonly attempts: number;
+  /** False if `maxAttempts` or the signal stopped the shrinking early. */
+  readonly isSmallest: boolean;
+  /** False if the same case passed when it was run again. */
+  readonly isRepeatable: boolean;
+}
+
+/** Thrown by `checkSafety` with the code `INVARIANT_VIOLATED`. The message describes the counterexample. */
+export class CounterexampleError extends QuorateError {
+  static {
+    brandErrorClass(CounterexampleError, "CounterexampleError");
+  }
+
+  readonly counterexample: Counterexample;
+
+  constructor(counterexample: Counterexample) {
+    const { cause } = counterexample.violation;
+    super("INVARIANT_VIOLATED", formatCounterexample(counterexample), cause === undefined ? {} : { cause });
+    this.name = "CounterexampleError";
+    this.counterexample = counterexample;
+  }
+
+  /**
+   * The failing schedule. Pass it to `simulate({ schedule, machine })` to get a full trace, or to `writeSchedule` to
+   * convert it to JSON.
+   */
+  get schedule(): Schedule {
+    return this.counterexample.schedule;
+  }
+
+  get violation(): Violation {
+    return this.counterexample.violation;
+  }
+}
+
+function formatCounterexample(counterexample: Counterexample): string {
+  const { isRepeatable, path, schedule, seed, violation } = counterexample;
+  return [
+    `"${violation.invariant}" is violated: ${violation.message}`,
+    "",
+    `${originOf(counterexample)}: ${counted(schedule.nodes, "node")}, ${counted(sizeOf(schedule), "event")}`,
+    ...eventLines(counterexample),
+    line(violation.atMs, "the violation"),
+    ...linkLines(schedule),
+    "",
+    ...(isRepeatable ? [] : [unrepeatable, ""]),
+    "To replay this case:",
+    `  await checkSafety({ ...options, seed: ${seed}, path: ${JSON.stringify(path)} });`,
+    "To print its trace:",
+    "  await simulate({ schedule: error.schedule, machine: options, onLine: console.log });",
+  ].join("\n");
+}
+
+function originOf({ attempts, isReplay, isSmallest, runs }: Counterexample): string {
+  if (isReplay) return "Replayed case";
+  const which = isSmallest ? "The smallest case found" : "Failing case, possibly not the smallest";
+  return `${which} (run ${runs}, ${attempts} shrink attempts)`;
+}
+
+const unrepeatable =
+  "The same case passed when it was run again: the machine shares state between runs, or does not await its I/O. " +
+  "Keep persistent state in `disk` or `directory`, which are reset for each run.";
+
+/** Lists faults, commands and retries in time order. */
+function eventLines({ retries, schedule, violation }: Counterexample): readonly string[] {
+  const { faults, operations = [] } = schedule;
+  const events = [
+    ...faults.map(({ atMs, fault }) => ({ atMs, what: describeFault(fault) })),
+    ...operations.map(({ atMs, operation }) => ({
+      atMs,
+      what:
+        operation.kind === "command"
+          ? `client ${operation.client} sends ${formatCommand(operation.command)}`
+          : formatValue(operation),
+    })),
+    ...retries
+      .filter(({ atMs }) => atMs <= violation.atMs)
+      .map(({ atMs, message }) => ({ atMs, what: message })),
+  ];
+  return events.toSorted((one, other) => one.atMs - other.atMs).map(({ atMs, what }) => line(atMs, what));
+}
+
+function linkLines({ profile, seed }: Schedule): readonly string[] {
+  const { link } = profile;
+  const rough = Object.entries(link ?? healthyLink).filter(
+    ([name, value]) => value !== healthyLink[name as keyof typeof healthyLink],
+  );
+  const text = rough.map(([name, value]) => `${name} ${value}`).join(", ");
+  return [
+    `Other details, such as frame delays, come from seed ${seed}${text === "" ? "" : ` on a network with ${text}`}.`,
+  ];
+}
+
+function line(atMs: number, what: string): string {
+  return `${atMs.toFixed(0).padStart(8)} ms  ${what}`;
+}

@@ -1,0 +1,275 @@
+/**
+ * Chooses the faults of `checkService`. The window of a bug is often one round trip in a run of many seconds, so most
+ * faults are aimed at a point in the application's code. Each call site is tried
+ * equally often, so that a line that runs once at start-up is tested as well as a hot loop.
+ */
+import { invalidArgument } from "@quorate/base";
+import fc, { type Arbitrary } from "fast-check";
+import type { Point } from "../nodejs/runtime/run.ts";
+
+export const serviceFaultKinds = [
+  "crash",
+  "pause",
+  "partition",
+  "deploy",
+  "clockAhead",
+  "clockBehind",
+  "lateRequest",
+  "lostRequest",
+  "lostResponse",
+  "outage",
+  "leaderCrash",
+  "clusterCrash",
+] as const;
+
+export type ServiceFaultKind = (typeof serviceFaultKinds)[number];
+
+export interface ServiceFault {
+  readonly kind: ServiceFaultKind;
+  /** How long the fault lasts, or how far it moves a clock. */
+  readonly forMs: number;
+  /** A key of a point. For a fault at a random time, the name of the replica. */
+  readonly target: string;
+  /** How often the point has been reached before, or the time since the replicas started. */
+  readonly at: number;
+}
+
+/** Determines one run. */
+export interface Scenario {
+  readonly seed: number;
+  readonly durationMs: number;
+  /** If false, no node is started. */
+  readonly hasCluster: boolean;
+  readonly faults: readonly ServiceFault[];
+}
+
+/** A point that a run has reached. */
+export interface Visits {
+  readonly point: Point;
+  /** The number of faults before the first visit. */
+  readonly afterFaults: number;
+  count: number;
+}
+
+/** Names a point without its line, so that a replay survives edits such as a new `console.log`. */
+export function methodKey({ kind, name, phase }: Point): string {
+  return `${phase}-${kind}-${name.replace(/[^\w.]/g, "")}`;
+}
+
+export function siteKey(point: Point): string {
+  return `${methodKey(point)} ${point.site.path}`;
+}
+
+export function formatScenario({ durationMs, faults, hasCluster, seed }: Scenario): string {
+  return [
+    seed,
+    durationMs,
+    ...(hasCluster ? [] : ["noCluster"]),
+    ...faults.map(({ at, forMs, kind, target }) => `${kind}:${forMs}:${target}:${at}`),
+  ].join("/");
+}
+
+export function parseScenario(text: string): Scenario {
+  const fault = `/(${serviceFaultKinds.join("|")}):(\\d{1,9}):([\\w.-]+):(\\d{1,9})`;
+  const [, seed, durationMs, noCluster] =
+    new RegExp(`^(\\d+)/(\\d{1,9})(/noCluster)?(?:${fault})*$`).exec(text) ?? [];
+  if (seed === undefined)
+    throw invalidArgument(
+      `replay must be the value from the message of a failure, but is ${JSON.stringify(text)}.`,
+    );
+  const faults = [...text.matchAll(new RegExp(fault, "g"))].map(([, kind, forMs, target = "", at]) => ({
+    kind: kind as ServiceFaultKind,
+    forMs: Number(forMs),
+    target,
+    at: Number(at),
+  }));
+  return { seed: Number(seed), durationMs: Number(durationMs), hasCluster: !noCluster, faults };
+}
+
+/** A long fault outlasts a lease. A short one lasts about as long as a request may take, or much less. */
+type Variant = `${ServiceFaultKind} ${"long" | "short"}`;
+
+const afterWaiting: readonly Variant[] = ["crash short", "pause long", "pause short"];
+const beforeRequest: readonly Variant[] = [
+  "pause long",
+  "lateRequest long",
+  "lateRequest short",
+  "lostRequest short",
+  "lostResponse short",
+  "outage long",
+];
+const afterResponse: readonly Variant[] = [...afterWaiting, "deploy short", "partition long"];
+
+const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly Variant[]>> = {
+  "before call": [
+    "pause long",
+    "partition long",
+    "lostResponse short",
+    "lostResponse long",
+    "leaderCrash short",
+  ],
+  "after call": [...afterWaiting, "deploy short"],
+  "before remote": beforeRequest,
+  "after remote": afterResponse,
+  "before outbound": beforeRequest,
+  "after outbound": afterResponse,
+  "before inbound": ["lateRequest short", "lostResponse short"],
+  "after inbound": ["crash short", "deploy short"],
+  "before timer": ["deploy short", "partition long"],
+  "after timer": afterWaiting,
+};
+
+/** Half-done work, a stale holder, a race and an unknown outcome cause most bugs, so they are tried twice as often. */
+const likelyVariants: readonly Variant[] = ["crash short", "pause long", "pause short", "lostResponse short"];
+
+const timedKinds = serviceFaultKinds.filter((kind) => !/^l(ate|ost)/.test(kind));
+const timedShare = 0.2;
+/** A wrong clock matters for as long as it is wrong, so it is aimed at each replica instead of each point. */
+const clockVariants: readonly Variant[] = ["clockAhead long", "clockBehind long"];
+/** The search cannot see the expiry times that a service computes itself, so some clocks are off by more than this. */
+const farSkewMs = 60_000;
+/** Most bugs need one fault, so code that only another fault reaches is tried this many times less often. */
+const recoveryCost = 3;
+
+/** The random choices for one fault, each in [0, 1). The planner gives them their meaning. */
+type Draw = Readonly<Record<"placement" | "target" | "at" | "length" | "scale", number>>;
+
+export interface Draws {
+  readonly seed: number;
+  readonly faults: readonly Draw[];
+}
+
+export function draws(maxFaults: number): Arbitrary<Draws> {
+  const share = fc.nat(999_999).map((value) => value / 1e6);
+  const draw = fc.record({ placement: share, target: share, at: share, length: share, scale: share });
+  const faults = fc.array(draw, { minLength: Math.min(1, maxFaults), maxLength: maxFaults, size: "max" });
+  return fc.noBias(fc.record({ seed: fc.nat(999_999), faults }));
+}
+
+function pick<T>(list: readonly T[], share: number): T | undefined {
+  return list[Math.floor(share * list.length)];
+}
+
+interface Aim {
+  readonly target: string;
+  readonly count: number;
+  readonly kind: ServiceFaultKind;
+  readonly isLong: boolean;
+  /** The run that leads to the point, unless the first run has reached it. */
+  readonly prefix: Scenario | undefined;
+  /** What each try adds to `cost`. The aim with the lowest cost is tried next. */
+  readonly price: number;
+  cost: number;
+}
+
+export interface PlannerOptions {
+  readonly faults: readonly ServiceFaultKind[];
+  readonly maxFaults: number;
+  readonly durationMs: number;
+  readonly ttlMs: number;
+  readonly requestTimeoutMs: number;
+  readonly replicas: readonly string[];
+}
+
+/** What a run has shown about the service. */
+interface Observed {
+  readonly visits: ReadonlyMap<string, Visits>;
+  readonly effective: Scenario;
+  readonly run: { readonly hasPeerTraffic: boolean };
+}
+
+export class FaultPlanner {
+  readonly #options: PlannerOptions;
+  readonly #aims: Aim[] = [];
+  readonly #known = new Set<string>();
+  #hasCluster = false;
+  #hasPeerTraffic = false;
+
+  constructor(options: PlannerOptions, baseline: Observed) {
+    this.#options = options;
+    this.learn(baseline, true);
+    for (const target of options.replicas)
+      this.#addAims(clockVariants, { target, count: options.durationMs, prefix: undefined });
+  }
+
+  /** Adds the points that a run has reached. */
+  learn({ effective, run, visits }: Observed, isBaseline: boolean = false): void {
+    this.#hasCluster ||= effective.hasCluster;
+    this.#hasPeerTraffic ||= run.hasPeerTraffic;
+    for (const [target, { afterFaults, count, point }] of visits) {
+      const isSynchronous = point.kind === "call" && !visits.has(siteKey({ ...point, phase: "after" }));
+      if (this.#known.has(target) || isSynchronous || afterFaults >= this.#options.maxFaults) continue;
+      this.#known.add(target);
+      const prefix = isBaseline
+        ? undefined
+        : { ...effective, faults: effective.faults.slice(0, afterFaults) };
+      this.#addAims(variants[`${point.phase} ${point.kind}`], { target, count, prefix });
+    }
+  }
+
+  #addAims(list: readonly Variant[], place: Pick<Aim, "target" | "count" | "prefix">): void {
+    for (const variant of list) {
+      const [kind, length] = variant.split(" ") as [ServiceFaultKind, string];
+      const price =
+        (likelyVariants.includes(variant) ? 1 : 2) * (place.prefix?.faults.length ? recoveryCost : 1);
+      this.#aims.push({ ...place, kind, isLong: length === "long", price, cost: price / 2 });
+    }
+  }
+
+  #canAffect(kind: ServiceFaultKind): boolean {
+    if (!this.#options.faults.includes(kind)) return false;
+    if (kind === "partition") return this.#hasCluster || this.#hasPeerTraffic;
+    return this.#hasCluster || (kind !== "leaderCrash" && kind !== "clusterCrash");
+  }
+
+  plan({ seed, faults: drawn }: Draws): Scenario {
+    const { durationMs, faults: kinds, maxFaults, replicas } = this.#options;
+    const faults: ServiceFault[] = [];
+    const timed = timedKinds.filter((kind) => this.#canAffect(kind));
+    // A fault that recurs passes a role on until it returns to a former holder.
+    const recurs = drawn.length === maxFaults && seed % 2 === 0;
+    for (const draw of drawn) {
+      const previous = faults.at(-1);
+      if (recurs && previous !== undefined && !replicas.includes(previous.target)) {
+        faults.push({ ...previous, at: previous.at + 1 + Math.floor(3 * draw.at ** 2) });
+        continue;
+      }
+      const isTimed = draw.placement < timedShare && timed.length > 0;
+      const aim = isTimed ? undefined : this.#leastTried(draw, faults.length === 0);
+      if (aim === undefined) {
+        const kind = pick(timed, (draw.placement / timedShare) % 1);
+        const target = pick(replicas, draw.target) ?? "";
+        if (kind === undefined) continue;
+        const forMs = this.#lengthMs(kind, draw, (draw.scale * 100) % 1 < 0.5);
+        faults.push({ kind, forMs, target, at: Math.floor(draw.at * durationMs) });
+        continue;
+      }
+      const { kind } = aim;
+      const forMs = this.#lengthMs(kind, draw, aim.isLong);
+      faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
+      aim.cost += aim.price;
+      if (aim.prefix !== undefined)
+        return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
+    }
+    if (faults.length === 0 && drawn.length > 0 && kinds.length > 0)
+      throw invalidArgument(`The replicas make no call that these faults can affect: ${kinds.join(", ")}.`);
+    return { seed, durationMs, hasCluster: this.#hasCluster, faults };
+  }
+
+  #leastTried(draw: Draw, isFirst: boolean): Aim | undefined {
+    const aims = this.#aims.filter(
+      ({ kind, prefix }) => this.#canAffect(kind) && (isFirst || prefix === undefined),
+    );
+    const least = Math.min(...aims.map(({ cost }) => cost));
+    return pick(
+      aims.filter(({ cost }) => cost === least),
+      draw.target,
+    );
+  }
+
+  #lengthMs(kind: ServiceFaultKind, { length, scale }: Draw, isLong: boolean): number {
+    const longMs = kind.startsWith("clock") && scale < 0.3 ? farSkewMs : this.#options.ttlMs;
+    if (isLong) return Math.ceil(longMs * (1.1 + 0.6 * length));
+    return Math.ceil(1 + this.#options.requestTimeoutMs * (scale < 0.2 ? 0.1 : 1.6) * length);
+  }
+}

@@ -1,0 +1,282 @@
+/** A TCP connection in virtual time. It treats each request as `remote` treats a call: as a step, and as a target. */
+import type { Cancel } from "@quorate/base";
+import type { CallSite } from "../../story/callSites.ts";
+import { duration, type Step } from "../../story/story.ts";
+import type { Context } from "../runtime/context.ts";
+import type { Point, Run } from "../runtime/run.ts";
+import { Runtime } from "../runtime/runtime.ts";
+import { type Service, travelMs } from "../runtime/service.ts";
+import type { Endpoint, ProtocolReader, RequestSummary, ResponseSummary } from "./endpoint.ts";
+import { systemError, VirtualSocket } from "./virtualSocket.ts";
+
+/** The minimum retransmission timeout of Linux. */
+const retransmitMs = 200;
+/** How long the test waits for the response of a process. It is the default of nginx and of most cloud balancers. */
+const gatewayTimeoutMs = 60_000;
+
+/** The server of a connection. */
+export interface Destination {
+  /** Identifies the server to faults. */
+  readonly object: object;
+  /** Set if the server is a simulated process. */
+  readonly process?: Runtime | undefined;
+  readonly reader: ProtocolReader;
+  /** Returns undefined if nothing listens. */
+  accept(client: Endpoint): Endpoint | undefined;
+}
+
+interface Exchange {
+  readonly request: RequestSummary;
+  readonly site: CallSite;
+  readonly step: Step | undefined;
+  readonly cancelTimeout: Cancel | undefined;
+}
+
+/** One direction of a connection. Its segments arrive in order, and wait while the path is cut. */
+class Direction {
+  readonly #client: Context;
+  readonly #isBlocked: () => boolean;
+  readonly #segments: { readonly dueMs: number; readonly arrive: () => void }[] = [];
+  #hasEnded = false;
+
+  constructor(client: Context, isBlocked: () => boolean) {
+    this.#client = client;
+    this.#isBlocked = isBlocked;
+  }
+
+  send(arrive: () => void, extraMs: number = 0): void {
+    const delayMs = extraMs + travelMs(this.#client);
+    const dueMs = this.#client.run.world.scheduler.nowMs + delayMs;
+    if (this.#segments.push({ dueMs, arrive }) === 1) this.#deliverAfter(delayMs);
+  }
+
+  /** Like `send`, but only the first call has an effect. */
+  end(arrive: () => void): void {
+    if (!this.#hasEnded) this.send(arrive);
+    this.#hasEnded = true;
+  }
+
+  #deliverAfter(delayMs: number): void {
+    const { scheduler } = this.#client.run.world;
+    scheduler.schedule(delayMs, undefined, () => {
+      if (this.#isBlocked()) return this.#deliverAfter(retransmitMs);
+      this.#segments[0]?.arrive();
+      this.#segments.shift();
+      const [next] = this.#segments;
+      if (next !== undefined) this.#deliverAfter(next.dueMs - scheduler.nowMs);
+    });
+  }
+}
+
+export class Connection {
+  readonly #run: Run;
+  readonly #client: VirtualSocket;
+  readonly #destination: Destination;
+  readonly #services: ReadonlyMap<object, Service>;
+  /** The process in whose story the requests appear. */
+  readonly #subject: Runtime | undefined;
+  /** True if the test is the client. */
+  readonly #isInbound: boolean;
+  readonly #up: Direction;
+  readonly #down: Direction;
+  #server: Endpoint | undefined;
+  /** The request that has arrived, and has no response yet. */
+  #open: Exchange | undefined;
+  /** What the client sends when its pause ends. Set if it was paused just before a request. */
+  #unsent: (() => void)[] | undefined;
+  #losesResponse = false;
+  #isReset = false;
+
+  constructor(client: VirtualSocket, destination: Destination, services: ReadonlyMap<object, Service>) {
+    const { owner } = client;
+    const { paths } = owner.run.world;
+    const peer = destination.process?.name;
+    this.#run = owner.run;
+    this.#client = client;
+    this.#destination = destination;
+    this.#services = services;
+    this.#isInbound = !(owner instanceof Runtime);
+    this.#subject = owner instanceof Runtime ? owner : destination.process;
+    this.#up = new Direction(owner, () => peer !== undefined && paths.isCut(owner.name, peer));
+    this.#down = new Direction(owner, () => peer !== undefined && paths.isCut(peer, owner.name));
+  }
+
+  /** Performs the handshake. `address` names the server in errors. */
+  open(address: string): void {
+    const client = this.#client;
+    const { owner, site, socket } = client;
+    this.#up.send(() => {
+      this.#server = this.#isDown ? undefined : this.#destination.accept(this.#toClient());
+      if (this.#server !== undefined) this.#service?.onOutage.add(this.#onOutage);
+      this.#down.send(() => {
+        if (this.#server === undefined) {
+          if (!this.#isInbound) this.#run.story.note(owner.name, `cannot connect to ${address}`, site.place);
+          return client.deliver(() => socket.destroy(systemError("connect", "ECONNREFUSED", address)));
+        }
+        client.deliver(() => {
+          Object.assign(socket, { connecting: false }).emit("connect");
+          socket.emit("ready");
+        });
+        client.attach(this.#toServer());
+      });
+    });
+  }
+
+  readonly #onOutage = (): void => this.#reset();
+
+  /** Faults spare the test's own connections to a host. */
+  get #service(): Service | undefined {
+    return this.#subject && this.#services.get(this.#destination.object);
+  }
+
+  get #isDown(): boolean {
+    return this.#run.world.scheduler.nowMs < (this.#service?.downUntilMs ?? 0);
+  }
+
+  #toServer(): Endpoint {
+    const inOrder = (send: () => void): void => {
+      if (this.#unsent === undefined || !this.#subject?.isAlive) send();
+      else this.#unsent.push(send);
+    };
+    return {
+      write: (bytes) => inOrder(this.#prepare(bytes)),
+      end: () => inOrder(() => this.#up.end(() => this.#isReset || this.#server?.end())),
+      reset: () => inOrder(() => this.#up.send(() => this.#reset())),
+    };
+  }
+
+  #toClient(): Endpoint {
+    return {
+      write: (bytes) => this.#respond(bytes),
+      end: () => {
+        if (this.#isReset) return;
+        this.#finish("unknown", this.#isInbound ? "with nothing" : "gets no response");
+        this.#service?.onOutage.delete(this.#onOutage);
+        this.#down.end(() => this.#client.end());
+      },
+      reset: () => this.#reset(),
+    };
+  }
+
+  /** Lets the search inject a fault, and returns the function that sends `bytes`. */
+  #prepare(bytes: Buffer): () => void {
+    const request = this.#isReset ? undefined : this.#destination.reader.request(bytes);
+    if (request === undefined) return () => this.#up.send(() => this.#arrive(bytes, false));
+    const site = { place: this.#isInbound ? "" : this.#client.site.place, path: request.shape };
+    const subject = this.#subject;
+    const wasRunning = subject?.isRunning;
+    this.#reach("before", request, site);
+    if (wasRunning && !subject.isRunning && !this.#isInbound) {
+      const unsent: (() => void)[] = [];
+      this.#unsent = unsent;
+      subject.dispatch(() => {
+        this.#unsent = undefined;
+        for (const send of unsent) send();
+      });
+    }
+    const fault = this.#service?.faults.shift();
+    return () => {
+      const exchange = this.#begin(request, site);
+      const arrive = (): void => {
+        // Only the last of several pipelined requests gets its response in the story.
+        this.#finish("ok", "");
+        this.#open = exchange;
+        this.#losesResponse ||= fault?.kind === "lostResponse";
+        if (exchange.step) {
+          exchange.step.text += subject?.staleness;
+          this.#run.story.happen(exchange.step);
+        }
+        this.#arrive(bytes, fault?.kind === "lostRequest");
+      };
+      this.#up.send(arrive, fault?.kind === "lateRequest" ? fault.forMs : 0);
+    };
+  }
+
+  #begin(request: RequestSummary, site: CallSite): Exchange {
+    const { story, world } = this.#run;
+    if (this.#subject === undefined) return { request, site, step: undefined, cancelTimeout: undefined };
+    const call = this.#isInbound ? `answers ${request.text}` : request.text;
+    const step = story.begin(
+      this.#subject.name,
+      "remote",
+      this.#isInbound ? `gets ${request.text}` : call,
+      site.place,
+    );
+    Object.assign(step, { call, outcome: "open" });
+    const giveUp = (): void => this.#reset("unknown", `with nothing in ${duration(gatewayTimeoutMs)}`);
+    const hasTimeout = this.#isInbound && !request.isOneWay;
+    const cancelTimeout = hasTimeout
+      ? world.scheduler.schedule(gatewayTimeoutMs, undefined, giveUp)
+      : undefined;
+    return { request, site, step, cancelTimeout };
+  }
+
+  #arrive(bytes: Buffer, isLost: boolean): void {
+    if (isLost || this.#isDown || this.#isReset) {
+      this.#reset("failed");
+      return;
+    }
+    const open = this.#open;
+    this.#server?.write(bytes);
+    if (open?.request.isOneWay) this.#finish("ok", "");
+  }
+
+  #respond(bytes: Buffer): void {
+    if (this.#isReset) return;
+    const response = this.#destination.reader.response(bytes);
+    const answered = response && this.#answer(response);
+    if (this.#losesResponse) {
+      if (this.#open === undefined) this.#reset();
+      return;
+    }
+    this.#down.send(() => {
+      if (answered) this.#reach("after", answered.request, answered.site);
+      this.#client.write(bytes);
+    });
+  }
+
+  #answer({ isFailure, text }: ResponseSummary): Exchange | undefined {
+    const exchange = this.#open;
+    const told = this.#isInbound ? text.replace(/^returns/, "with") : text;
+    if (this.#isInbound && exchange?.step && this.#server instanceof VirtualSocket)
+      exchange.step.site = this.#server.site.place;
+    if (this.#losesResponse) this.#finish("unknown", `${told || "takes effect"}, but the response is lost`);
+    else this.#finish(isFailure ? "failed" : "ok", told);
+    return exchange;
+  }
+
+  #finish(outcome: Step["outcome"], result: string): void {
+    const { story, world } = this.#run;
+    const { step, cancelTimeout } = this.#open ?? {};
+    this.#open = undefined;
+    cancelTimeout?.();
+    if (step === undefined) return;
+    step.outcome = outcome;
+    step.text = `${step.call}${result && ` ${result}`}${this.#subject?.staleness}`;
+    if (result !== "") story.happen(step);
+    story.end(step);
+    world.trace.note(step.process, step.text);
+  }
+
+  #reset(
+    outcome: Step["outcome"] = "unknown",
+    result: string = this.#isInbound ? "with nothing" : "throws ECONNRESET",
+  ): void {
+    this.#finish(outcome, result);
+    if (this.#isReset) return;
+    this.#isReset = true;
+    this.#service?.onOutage.delete(this.#onOutage);
+    this.#up.send(() => this.#server?.reset());
+    this.#down.send(() => this.#client.reset());
+  }
+
+  #reach(phase: Point["phase"], { name }: RequestSummary, site: CallSite): void {
+    this.#subject?.reach(
+      this.#isInbound ? "inbound" : "outbound",
+      phase,
+      name,
+      site,
+      this.#destination.object,
+    );
+  }
+}

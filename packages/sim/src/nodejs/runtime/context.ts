@@ -1,0 +1,114 @@
+/** Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { type Cancel, type Clock, timers } from "@quorate/base";
+import { callerFiles, callSite } from "../../story/callSites.ts";
+import type { Run } from "./run.ts";
+
+export interface Context {
+  readonly run: Run;
+  readonly name: string;
+  readonly clock: Clock;
+  /** The context that applies to the code at the moment, or undefined if everything is real. */
+  readonly effective: Context | undefined;
+  /** If true, only the date and random numbers are virtual. */
+  readonly hasRealTimers: boolean;
+  /** Calls a callback of the event loop, whose error nobody can catch. */
+  dispatch(callback: () => void): void;
+  /** Marks the code as waiting for something in virtual time, until the returned function is called. */
+  wait(): Cancel;
+  usedVirtualTimer?(): void;
+  /** Returns true if the context delays a call of `process.nextTick`. It then calls `schedule` later. */
+  delaysTick?(schedule: () => void): boolean;
+  /** Returns the error with which an unhandled rejection fails the run. Default: the reason itself. */
+  explainRejection?(reason: unknown): unknown;
+  /** Called when the code starts real I/O or a real timer. `type` is a resource type of `node:async_hooks`. */
+  usedResource(type: string, resource: object): void;
+}
+
+export const contexts: AsyncLocalStorage<Context | undefined> = new AsyncLocalStorage();
+
+export function currentContext(): Context | undefined {
+  return contexts.getStore()?.effective;
+}
+
+/** Calls `fn` with the real timers, clocks and I/O. */
+export function inRealTime<T>(fn: () => T): T {
+  return contexts.run(undefined, fn);
+}
+
+const ioTypes: readonly (readonly [RegExp, string])[] = [
+  [/^FS/, "a file"],
+  [/^(TCP|UDP|PIPE|GETADDR|GETNAME|QUERY|HTTP|SOCKET)/, "the network"],
+  [/^(PROCESS|WORKER)/, "another process or thread"],
+];
+
+export const ioRemedy: string =
+  "Virtual time does not wait for real I/O. Put it behind remote(object) or inside world.outside(fn), and load " +
+  "modules before the run. With an entry file, replace the module that does it through modules.";
+
+/** Fails the run if the resource would call back in real time. */
+export function refuseResource({ name, run }: Context, type: string, resource: object): void {
+  const what = ioTypes.find(([pattern]) => pattern.test(type))?.[1];
+  if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
+  else if (type.endsWith("REQUEST")) {
+    // The synchronous functions of `node:crypto` create the same resources, but set no callback.
+    // In Node.js 26, the Web Crypto API sets none either, although it is always asynchronous.
+    const isWebCrypto = callerFiles(refuseResource).includes("node:internal/crypto/webcrypto");
+    const site = callSite(100);
+    const check = (): void => {
+      if (isWebCrypto || Object(resource).ondone) run.refuse(`${name} used the thread pool`, ioRemedy, site);
+    };
+    inRealTime(() => queueMicrotask(check));
+  } else if (type === "Immediate" && callerFiles(refuseResource).includes("node:internal/blob")) {
+    // Node.js reads a Blob with the real `setImmediate`, so virtual time waits until that has run.
+    run.setHold(resource, true);
+    inRealTime(() => queueMicrotask(() => timers.setImmediate(() => run.setHold(resource, false))));
+  } else if (type === "Timeout" || type === "Immediate")
+    run.refuse(
+      `${name} started a real timer`,
+      'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first. ' +
+        "In Jest, add it to setupFiles.",
+    );
+  // The other types of Node.js itself are in capitals.
+  else if (run.isSearch && /[a-z]/.test(type))
+    run.refuse(`${name} used the thread of a native addon (${type})`, ioRemedy);
+}
+
+/** Returns the context of the test's own code, which faults do not affect. */
+export function testContext(run: Run, clock: Clock): Context {
+  const context: Context = {
+    run,
+    clock,
+    name: "The test",
+    get effective() {
+      return run.isOver ? undefined : context;
+    },
+    hasRealTimers: false,
+    dispatch(callback) {
+      try {
+        callback();
+      } catch (error) {
+        run.fail(error);
+      }
+    },
+    wait: () => () => {},
+    usedResource: (type, resource) => refuseResource(context, type, resource),
+  };
+  return context;
+}
+
+/** Lists `promise` as a pending call of `who`, for which the current code waits. */
+export function follow<T>(run: Run, who: string, what: string, promise: Promise<T>): Promise<T> {
+  const ended = beginWaiting(run, who, what);
+  return promise.finally(ended);
+}
+
+export function beginWaiting(run: Run, who: string, what: string): Cancel {
+  const waiting = { who, what, sinceMs: run.world.scheduler.nowMs };
+  const ended = currentContext()?.wait();
+  run.waiting.add(waiting);
+  return () => {
+    run.waiting.delete(waiting);
+    ended?.();
+  };
+}

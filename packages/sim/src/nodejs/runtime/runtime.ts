@@ -1,0 +1,194 @@
+import { EventEmitter } from "node:events";
+import { type Cancel, type Clock, invalidArgument, sleep } from "@quorate/base";
+import type { Lease } from "@quorate/client";
+import type { SimulatedProcess } from "@quorate/sim-cluster";
+import { type CallSite, callSite, placeOf } from "../../story/callSites.ts";
+import { brief, duration, type Step } from "../../story/story.ts";
+import { type Context, contexts, inRealTime, ioRemedy, refuseResource } from "./context.ts";
+import type { Point, Run } from "./run.ts";
+
+/** How a simulated process ended. */
+export interface ProcessExit {
+  /** The exit code, or null if the process was killed. */
+  readonly code: number | null;
+  /** The uncaught error that ended the process, if there was one. */
+  readonly error?: unknown;
+}
+
+/** Unwinds the stack of a process that has exited. */
+export const exited: Error = new Error("The simulated process has exited.");
+
+const idlePollMs = 5;
+
+/** Does for the application's code in one simulated process what Node.js does in a real one. */
+export class Runtime implements Context {
+  readonly run: Run;
+  readonly name: string;
+  readonly clock: Clock;
+  readonly process: SimulatedProcess;
+  /** The reading of `clock` at the start. */
+  readonly startMs: number;
+  readonly effective: Context = this;
+  readonly hasRealTimers = false;
+  /** Holds the listeners of `process` for signals, uncaught errors and `exit`. */
+  readonly events: EventEmitter = new EventEmitter();
+  /** Called when the process or the run ends. */
+  readonly onEnd: Set<() => void> = new Set();
+  /** The leases whose work is running, each with the time at which it ended, or Infinity. */
+  readonly grants: Map<Lease, number> = new Map();
+  /** Without a main function, the code belongs to the test, so an uncaught error fails the run. */
+  hasMain = false;
+  exit: ProcessExit = { code: null };
+  /** The value that the code has assigned to `process.exitCode`. */
+  #exitCode: unknown;
+  #hostExitCode: typeof process.exitCode;
+  /** If set, collects the promises that get a callback. */
+  handled: Promise<unknown>[] | undefined;
+  readonly #kill: () => void;
+  readonly #held: (() => void)[] = [];
+  #waits = 0;
+
+  constructor(run: Run, process: SimulatedProcess, kill: () => void) {
+    this.run = run;
+    this.name = process.name;
+    this.clock = process.clock;
+    this.process = process;
+    this.startMs = process.clock.nowMs();
+    this.#kill = kill;
+    let pause: Step | undefined;
+    process.onPause = (isPaused) => {
+      if (isPaused) {
+        pause = run.story.begin(this.name, "paused", "paused");
+        return;
+      }
+      run.story.end(pause);
+      run.story.note(this.name, "resumes");
+      // The interrupted turn of the event loop must finish before the next one starts.
+      run.world.scheduler.script(0, 0, () => {
+        for (const callback of this.#held.splice(0)) this.dispatch(callback);
+      });
+    };
+    process.onExit(() => {
+      run.story.end(pause);
+      this.end();
+    });
+  }
+
+  get isAlive(): boolean {
+    return this.process.isAlive && !this.run.isOver;
+  }
+
+  get isRunning(): boolean {
+    return this.isAlive && !this.process.isPaused;
+  }
+
+  /** A remark for the story if the process still works under a lease that it has lost. */
+  get staleness(): string {
+    for (const [lease, endMs] of this.grants) {
+      const agoMs = this.run.world.scheduler.nowMs - endMs;
+      if (lease.status !== "released" && agoMs > 0) return `, ${duration(agoMs)} after its lease ended`;
+    }
+    return "";
+  }
+
+  end(): void {
+    for (const listener of this.onEnd) inRealTime(listener);
+    this.onEnd.clear();
+  }
+
+  /** Calls `callback` now, or when the pause ends, or never if the process is dead. */
+  dispatch(callback: () => void): void {
+    if (!this.isRunning) {
+      if (this.isAlive) this.#held.push(callback);
+      return;
+    }
+    try {
+      contexts.run(this, () => this.#execute(callback));
+    } catch (error) {
+      this.uncaught(error, "uncaughtException");
+    }
+  }
+
+  /** Wraps a callback of a promise, so that it runs only while the process does. */
+  gated(callback: (value: unknown) => unknown): (value: unknown) => unknown {
+    return (value) => {
+      const { name, run } = this;
+      if (!this.isRunning)
+        return new Promise((resolve) => this.dispatch(() => resolve(undefined))).then(() => callback(value));
+      if (run.world.isIdle && !run.isHeld)
+        run.fail(
+          invalidArgument(
+            `${name} waited for something outside the simulation, such as import(). ${ioRemedy}`,
+          ),
+        );
+      return run.countStep(name) === undefined ? this.#execute(callback, value) : new Promise(() => {});
+    };
+  }
+
+  /** `process.exitCode` cannot be replaced, so an assignment is undone when the callback returns. */
+  #execute(callback: (value: unknown) => unknown, value?: unknown): unknown {
+    const before = process.exitCode;
+    this.#hostExitCode = before;
+    try {
+      return callback(value);
+    } finally {
+      if (process.exitCode !== before) [this.#exitCode, process.exitCode] = [process.exitCode, before];
+    }
+  }
+
+  get exitCode(): number {
+    return Number((process.exitCode === this.#hostExitCode ? this.#exitCode : process.exitCode) ?? 0);
+  }
+
+  wait(): Cancel {
+    this.#waits += 1;
+    return () => {
+      this.#waits -= 1;
+    };
+  }
+
+  /** Resolves when no call and no timer keeps the process alive. */
+  async idle(): Promise<void> {
+    do await sleep(this.clock, idlePollMs);
+    while (this.#waits > 0);
+  }
+
+  usedResource(type: string, resource: object): void {
+    refuseResource(this, type, resource);
+  }
+
+  /** Lets the search inject a fault. The process may be paused or dead afterwards. */
+  reach(kind: Point["kind"], phase: Point["phase"], name: string, site: CallSite, service?: object): void {
+    const { onPoint } = this.run;
+    if (onPoint !== undefined && this.isRunning)
+      inRealTime(() => onPoint({ process: this.name, kind, phase, name, site, ...(service && { service }) }));
+  }
+
+  uncaught(error: unknown, origin: "uncaughtException" | "unhandledRejection", promise?: unknown): void {
+    if (!this.isAlive || error === exited) return;
+    this.run.failIfBug(error);
+    const emit = (event: string, second: unknown) =>
+      contexts.run(this, () => this.events.emit(event, error, second));
+    let fatal = error;
+    try {
+      if (origin === "unhandledRejection" && emit(origin, promise)) return;
+      emit("uncaughtExceptionMonitor", origin);
+      if (emit("uncaughtException", origin)) return;
+    } catch (thrown) {
+      fatal = thrown;
+    }
+    if (!this.hasMain && this.isAlive) this.run.fail(fatal);
+    this.terminate({ code: 1, error: fatal });
+  }
+
+  terminate(exit: ProcessExit): void {
+    if (!this.isAlive || this.exit.code !== null) return;
+    this.exit = exit;
+    const text = "error" in exit ? `dies of ${brief(exit.error, 100)}` : `exits with code ${exit.code}`;
+    if (exit.code !== null) {
+      this.run.story.note(this.name, text, "error" in exit ? placeOf(exit.error) : callSite().place);
+      this.dispatch(() => this.events.emit("exit", exit.code));
+    }
+    inRealTime(this.#kill);
+  }
+}

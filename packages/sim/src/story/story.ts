@@ -1,0 +1,167 @@
+/** Records what the application does in a run, and formats it. */
+import { types } from "node:util";
+import { errorCode, isError } from "@quorate/base";
+import type { World } from "@quorate/sim-cluster";
+import { byOrder, relevantSteps, type Step } from "./relevance.ts";
+
+export type { Step };
+
+const maxSteps = 20_000;
+
+export class Story {
+  /** Ordered by `startMs`. Beyond `maxSteps`, the older half is dropped, except for faults. */
+  readonly steps: Step[] = [];
+  /** The times that shrinking moves as close to the bug as it can, such as the end of the load. */
+  readonly boundariesMs: number[] = [];
+  faults = 0;
+  /** A process whose steps are not recorded. */
+  hidden: string | undefined;
+  readonly #world: World;
+  /** The number of steps at the start that are never dropped. */
+  #pinned = 0;
+  #order = 0;
+  #isInjecting = false;
+
+  constructor(world: World) {
+    this.#world = world;
+    world.trace.onFault = (message) => this.fault("", message, () => {});
+  }
+
+  begin(process: string, kind: Step["kind"], text: string, site: string = ""): Step {
+    const { steps } = this;
+    if (steps.length >= this.#pinned + maxSteps) {
+      const kept = steps
+        .splice(this.#pinned, maxSteps / 2)
+        .filter(({ kind, endMs }) => kind === "fault" || endMs < 0);
+      steps.splice(this.#pinned, 0, ...kept.slice(-maxSteps / 10));
+    }
+    const atMs = this.#world.scheduler.nowMs;
+    const step = { process, kind, text, site, startMs: atMs, endMs: -1, atMs, order: ++this.#order };
+    if (process !== this.hidden) steps.push(step);
+    return step;
+  }
+
+  /** Records that `step` takes effect now. */
+  happen(step: Step): void {
+    step.atMs = this.#world.scheduler.nowMs;
+    step.order = ++this.#order;
+  }
+
+  end(step: Step | undefined): void {
+    if (step?.endMs === -1) step.endMs = this.#world.scheduler.nowMs;
+  }
+
+  note(process: string, text: string, site: string = ""): void {
+    this.end(this.begin(process, "note", text, site));
+  }
+
+  /** Keeps the steps so far, so that a long wait for a condition cannot displace the cause of its failure. */
+  pin(): void {
+    this.#pinned = this.steps.length;
+  }
+
+  /** Records everything that `inject` does as one fault. */
+  fault(process: string, text: string, inject: () => void, site: string = "", forMs: number = 0): void {
+    const wasInjecting = this.#isInjecting;
+    if (!wasInjecting) {
+      const step = this.begin(process, "fault", text, site);
+      step.endMs = step.startMs + forMs;
+      this.faults += 1;
+    }
+    this.#isInjecting = true;
+    try {
+      inject();
+    } finally {
+      this.#isInjecting = wasInjecting;
+    }
+  }
+
+  /** Returns all steps that a reader can be told, in the order of their effects. */
+  told(): readonly Step[] {
+    const told = this.steps.filter(({ kind }) => kind !== "paused" && kind !== "down");
+    return told.sort(byOrder);
+  }
+
+  /** Returns the steps that matter most. `isSudden` means that the last steps caused the failure. */
+  relevant(isSudden: boolean): readonly Step[] {
+    return relevantSteps(this.told(), isSudden, this.boundariesMs);
+  }
+
+  summary(chosen: readonly Step[] = this.relevant(true)): readonly string[] {
+    const lines = formatSteps(chosen);
+    const omitted = this.told().length - chosen.length;
+    return omitted === 0 ? lines : [...lines, `${"".padEnd(13)}(${counted(omitted, "other step")} omitted)`];
+  }
+}
+
+export function formatSteps(steps: readonly Step[]): readonly string[] {
+  const nameWidth = Math.max(...steps.map(({ process }) => process.length));
+  const textWidth = Math.min(64, Math.max(...steps.map(({ site, text }) => (site ? text.length : 0))));
+  return steps.map(({ atMs, process, site, text }) => {
+    const time = (atMs / 1_000).toFixed(3).padStart(9);
+    return `${time} s  ${process.padEnd(nameWidth)}  ${text.padEnd(textWidth)}  ${site}`.trimEnd();
+  });
+}
+
+export function counted(count: number, what: string): string {
+  return `${count} ${what}${count === 1 ? "" : "s"}`;
+}
+
+export function duration(ms: number): string {
+  return ms < 1_000 ? `${Math.round(ms)} ms` : `${Number((ms / 1_000).toFixed(1))} s`;
+}
+
+function shortened(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
+}
+
+/** Shortens `text` and the UUIDs in it. */
+export function abridged(text: string, length: number): string {
+  return shortened(text.slice(0, 200).replace(uuid, "$1…"), length);
+}
+
+/** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */
+export function brief(value: unknown, room: number = 48): string {
+  if (typeof value === "string") return JSON.stringify(abridged(value, Math.max(room, 16)));
+  if (typeof value === "function") return "…";
+  if (typeof value !== "object" || value === null) return String(value);
+  if (room <= 0 || types.isProxy(value)) return "…";
+  if (isError(value)) {
+    const [line = ""] = String(value.message).split("\n");
+    return shortened(`${errorCode(value) ?? value.name}: ${line}`, room);
+  }
+  if (types.isDate(value)) return String(value.toJSON());
+  if (ArrayBuffer.isView(value)) return counted(value.byteLength, "byte");
+  if (types.isMap(value) || types.isSet(value)) return counted(value.size, "element");
+  if (Array.isArray(value)) return `[${briefList(value, room - 2)}]`;
+  const field = (key: string): unknown => Object.getOwnPropertyDescriptor(value, key)?.value;
+  if ("sequencer" in value) return `lease ${brief(field("term"))}`;
+  const all = Object.keys(value).filter((key) => !["undefined", "function"].includes(typeof field(key)));
+  // The payload of an entry, a message or a query result says more than its metadata.
+  const keys = all.filter((key) => payloadKeys.includes(key));
+  const shown = keys.length > 0 ? keys : all;
+  const format = (key: string, left: number): string => `${key}: ${brief(field(key), left - key.length)}`;
+  const text = briefList(shown, room - 4, format);
+  const rest = shown.length < all.length && !text.endsWith(", …") ? ", …" : "";
+  return text === "" ? "{…}" : `{ ${text}${rest} }`;
+}
+
+const uuid = /([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
+const payloadKeys = ["key", "value", "body", "rows"];
+
+export function briefList<T>(
+  list: readonly T[],
+  room: number,
+  format: (item: T, left: number) => string = brief,
+): string {
+  let text = "";
+  for (const item of list) {
+    if (text !== "" && text.length + 8 >= room) return `${text}, …`;
+    text += `${text === "" ? "" : ", "}${format(item, room - text.length)}`;
+  }
+  return text;
+}
+
+export function formatCall(name: string, given: readonly unknown[]): string {
+  return `${name}(${briefList(given, 80, (each) => brief(each, 44))})`;
+}
