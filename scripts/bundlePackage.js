@@ -118,7 +118,14 @@ function distributedManifest(folder) {
   ]);
   const [[, main], ...others] = targets;
   return {
-    ...{ name, version, description, keywords, license, repository, engines, type: "commonjs" },
+    name,
+    version,
+    description,
+    keywords,
+    license,
+    repository,
+    engines,
+    type: "commonjs",
     exports: { ...Object.fromEntries(targets), "./package.json": "./package.json" },
     // For `"moduleResolution": "node10"`, which ignores `exports`. ts-jest uses it by default.
     main: main.default,

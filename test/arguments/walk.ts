@@ -7,8 +7,25 @@ import { isPlainObject, QuorateError } from "@quorate/base";
 
 const symbol = Symbol("junk");
 const junkValues: readonly unknown[] = [
-  ...[undefined, null, true, -1, 0.5, Number.NaN, Number.POSITIVE_INFINITY, 1n, symbol, "", "\0"],
-  ...[{}, Object.create(null), [], [null], [symbol], () => {}, new Date(Number.NaN), new Uint8Array(1)],
+  undefined,
+  null,
+  true,
+  -1,
+  0.5,
+  Number.NaN,
+  Number.POSITIVE_INFINITY,
+  1n,
+  symbol,
+  "",
+  "\0",
+  {},
+  Object.create(null),
+  [],
+  [null],
+  [symbol],
+  () => {},
+  new Date(Number.NaN),
+  new Uint8Array(1),
 ];
 
 /** An argument that is replaced only as a whole. */

@@ -128,8 +128,27 @@ export function samplesOf<Value>(
 }
 
 const hostileValues: readonly unknown[] = [
-  ...[-1, 0, 1, 2, 0.5, 255, 256, 2 ** 31, 2 ** 53 - 1, 2 ** 53, Number.NaN, 1n],
-  ...["", "\u0100", "k".repeat(5_000), new Uint8Array(1), null, undefined, true, [], {}],
+  -1,
+  0,
+  1,
+  2,
+  0.5,
+  255,
+  256,
+  2 ** 31,
+  2 ** 53 - 1,
+  2 ** 53,
+  Number.NaN,
+  1n,
+  "",
+  "\u0100",
+  "k".repeat(5_000),
+  new Uint8Array(1),
+  null,
+  undefined,
+  true,
+  [],
+  {},
 ];
 const hostileBytes = [0, 1, 2, 0x7f, 0x80, 0xff];
 

@@ -71,7 +71,8 @@ describe("node options", () => {
     mkdirSync(join(dir, "etc"));
     file("etc/secret", "correct horse battery\n");
     const config = file("etc/node.json", {
-      ...{ id: "a", listen: given.listen },
+      id: "a",
+      listen: given.listen,
       dataDir: "../data",
       secretFile: "secret",
     });

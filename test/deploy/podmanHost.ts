@@ -78,7 +78,9 @@ export class PodmanHost {
       `--mount=${namespaces}/mnt`,
       `--pid=${namespaces}/pid_for_children`,
       ...(network === "own" ? [`--net=${namespaces}/net`] : []),
-      ...["env", `--chdir=${this.directory}`, `CONTAINERS_CONF=${this.directory}/containers.conf`],
+      "env",
+      `--chdir=${this.directory}`,
+      `CONTAINERS_CONF=${this.directory}/containers.conf`,
       "DOCKER_HOST=unix:///run/podman.sock",
       ...commandLine,
     ];
@@ -109,7 +111,11 @@ export class PodmanHost {
     const [registry, cafile] = await Promise.all([setting("registry"), setting("cafile")]);
     writeFileSync(`${this.directory}/npmrc`, `registry=${registry}\ncafile=${cafile}\n`);
     await this.#runOnline([
-      ...["buildah", "build", "--isolation=chroot", "--pull-never", `--file=${dockerfile}`],
+      "buildah",
+      "build",
+      "--isolation=chroot",
+      "--pull-never",
+      `--file=${dockerfile}`,
       `--volume=${this.directory}/npmrc:/root/.npmrc:ro`,
       ...(existsSync(cafile) ? [`--volume=${cafile}:${cafile}:ro`] : []),
       ...tags.map((tag) => `--tag=${tag}`),

@@ -38,7 +38,11 @@ it("reports each change of readiness and leadership, and nothing while the clust
     });
     const assembled: AssembledNode = await assembleNode(
       {
-        ...{ log, network, clock, random, logger: silentLogger },
+        log,
+        network,
+        clock,
+        random,
+        logger: silentLogger,
         statusChanged: () => clock.defer(() => reports.push(assembled.node.status())),
         wrap: {
           machine: ({ machine }) => machine,
@@ -50,7 +54,10 @@ it("reports each change of readiness and leadership, and nothing while the clust
         },
       },
       {
-        ...{ id, peers, listen: `ws://${id}:1`, pid: 1 },
+        id,
+        peers,
+        listen: `ws://${id}:1`,
+        pid: 1,
         raft: { heartbeatMs, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 },
         client: { requestTimeoutMs: 5_000, sessionTtlMs: 15_000, session: false },
       },

@@ -93,7 +93,11 @@ async function setUp(mode: Mode) {
   };
   const report = client.schedule("report");
   return {
-    ...{ client, dataDir, report, text, address },
+    client,
+    dataDir,
+    report,
+    text,
+    address,
     variables: { ...cluster, PORT: port, HOSTNAME: "127.0.0.1" },
     /** The job must run before the first request, and the route and the page must share its client. */
     async expectWorking(): Promise<void> {

@@ -63,7 +63,12 @@ describe("two members", () => {
     await settle();
     const data = new Uint8Array(100_000);
     const messages = Array.from({ length: 6 }, (_, i) => ({
-      ...{ kind: "appendRequest", term: 1, epoch: 1, prevIndex: i, prevTerm: 1, commitIndex: 0 },
+      kind: "appendRequest",
+      term: 1,
+      epoch: 1,
+      prevIndex: i,
+      prevTerm: 1,
+      commitIndex: 0,
       entries: [{ term: 1, index: i + 1, kind: "command", data }],
     }));
     a.transport.send(b.hello.member, messages as never);

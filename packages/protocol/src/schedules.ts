@@ -142,7 +142,10 @@ export function isScheduleState(value: unknown): value is ScheduleState {
   const runs = lastRun === null ? active : [...active, lastRun];
   const texts = [state.cron, state.timeZone, lastRun?.error ?? "", ...runs.map((run) => run?.id)];
   const numbers = [
-    ...[state.cursorMs, state.firstRecord, state.nextRecord, state.consecutiveFailures],
+    state.cursorMs,
+    state.firstRecord,
+    state.nextRecord,
+    state.consecutiveFailures,
     ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
     ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
     ...active.flatMap((run) => [run?.attemptStartedMs, run?.retryMs ?? 0]),

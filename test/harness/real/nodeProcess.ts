@@ -106,7 +106,8 @@ export class NodeProcess {
       quorateCommand,
       "node",
       ...options,
-      ...["--data-dir", spec.dataDir],
+      "--data-dir",
+      spec.dataDir,
       ...(spec.moreArguments ?? []),
     ]);
     this.#log = [];

@@ -34,9 +34,16 @@ async function serving(...ids: string[]): Promise<void> {
 
 function forgedHello(node: string, to: string, address = addressOf(node)): Hello {
   return {
-    ...{ role: "peer", protocol: "6-6", node, to, address, cluster: at(to).node.status().clusterId ?? "" },
+    role: "peer",
+    protocol: "6-6",
+    node,
+    to,
+    address,
+    cluster: at(to).node.status().clusterId ?? "",
     incarnation: nodes.get(node)?.log.identity.incarnation ?? "0".repeat(16),
-    ...{ "run-id": "0".repeat(16), "boot-count": "1000000", sequence: "1000000000" },
+    "run-id": "0".repeat(16),
+    "boot-count": "1000000",
+    sequence: "1000000000",
   };
 }
 

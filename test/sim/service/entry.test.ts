@@ -30,7 +30,10 @@ const brief = {
 async function reported(files: Files, options: ServiceOptions<unknown[]> = {}): Promise<unknown[]> {
   let last: unknown[] = [];
   await checkService<unknown[]>({
-    ...{ ...brief, entry: project(files), replicas: 1, ...options },
+    ...brief,
+    entry: project(files),
+    replicas: 1,
+    ...options,
     state: () => (last = []),
     modules: (context) => ({
       report: (...values: unknown[]) => context.state.push(...values),
@@ -163,7 +166,10 @@ describe("isolation", () => {
     });
     const check = (replicas: number) =>
       checkService({
-        ...{ ...brief, entry, replicas, durationMs: 20_000 },
+        ...brief,
+        entry,
+        replicas,
+        durationMs: 20_000,
         state: (): number[] => [],
         modules: ({ remote, state }) => ({ bank: remote(state) }),
         always: { "no order is refunded twice": (refunds) => new Set(refunds).size === refunds.length },

@@ -61,7 +61,10 @@ it.each<[RegExp, ServiceOptions<string[]>]>([
 it("reports what a fault has left in a fake for the later runs", async () => {
   const locks = new Set<string>();
   const check = checkService({
-    ...{ runs: 10, durationMs: 500, replicas: 1, faults: ["crash"] },
+    runs: 10,
+    durationMs: 500,
+    replicas: 1,
+    faults: ["crash"],
     async replica({ remote }) {
       if (await remote(locks).has("job")) return;
       await remote(locks).add("job");

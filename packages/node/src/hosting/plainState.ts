@@ -14,8 +14,17 @@ export const typedArrays: Record<
     length: number,
   ) => object
 > = {
-  ...{ Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array },
-  ...{ Uint8Array, Uint8ClampedArray, Uint16Array, Uint32Array, BigUint64Array },
+  Int8Array,
+  Int16Array,
+  Int32Array,
+  BigInt64Array,
+  Float32Array,
+  Float64Array,
+  Uint8Array,
+  Uint8ClampedArray,
+  Uint16Array,
+  Uint32Array,
+  BigUint64Array,
 };
 
 /** Checks the object apart from its content, and returns the name of its class. */

@@ -262,13 +262,12 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
   const steps = run.story.told();
   const [idleJob] = [...run.jobs].find(([, calls]) => calls === 0) ?? [];
   const keepsDying = (name: string): boolean =>
-    steps.filter(({ process, text }) => process === name && /^(dies of|exits with code [^0])/.test(text))
-      .length > 1;
+    steps.filter(({ process, subkind }) => process === name && subkind === "failure").length > 1;
   let problem = idleJob && `The callback of ${idleJob} never ran, or always threw,`;
   if (replicas.every(keepsDying)) problem ??= "Every replica died again and again";
   if (
     networks.get(run)?.hasLoad &&
-    !steps.some(({ outcome, text }) => outcome === "ok" && text.startsWith("answers "))
+    !steps.some(({ outcome, subkind }) => outcome === "ok" && subkind === "inbound")
   )
     problem ??= "No request of the load succeeded";
   if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok"))

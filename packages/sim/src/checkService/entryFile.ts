@@ -1,4 +1,5 @@
 /** Starts the entry file of a service in simulated processes. One instance serves all runs of a search. */
+
 import { createRequire, isBuiltin } from "node:module";
 import { isAbsolute, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -6,9 +7,10 @@ import { stripVTControlCharacters } from "node:util";
 import { errorText, invalidArgument, isError, isRecord, isThenable, showValue } from "@quorate/base";
 import type { SimulatedHost } from "@quorate/sim-cluster";
 import { addressOf } from "@quorate/sim-cluster";
-import { BuiltIns, type Identity, realGlobal } from "../nodejs/modules/builtIns.ts";
+import { BuiltIns, type Identity } from "../nodejs/modules/builtIns.ts";
 import { Registry } from "../nodejs/modules/registry.ts";
 import { Sources } from "../nodejs/modules/sources.ts";
+import { realGlobal } from "../nodejs/real.ts";
 import { contexts, currentContext, inRealTime } from "../nodejs/runtime/context.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import type { Runtime } from "../nodejs/runtime/runtime.ts";
@@ -182,6 +184,7 @@ export class EntryFile {
     const given = typeof env === "function" ? env(name) : env;
     if (!isRecord(given) || isThenable(given))
       throw invalidArgument(`env must return an object synchronously, but returned ${showValue(given)}.`);
+    // A thread has one time zone. A zone with the same offsets in winter and summer is as good as the test's.
     const offsets = (timeZone: string | undefined): string =>
       [0, 6].map((month) => new Date(2030, month).toLocaleString("en", { timeZone })).join();
     if (given.TZ !== undefined && offsets(given.TZ) !== offsets(undefined))

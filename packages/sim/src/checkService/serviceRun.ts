@@ -245,7 +245,10 @@ export class ServiceRun {
       this.#downForMs.delete(name);
     };
     const program = service?.program({
-      ...{ run, state, world, prints: this.#prints },
+      run,
+      state,
+      world,
+      prints: this.#prints,
       onClient: ({ requestTimeoutMs, sessionTtlMs }) => {
         this.requestTimeoutMs = Math.max(this.requestTimeoutMs, Math.min(requestTimeoutMs, maxTtlMs));
         this.ttlMs = Math.max(this.ttlMs, Math.min(sessionTtlMs, maxTtlMs));
@@ -386,7 +389,7 @@ export class ServiceRun {
     for (const name of new Set([first, ...this.replicas])) {
       const process = world.processes.processOf(name);
       if (!process?.isAlive) continue;
-      if (name !== first) this.run.story.note(name, "gets SIGTERM");
+      if (name !== first) this.run.story.note(name, "gets SIGTERM", "", "sigterm");
       const { code } = await (name === first ? world.stop(name) : world.processes.stop(process));
       this.#extendBy(code === 0 ? restartMs : this.ttlMs);
       await new Promise<void>((resolve) => world.clock.after(2 * restartMs, resolve));

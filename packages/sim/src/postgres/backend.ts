@@ -16,6 +16,7 @@ export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<bo
   });
 }
 
+/** Throws `TIMED_OUT` if virtual time has waited too long for the server. */
 export function requirePatience(waitedMs: number): void {
   if (waitedMs < limitMs) return;
   const problem = `The PostgreSQL server has not answered in ${duration(limitMs)} of real time.`;
@@ -43,6 +44,7 @@ export class Backend {
         `Cannot connect to PostgreSQL at ${url.host} (${errorText(error)}). Check the server, and the URL of postgres(url).`,
       );
     }
+    // `pg` keeps the process id of the backend in a field that its types omit.
     const backend = new Backend(url.href, Reflect.get(client, "processID"), client.connection.stream);
     client.on("error", (error) => backend.#fail(error));
     return backend;
@@ -53,6 +55,7 @@ export class Backend {
     this.pid = pid;
     this.#stream = stream;
     const framer = new Framer();
+    // From here on, `pg` must not parse the replies, because it has not sent the requests.
     stream.removeAllListeners("data").on("data", (bytes: Buffer) => {
       for (const each of framer.push(bytes)) {
         this.isCopying = typeOf(each) === "G";

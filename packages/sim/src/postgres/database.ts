@@ -47,6 +47,7 @@ export class Database {
     run.cleanups.push((hasPassed) => this.#end(hasPassed));
   }
 
+  /** Opens a session, and returns the server's end of its connection. `isService` is false for `query()`. */
   accept(client: Endpoint, isService: boolean): Endpoint {
     const run = this.#run;
     const wake = (): void => this.#wake(session);
@@ -58,6 +59,7 @@ export class Database {
       wake();
     };
     const write = (bytes: Buffer): void => {
+      // The first message of the protocol begins with its length, whose high byte is zero.
       if (isFirst && bytes[0] !== 0)
         run.fail(
           invalidArgument(
@@ -66,6 +68,7 @@ export class Database {
         );
       isFirst = false;
       for (const task of decoder.push(bytes)) {
+        // A cancellation arrives on a connection of its own, which the server then closes.
         if (task.kind === "cancel") this.#sessions.get(task.id)?.interrupt(cancelled);
         session.tasks.push(task.kind === "cancel" ? { kind: "terminate" } : task);
       }
@@ -75,6 +78,7 @@ export class Database {
     return { write, end, reset: end };
   }
 
+  /** Schedules one event in which all sessions advance as far as they can. */
   #wake(session: Session): void {
     const run = this.#run;
     this.#busy.add(session);
@@ -118,6 +122,7 @@ export class Database {
       await engine.retire(false);
       throw error;
     }
+    // A search keeps the engine for its next run, because starting one is slow.
     if (this.#run.isSearch || (await engine.retire(hasPassed))) idle.set(engine, this.#url);
   }
 }

@@ -24,6 +24,7 @@ interface SessionState {
   readonly channels: Set<string>;
 }
 
+/** The transaction that has the session of PGlite. */
 interface Turn {
   readonly peer: Peer;
   readonly statements: Statement[];
@@ -36,6 +37,7 @@ const maxIdleMs = 20_000;
 /** PGlite has no autovacuum, and dropped tables leave rows in the catalogs. */
 const runsPerVacuum = 50;
 
+/** The statements whose effect would stay in the one session, each with what the connections would share. */
 const sharedState: readonly (readonly [RegExp, string])[] = [
   [/\bpg_(try_)?advisory_lock(_shared)? ?\(/, "session-level advisory locks"],
   [
@@ -57,6 +59,7 @@ const dropRoles = `DO $$ DECLARE name text; BEGIN
   LOOP EXECUTE format('DROP OWNED BY %1$I; DROP ROLE %1$I', name); END LOOP;
 END $$`;
 
+/** Returns the SQL that gives the session exactly these settings. */
 function restoring(settings: ReadonlyMap<string, string>): string {
   const calls = [...settings].map(([name, value]) => `set_config(${quoted(name)}, ${quoted(value)}, false)`);
   return `RESET ROLE; RESET ALL; SELECT ${calls.join()}`;
@@ -65,9 +68,11 @@ function restoring(settings: ReadonlyMap<string, string>): string {
 /** Gives the prepared statements of each connection their own names. */
 function withPrefix(bytes: Buffer, prefix: string): Buffer {
   const type = typeOf(bytes);
+  // Parse and Bind always name a statement. Describe and Close name a statement or a portal.
   const isAboutStatement = "DC".includes(type) && typeOf(bytes.subarray(5)) === "S";
   if (!isAboutStatement && !"PB".includes(type)) return bytes;
   const at = type === "B" ? bytes.indexOf(0, 5) + 1 : 5 + Number(isAboutStatement);
+  // The unnamed statement must stay unnamed.
   return bytes[at] === 0
     ? bytes
     : message(type, bytes.subarray(5, at), Buffer.from(prefix), bytes.subarray(at));
@@ -135,6 +140,7 @@ export class PgliteEngine implements Engine {
       await this.#saveSettings(peer, session, turn.statements);
       if (peer.hasCommitted) await this.#saveChannels(session, turn.statements);
     }
+    // PGlite notifies its one session, so the engine passes each notification on to the connections that listen.
     for (const notification of reply.filter((each) => typeOf(each) === "A")) {
       const fields = new Fields(notification, 9);
       const channel = fields.string();
@@ -194,6 +200,9 @@ export class PgliteEngine implements Engine {
     return statements;
   }
 
+  /**
+   * Reads back the settings after a transaction that may have changed one, because other connections will reset them.
+   */
   async #saveSettings(peer: Peer, session: SessionState, statements: readonly Statement[]): Promise<void> {
     const lasting = statements
       .flatMap(assignmentsOf)
@@ -209,6 +218,7 @@ export class PgliteEngine implements Engine {
     this.#settings = "";
   }
 
+  /** Follows `LISTEN` and `UNLISTEN`. The one session listens to the channels of all connections. */
   async #saveChannels({ channels }: SessionState, statements: readonly Statement[]): Promise<void> {
     for (const { text } of statements) {
       const [, isRemoval, name] = /^(un)?listen\b ?(.+)/i.exec(text) ?? [];

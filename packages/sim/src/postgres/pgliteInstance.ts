@@ -1,10 +1,10 @@
 /** Starts PGlite, and sets its clock for each request. */
+
 import { randomUUID } from "node:crypto";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { runInThisContext } from "node:vm";
 import { errorCode, invalidArgument } from "@quorate/base";
-import { realProcess } from "../nodejs/runtime/replacements.ts";
+import { cachePath, nativeRequire, realGlobal } from "../nodejs/real.ts";
 import { Framer } from "./wire.ts";
 
 /** PGlite's own declarations need those of Emscripten and the DOM. */
@@ -25,16 +25,13 @@ export type Exchange = (messages: readonly Buffer[], wallMs: number) => Promise<
 
 const packageName = "@electric-sql/pglite";
 const extensions = "btree_gin btree_gist citext hstore ltree pg_trgm pgcrypto unaccent uuid_ossp".split(" ");
-const realGlobal: typeof globalThis = runInThisContext("globalThis");
 
 export async function startPglite(): Promise<Exchange> {
-  // PGlite uses `import()`, which the modules that Jest loads cannot.
-  const load = realProcess.getBuiltinModule("node:module").createRequire(import.meta.url);
-  const { PGlite } = requirePglite(load);
-  const { version } = load(join(load.resolve(packageName), "../../package.json"));
+  const { PGlite } = requirePglite();
+  const { version } = nativeRequire(join(nativeRequire.resolve(packageName), "../../package.json"));
   const options = {
     extensions: Object.fromEntries(
-      extensions.map((name) => [name, load(`${packageName}/contrib/${name}`)[name]]),
+      extensions.map((name) => [name, nativeRequire(`${packageName}/contrib/${name}`)[name]]),
     ),
     // The timer of the progress report would keep the process alive.
     startParams: [
@@ -46,7 +43,7 @@ export async function startPglite(): Promise<Exchange> {
     ],
   };
   // Creating the data directory takes most of the start. If the cache is unusable, only that time is lost.
-  const cache = join("node_modules", ".cache", "quorate", `pglite-${version}.tar.gz`);
+  const cache = cachePath(`pglite-${version}.tar.gz`);
   const pglite = await readFile(cache)
     .then((bytes) =>
       PGlite.create({ ...options, loadDataDir: new Blob([bytes], { type: "application/gzip" }) }),
@@ -59,9 +56,10 @@ export async function startPglite(): Promise<Exchange> {
   return (messages, wallMs) => exchange(pglite, messages, wallMs);
 }
 
-function requirePglite(load: NodeJS.Require): PglitePackage {
+/** PGlite uses `import()`, which the modules that Jest loads cannot. */
+function requirePglite(): PglitePackage {
   try {
-    return load(packageName);
+    return nativeRequire(packageName);
   } catch (error) {
     if (errorCode(error) !== "MODULE_NOT_FOUND") throw error;
     throw invalidArgument(`postgres() needs PGlite. Run: npm install --save-dev ${packageName}`);
@@ -75,6 +73,10 @@ async function save(pglite: Pglite, path: string): Promise<void> {
   await rename(temporary, path);
 }
 
+/**
+ * PGlite is WebAssembly, so PostgreSQL reads its clock through `Date.now`, and sets its alarms through `setTimeout`.
+ * Both are replaced for the length of the call. The alarms are dropped, because `Session` runs the timeouts.
+ */
 function exchange(pglite: Pglite, messages: readonly Buffer[], wallMs: number): Promise<Buffer[]> {
   const { Date: date, setTimeout } = realGlobal;
   const { now } = date;

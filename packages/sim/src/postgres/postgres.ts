@@ -39,6 +39,7 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
       `The URL of postgres(url) is ${url ? "invalid" : "missing"}. Pass a string such as ` +
         '"postgres://user:password@localhost:5432/postgres", or no argument to use PGlite.',
     );
+  // One object serves all runs of a search, and each run has its own database.
   const opened = new WeakMap<Run, { readonly database: Database; pool?: Pool }>();
   const open = (run: Run) => {
     const found = opened.get(run) ?? { database: new Database(url, run) };
@@ -71,6 +72,7 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
   return handle;
 }
 
+/** The ReadyForQuery message of a session that is in a transaction. */
 const inTransaction = message("Z", Buffer.from("T"));
 
 /** The pool starts no timers, and its connections have no latency. */
@@ -91,6 +93,7 @@ function poolOf(database: Database, run: Run): Pool {
         done();
       },
     }).on("close", server.end);
+    // `pg` expects a `net.Socket`, but uses only these of its methods.
     return Object.assign(stream, {
       setNoDelay() {},
       ref() {},

@@ -28,11 +28,13 @@ export class ScratchDatabase {
   version = "";
   readonly #server: URL;
   readonly #name = `quorate_sim_${randomBytes(8).toString("hex")}`;
+  /** The data is thrown away, so commits need no sync. Parallel workers would change the order of rows. */
   readonly #settings = new Map(
     Object.entries({ synchronous_commit: "off", jit: "off", max_parallel_workers_per_gather: "0" }),
   );
   readonly #open = new Set<Backend>();
   readonly #idle: Backend[] = [];
+  /** The simulator's own connection, which looks at the locks of the others. */
   #observer!: Backend;
 
   constructor(url: string) {

@@ -38,9 +38,11 @@ const undoSavepoint = "ROLLBACK TO quorate; RELEASE quorate";
 /** These statements cannot be undone, or behave differently after a savepoint. */
 const irreversible =
   /^(commit|end|rollback|abort|savepoint|release|set transaction|prepare|call|copy|fetch)\b|\bconcurrently\b/;
+/** The literals that the server converts with its real clock. `substitutes.ts` can replace only functions. */
 const realClock =
   /'now(\(\))?'|'(today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(today|tomorrow|yesterday)'/i;
 
+/** Returns the SQL that takes an attempt back, or undefined if there is none. */
 function undoOf({ session: { peer }, work: { messages, statements } }: Attempt): string | undefined {
   if (isFlushed(messages) || statements.some(({ code }) => irreversible.test(code))) return undefined;
   if (peer.status === "idle") return "ROLLBACK";
@@ -176,6 +178,7 @@ export class ServerEngine implements Engine {
   async #start(attempt: Attempt): Promise<void> {
     const { session, work, arrivalMs } = attempt;
     const { backend, peer } = session;
+    // A savepoint costs time, so it is set only if another statement already waits.
     attempt.undo = this.#attempts.some(mayRace) ? undoOf(attempt) : undefined;
     const savepoint = attempt.undo === undoSavepoint ? "; SAVEPOINT quorate" : "";
     const takesQueries = peer.status === "idle" || peer.status === "transaction";
@@ -185,6 +188,7 @@ export class ServerEngine implements Engine {
         request.map((each) => withSql(each, substituteClocks)),
       ),
     );
+    // Most statements finish at once, which saves asking the server about their locks.
     await settlesWithin(backend.answered(), 2);
     await this.#settle(attempt);
   }
@@ -197,6 +201,7 @@ export class ServerEngine implements Engine {
     return undo !== undefined && mayRace(attempt) && (wait?.type === "tuple" || this.#attempts.some(isRival));
   }
 
+  /** Cancels a waiting statement, and removes its traces, so that it can be sent again. */
   async #withdraw(attempt: Attempt): Promise<void> {
     const { backend } = attempt.session;
     const names = attempt.work.messages.flatMap((each) => preparedBy(each) ?? []);
@@ -206,6 +211,7 @@ export class ServerEngine implements Engine {
     await this.#settle();
   }
 
+  /** Ends an attempt with `error`. The server must also see an error, so that it aborts the transaction. */
   async #fail(attempt: Attempt, error: Buffer): Promise<void> {
     attempt.error = error;
     if (attempt.reply === undefined) {
@@ -264,6 +270,7 @@ export class ServerEngine implements Engine {
     }
   }
 
+  /** Finds a deadlock. The server would choose its victim by a real timer. */
   #waitsForItself(attempt: Attempt): boolean {
     const pids = new Set(attempt.wait?.pids);
     for (const pid of pids)

@@ -37,9 +37,11 @@ interface Current {
 
 const statuses = { I: "idle", T: "transaction", E: "failed" } as const;
 const rolledBack = message("C", "ROLLBACK");
+/** The one form of `pg_sleep` that the session can turn into a wait in virtual time. */
 const sleep =
   /^select (?:pg_catalog\.)?pg_sleep ?\( ?([\d.]+)(?:::\w+)? ?\)(?!.*\b(?:from|where|pg_sleep)\b)/i;
 
+/** Returns why no engine can run a statement, and the remedy. */
 function refusal({ code, text }: Statement): string | undefined {
   if (/\bpg_sleep\w* ?\(/.test(code) && !sleep.test(text))
     return "Virtual time cannot pass inside a statement. Send SELECT pg_sleep(seconds) by itself.";
@@ -56,6 +58,7 @@ function refusal({ code, text }: Statement): string | undefined {
   return undefined;
 }
 
+/** Returns the settings that a startup message asks for, directly or as `-c name=value` in `options`. */
 function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const settings = new Map([["timezone", "UTC"]]);
   const options = parameters.get("options")?.matchAll(/(?:-c\s*|--)([\w.-]+)=((?:\\.|\S)*)/g) ?? [];
@@ -104,6 +107,7 @@ export class Session implements Peer {
     return current.phase === "ready" ? engine.admits(this) : current.error !== undefined;
   }
 
+  /** Takes one step: begins the next task, or sends or interrupts the current work. */
   async advance(engine: Engine): Promise<void> {
     const current = this.#current;
     if (current === undefined) return this.#begin(engine, this.tasks.shift() as Task);
@@ -146,6 +150,7 @@ export class Session implements Peer {
     this.#limit();
     switch (task.kind) {
       case "tls":
+        // The client's TLS is virtual too, so the bytes that follow are not encrypted.
         return client.write(Buffer.from("S"));
       case "startup":
         return this.#greet(engine, settingsOf(task.parameters));
@@ -160,6 +165,7 @@ export class Session implements Peer {
     }
   }
 
+  /** Accepts any user without a password. The id of the session serves as its process id. */
   #greet({ version }: Engine, settings: ReadonlyMap<string, string>): void {
     this.#timeouts = new Timeouts(settings);
     this.settings = withoutTimeouts(settings);
@@ -186,6 +192,7 @@ export class Session implements Peer {
     // With a Sync, a request that only describes a statement leaves nothing open in the engine.
     const hidesReady =
       isWhole && isFlushed(messages) && messages.every((each) => "PDH".includes(typeOf(each)));
+    // The request uses the unnamed statement of an earlier one, which the engine's own queries have replaced.
     const isLost =
       isWhole && prepared && preparedBy(prepared.parse) === "" && !messages.includes(prepared.parse);
     const work = {
@@ -219,6 +226,7 @@ export class Session implements Peer {
     this.#timers.push(this.run.world.scheduler.schedule(delayMs, undefined, fn));
   }
 
+  /** An idle session that times out is closed. Otherwise, only its statement fails. */
   #expire(error: Buffer): void {
     if (this.#current === undefined) {
       this.#setup.client.write(error);

@@ -1,7 +1,9 @@
 /** Tells the code in SQL text from its literals and comments (PostgreSQL manual §4.1). It is not a parser. */
 
 const comment = String.raw`--[^\n]*|/\*[^]*?\*/`;
+/** The three kinds of string: `E'…'` with escapes, `'…'`, and `$tag$…$tag$`. */
 const literal = String.raw`\be'(?:[^'\\]+|\\[^]|'')*(?:'|\\?$)|(?:'[^']*')+|(?<!\w)(?<tag>\$(?:[a-z_]\w*)?\$)[^]*?\k<tag>`;
+/** Text that is not code. A pattern that matches it first skips any keyword inside it. */
 const opaque = `(?<comment>${comment})|(?<literal>${literal})|"[^"]*"`;
 /** What precedes a literal that contains code. */
 const beforeBody = /\b(as|do|execute|do\s+language\s+\w+|execute\s+format\s*\()\s*$/i;
@@ -26,9 +28,11 @@ function replaceTokens(
   tokens: RegExp,
   replace: (token: string, groups: Groups, at: number) => string,
 ): string {
+  // The last three arguments are the offset, the whole text and the named groups.
   return text.replace(tokens, (token, ...rest) => replace(token, rest.at(-1), rest.at(-3)));
 }
 
+/** Rewrites a literal that is the body of a function or a block. Returns undefined for any other token. */
 function replaceBody(
   text: string,
   { literal, tag }: Groups,
@@ -61,6 +65,7 @@ const parameters = new RegExp(String.raw`${opaque}|\$(?<position>\d+)`, "gi");
 const values = new RegExp(String.raw`${opaque}|\$\d+|-?\b\d[\d.]*`, "gi");
 
 export function statementsOf(sql: string): readonly Statement[] {
+  // The protocol cannot carry a zero byte in SQL, so that byte can mark the semicolons between statements.
   return replaceTokens(sql, layout, (token, { space }) => (space ? " " : token.replace(/^;/, "\0")))
     .split("\0")
     .map((text) => text.trim())

@@ -30,6 +30,7 @@ const volatile: Functions = {
   pg_sleep: ["float8", "void", "pg_sleep(0)"],
 };
 
+/** The two times of `setClock` are a setting of the session, which the substitutes read. */
 const reading = (at: number): string =>
   `to_timestamp((current_setting('quorate.clock')::float8[])[${at}] / 1000)`;
 const rounded = (type: string) =>
@@ -50,16 +51,20 @@ const keywords: Functions = {
   localtime: rounded("time"),
 };
 
+/** Returns the SQL that gives a session the virtual start times of its transaction and its statement. */
 export function setClock(transactionMs: number, statementMs: number): string {
   return `SET quorate.clock = '{${transactionMs},${statementMs}}'`;
 }
 
 const namesOf = (functions: Functions): string => Object.keys(functions).join("|");
+/** Matches a call of one of the functions, with or without a schema or quotes, but not its definition. */
 const callOf = (functions: Functions): string =>
   String.raw`(?=\S)(?<![\w."$]|\bfunction\s+(?:if exists )?)(?:"?(?:pg_catalog|public|extensions)"?\.)?"?(?<name>${namesOf(functions)})"?(?=\s*\()`;
 
+/** Both engines need this. */
 export const substituteChance: Rewrite = rewriting(callOf(volatile), ({ name }) => `quorate.${name}`);
 
+/** Only a server needs this, because PGlite's own clock is virtual. */
 export const substituteClocks: Rewrite = rewriting(
   String.raw`${callOf(clocks)}|\b(?<![\w."$]|\bas\s+)(?<keyword>${namesOf(keywords)})\b(?<open>\s*\()?`,
   ({ name, keyword, open = "()" }) => `quorate.${name ?? keyword + open}`,

@@ -1,7 +1,7 @@
 /** Describes statements and their results for the story. */
 
 import type { ProtocolReader, RequestSummary, ResponseSummary } from "../nodejs/net/endpoint.ts";
-import { brief, briefList, counted } from "../story/story.ts";
+import { brief, briefList, counted, withShortUuids } from "../story/story.ts";
 import type { Statement } from "./sql.ts";
 import {
   errorIn,
@@ -34,18 +34,18 @@ const abbreviations: readonly (readonly [RegExp, string])[] = [
 ];
 
 function textOf(statements: readonly Statement[]): string {
-  let text = statements
+  const joined = statements
     .map((each) => each.text.replace(savepointName, ""))
     .join("; ")
     .slice(0, maxReadLength)
-    .replace(/('[^']*')|"(\w+)"/g, "$1$2")
-    .replace(/([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g, "$1…")
-    .replace(/\p{Cc}+/gu, " ");
+    .replace(/('[^']*')|"(\w+)"/g, "$1$2");
+  let text = withShortUuids(joined).replace(/\p{Cc}+/gu, " ");
   for (const [pattern, shorter] of abbreviations)
     if (text.length > maxLength) text = text.replace(pattern, shorter);
   return text.length > cutLength ? `${text.slice(0, cutLength - 71)}…${text.slice(-70)}` : text;
 }
 
+/** Returns a statement without its values, and with each list reduced to one item. See `RequestSummary.shape`. */
 function shapeOf({ code }: Statement): string {
   return code
     .slice(0, maxReadLength)
@@ -62,6 +62,7 @@ function nameOf({ code }: Statement): string {
   return `${verb.toUpperCase()} ${subject}`.trim();
 }
 
+/** These are the OIDs of `pg_type`. */
 const booleanType = 16;
 const numberTypes = [20, 21, 23, 700, 701, 1700];
 /** The server's own identifiers differ from run to run. */
@@ -116,9 +117,11 @@ export class StatementReader implements ProtocolReader {
     const requests = this.#decoder.push(bytes).filter((each) => each.kind === "request");
     for (const request of requests) this.#pending.push({ request, reply: new Reply(request.messages) });
     const statements = requests.flatMap((each) => each.statements);
+    // A driver may send `BEGIN` together with the statement that matters.
     const main = statements.find(({ code }) => !/^(begin|start|set)\b/.test(code)) ?? statements[0];
     if (main === undefined) return undefined;
     const own = [...new Set(statements.map(shapeOf))].join("; ");
+    // All commits look alike, so the statement before one tells them apart.
     const shape = /^(commit|end|rollback)\b/.test(own) ? `${this.#previousShape}; ${own}` : own;
     this.#previousShape = own;
     this.#shown = requests.findLast((each) => each.statements.length > 0);

@@ -1,4 +1,11 @@
-/** The messages of PostgreSQL's protocol, version 3 (PostgreSQL manual, "Message Formats"). */
+/**
+ * The messages of PostgreSQL's protocol, version 3 (PostgreSQL manual, "Message Formats").
+ *
+ * A message has a letter for its type, a length of four bytes, and its fields. A client sends Query (Q), Parse (P),
+ * Bind (B), Describe (D), Close (C), Flush (H), Sync (S), FunctionCall (F), CopyDone (c), CopyFail (f) and Terminate
+ * (X). A server sends RowDescription (T), DataRow (D), CommandComplete (C), ErrorResponse (E), NotificationResponse
+ * (A), CopyInResponse (G) and ReadyForQuery (Z).
+ */
 import { quoted, type Rewrite, type Statement, statementsOf, withValues } from "./sql.ts";
 
 /** A string ends with a zero byte, and a number has 32 bits. */
@@ -73,6 +80,7 @@ export function preparedBy(bytes: Buffer): string | undefined {
   return typeOf(bytes) === "P" ? new Fields(bytes).string() : undefined;
 }
 
+/** Rewrites the SQL of a Query or Parse message. Returns any other message unchanged. */
 export function withSql(bytes: Buffer, rewrite: Rewrite): Buffer {
   const fields = new Fields(bytes);
   if (typeOf(bytes) === "Q") return message("Q", rewrite(fields.string()));
@@ -122,6 +130,7 @@ export type Incoming =
   | { readonly kind: "tls" }
   | { readonly kind: "terminate" };
 
+/** These take the place of the protocol version in the first message. */
 const cancelCode = 80_877_102;
 const tlsCode = 80_877_103;
 
@@ -156,6 +165,7 @@ export class RequestDecoder {
       const statements = this.#statements.concat(this.#read(type, new Fields(each), each));
       const prepared = this.#prepared;
       this.#statements = statements;
+      // After any other message, a client sends more before it waits.
       if (!"QSHFcf".includes(type)) return [];
       this.#statements = [];
       this.#prepared = undefined;
@@ -200,6 +210,7 @@ export class Reply {
   add(bytes: Buffer): void {
     const type = typeOf(bytes);
     this.messages.push(bytes);
+    // Each of the types in the second list is the last answer to one message of a request that ends with Flush.
     if (type === "Z" || type === "G" || (type === "E" && this.#missing < Infinity)) this.#missing = 0;
     else if ("123TnCsI".includes(type)) this.#missing -= 1;
   }

@@ -12,6 +12,7 @@ type Callee = (...given: never[]) => unknown;
 
 const maxFrames = 16;
 const framesInPath = 3;
+/** The folder that contains this package: `packages` in a checkout, and `node_modules/@quorate` otherwise. */
 const packagesDir = normalized(new URL("../../../", import.meta.url).href);
 /** The distributed `quorate` bundles the private packages. */
 const ownFiles = /\/node_modules\/(quorate|@quorate\/(base|client|node|sim|sim-cluster))\/(src|dist)\//;
@@ -25,6 +26,7 @@ function normalized(file: string): string {
   return (file.startsWith("file:") ? fileURLToPath(file) : file).replaceAll("\\", "/");
 }
 
+/** Classifies the file of a stack frame. A frame of native code or of `eval` has no path, and counts as `node`. */
 export function originOf(file: string): Origin {
   let origin = origins.get(file);
   if (origin !== undefined) return origin;
@@ -38,6 +40,10 @@ export function originOf(file: string): Origin {
 
 const unformatted = (_error: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames;
 
+/**
+ * V8 has no function that returns the frames of a stack. It only passes them to `Error.prepareStackTrace`, whose result
+ * becomes the `stack` property. So `format` is installed for one capture.
+ */
 function stackAbove(callee: Callee, limit: number, format: typeof Error.prepareStackTrace): unknown {
   const { prepareStackTrace, stackTraceLimit } = Error;
   const holder: { stack?: unknown } = {};
@@ -78,6 +84,7 @@ export function callSite(limit: number = maxFrames): CallSite {
   return site;
 }
 
+/** Returns the application's places in a formatted stack, the innermost first. */
 function placesIn(stack: unknown): readonly string[] {
   return [...String(stack).matchAll(/^\s*at (?:async )?(?:[^/\\\n]*? \()?(.+):(\d+):\d+\)?$/gm)]
     .filter(([, file = ""]) => originOf(file) === "application")

@@ -4,6 +4,16 @@
  */
 import type { RecordedStep } from "@quorate/sim-cluster";
 
+/**
+ * Refines the kind of the steps that a check looks for, so that no check depends on the wording of a story.
+ *
+ * - `inbound` is a request from the test that the process answers.
+ * - `sigterm` asks the process to stop.
+ * - `exit` ends the process with code 0, or by a signal that it does not handle.
+ * - `failure` ends the process with an uncaught error, or with another code.
+ */
+export type Subkind = "inbound" | "sigterm" | "exit" | "failure";
+
 export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } & {
   /** When the step took effect, as far as that is known. */
   atMs: number;
@@ -11,6 +21,7 @@ export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } 
   order: number;
   /** The text of a call without its result. */
   call?: string;
+  subkind?: Subkind;
 };
 
 /** Calls of one process that follow each other closely, such as those of one request or of one round of a loop. */
@@ -323,15 +334,14 @@ class Relevance {
 
   /** A process loses what it has only in memory, which came from its last work. */
   *#beforeExits(): Generator<readonly Step[]> {
-    for (const exit of this.#told
-      .filter(({ kind, text }) => kind === "note" && /^(exits|dies) /.test(text))
-      .slice(0, 3)) {
+    const exits = this.#told.filter(({ subkind }) => subkind === "exit" || subkind === "failure");
+    for (const exit of exits.slice(0, 3)) {
       const isBefore = ({ first, process }: Activity): boolean =>
         process === exit.process && first.order < exit.order;
       const last = this.#work.findLast(isBefore) ?? this.#all.findLast(isBefore);
       const signal = this.#told.filter(
-        ({ order, process, text }) =>
-          process === exit.process && order < exit.order && text === "gets SIGTERM",
+        ({ order, process, subkind }) =>
+          process === exit.process && order < exit.order && subkind === "sigterm",
       );
       yield [...(last?.calls ?? []), ...signal.slice(-1), exit];
     }

@@ -1,8 +1,11 @@
-/** Records what the application does in a run, and formats it. */
+/**
+ * Records what the application does in a run, and formats it. A call, a fault or a remark is one *step*, and a failure
+ * is reported as the *story* of the relevant steps.
+ */
 import { types } from "node:util";
 import { errorCode, isError } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
-import { byOrder, relevantSteps, type Step } from "./relevance.ts";
+import { byOrder, relevantSteps, type Step, type Subkind } from "./relevance.ts";
 
 export type { Step };
 
@@ -51,8 +54,10 @@ export class Story {
     if (step?.endMs === -1) step.endMs = this.#world.scheduler.nowMs;
   }
 
-  note(process: string, text: string, site: string = ""): void {
-    this.end(this.begin(process, "note", text, site));
+  note(process: string, text: string, site: string = "", subkind?: Subkind): void {
+    const step = this.begin(process, "note", text, site);
+    if (subkind !== undefined) step.subkind = subkind;
+    this.end(step);
   }
 
   /** Keeps the steps so far, so that a long wait for a condition cannot displace the cause of its failure. */
@@ -115,9 +120,13 @@ function shortened(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length - 1)}…` : text;
 }
 
+export function withShortUuids(text: string): string {
+  return text.replace(/([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g, "$1…");
+}
+
 /** Shortens `text` and the UUIDs in it. */
 export function abridged(text: string, length: number): string {
-  return shortened(text.slice(0, 200).replace(uuid, "$1…"), length);
+  return shortened(withShortUuids(text.slice(0, 200)), length);
 }
 
 /** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */
@@ -134,7 +143,9 @@ export function brief(value: unknown, room: number = 48): string {
   if (ArrayBuffer.isView(value)) return counted(value.byteLength, "byte");
   if (types.isMap(value) || types.isSet(value)) return counted(value.size, "element");
   if (Array.isArray(value)) return `[${briefList(value, room - 2)}]`;
+  // Reading a property could run a getter of the application, which would change the run.
   const field = (key: string): unknown => Object.getOwnPropertyDescriptor(value, key)?.value;
+  // Only a lease has this method.
   if ("sequencer" in value) return `lease ${brief(field("term"))}`;
   const all = Object.keys(value).filter((key) => !["undefined", "function"].includes(typeof field(key)));
   // The payload of an entry, a message or a query result says more than its metadata.
@@ -146,7 +157,6 @@ export function brief(value: unknown, room: number = 48): string {
   return text === "" ? "{…}" : `{ ${text}${rest} }`;
 }
 
-const uuid = /([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
 const payloadKeys = ["key", "value", "body", "rows"];
 
 export function briefList<T>(

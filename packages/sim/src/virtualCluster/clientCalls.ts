@@ -13,10 +13,12 @@ import { brief, formatCall, type Step } from "../story/story.ts";
 
 type Method = (...given: unknown[]) => unknown;
 
+/** The methods whose callback is a job. A check fails if a job never runs. */
 const jobMethods = ["lead", "process", "run", "schedule"];
 const observed = new WeakSet<object>();
 const inheritedMethods = new WeakMap<object, readonly (readonly [PropertyKey, Method])[]>();
 
+/** Reads an own property without calling a getter. */
 function dataOf(object: object, key: PropertyKey): unknown {
   return Object.getOwnPropertyDescriptor(object, key)?.value;
 }
@@ -59,6 +61,10 @@ export class ClientCalls {
     return value;
   }
 
+  /**
+   * Returns false if `object` has no methods, or is already observed. The client's calls of its own methods are not
+   * steps, so each wrapper looks at the file of its caller.
+   */
   #wrapMethods(object: object, prefix: string, isAsyncOnly: boolean = false): boolean {
     const methods = observed.has(object) ? [] : methodsOf(object);
     if (methods.length === 0) return false;
@@ -85,6 +91,7 @@ export class ClientCalls {
     // The first argument is enough to identify an object, as in `queue("mail")`.
     const subject =
       key === Symbol.asyncIterator ? prefix : `${formatCall(prefix + name, given.slice(0, 1))}.`;
+    // The functions of a state machine run in the nodes, and are not callbacks of this process.
     const passed = name === "machine" ? given : given.map((each) => this.#passed(each, subject, site));
     const job = jobMethods.includes(name) ? given.find((each) => typeof each === "function") : undefined;
     if (job) this.#jobs.set(job, `${name}()${site.place && ` at ${site.place}`}`);
@@ -101,6 +108,7 @@ export class ClientCalls {
     const wasRunning = runtime.isRunning;
     // A search aims only at calls that it has seen to be asynchronous.
     runtime.reach("call", "before", name, site);
+    // The search may just have paused or killed the process. A promise callback then waits with it.
     const result = wasRunning && !runtime.isRunning ? Promise.resolve().then(invoke) : invoke();
     if (!types.isPromise(result)) return this.observe(result, subject);
     const call = formatCall(prefix + name, given);
@@ -189,6 +197,7 @@ export class ClientCalls {
     if (depth > 1) return [];
     if (Array.isArray(value)) return value.flatMap((each) => this.#received(each, subject, site, depth + 1));
     if (!isOrdinaryObject(value)) return [];
+    // The client does not export the classes of these objects, so each is recognized by a method that only it has.
     const has = (key: PropertyKey): boolean => typeof Reflect.get(value, key) === "function";
     if (has("sequencer")) {
       if (this.#wrapMethods(value, "lease.", true)) this.#granted(value as Lease, site);
@@ -207,6 +216,7 @@ export class ClientCalls {
     return ["lease", "value"].flatMap((key) => this.#received(dataOf(value, key), subject, site, depth + 1));
   }
 
+  /** Shows the lease in the story until it ends. */
   #granted(lease: Lease, site: CallSite): void {
     const { grants, name, onEnd, run } = this.#runtime;
     const step = run.story.begin(

@@ -1,10 +1,12 @@
 /** Reports a failed run of an application. */
+
 import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import { errorText, isError } from "@quorate/base";
 import { type Schema, satisfying } from "@quorate/base/options";
 import type { RunRecorder } from "@quorate/sim-cluster";
 import { renderPage } from "@quorate/sim-cluster";
+import { cachePath } from "../nodejs/real.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { counted } from "../story/story.ts";
 
@@ -28,7 +30,7 @@ export interface FailureReport {
 /** Writes the timeline, and returns the story of the failure. */
 export function reportFailure(run: Run, report: FailureReport): string {
   const { story, world } = run;
-  const { timeline = join("node_modules", ".cache", "quorate", `${world.trace.hashText()}.html`) } = report;
+  const { timeline = cachePath(`${world.trace.hashText()}.html`) } = report;
   const faults = story.faults === 0 ? "without any fault" : `with ${counted(story.faults, "fault")}`;
   const chosen = story.relevant(report.isSudden);
   const lines = story.summary(chosen);

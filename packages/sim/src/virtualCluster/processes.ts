@@ -50,6 +50,7 @@ export class Processes {
     this.#run = run;
     this.#cluster = cluster;
     this.#remotes = remotes;
+    // Each event of a process with application code runs in that process's context. This includes its client's timers.
     cluster.world.execute = (event, owner) => {
       const instance = this.#instances.get(owner);
       if (instance === undefined) event();
@@ -135,7 +136,7 @@ export class Processes {
       stopping.abort();
       if (runtime.events.emit("SIGTERM", "SIGTERM") || instance.usesSignal) await runtime.idle();
       else if (runtime.hasMain) {
-        this.#run.story.note(process.name, "dies at once, because it has no SIGTERM handler");
+        this.#run.story.note(process.name, "dies at once, because it has no SIGTERM handler", "", "exit");
         return runtime.terminate({ code: null });
       }
       if (host !== undefined) return inRealTime(() => this.#cluster.stop(host, false));
@@ -161,6 +162,7 @@ export class Processes {
     const main = async (): Promise<unknown> =>
       program({
         name,
+        // A main function that reads `signal` counts as one that handles SIGTERM.
         get signal() {
           instance.usesSignal = true;
           return stopping.signal;

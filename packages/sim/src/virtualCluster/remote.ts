@@ -66,6 +66,7 @@ function copied(
   if (typeof value !== "object" || value === null || types.isProxy(value)) return value;
   if (seen.has(value)) return seen.get(value);
   const copy = (each: unknown): unknown => copied(each, convert, seen);
+  // A cycle leads back to the original.
   seen.set(value, value);
   let result: unknown = value;
   // The strings of a tagged template have a `raw` property.
@@ -100,6 +101,7 @@ export class Remotes {
 
   connect<T extends object>(object: T, options: RemoteOptions = {}): Remote<T> {
     const service = this.serviceOf(object);
+    // PGlite is an optional package, so it is recognized by a method.
     if ("execProtocolRaw" in service.object)
       throw invalidArgument(
         "remote() cannot take PGlite, because all callers would share its transaction. Add postgres() to the hosts, " +

@@ -1,6 +1,9 @@
 /**
  * An instance of a remote class, such as the fake of a database client. Such a client mixes requests with local calls,
  * as in `await client.multi().set(key, value).exec()`, and only the caller's `await` tells them apart.
+ *
+ * So a call first returns a placeholder. If the caller reads `then`, `catch` or `finally` of it, the call is sent as a
+ * request. If the caller reads anything else, or nothing before the next tick, the call runs locally.
  */
 import { isThenable } from "@quorate/base";
 import { inRealTime } from "../nodejs/runtime/context.ts";
@@ -14,7 +17,10 @@ export interface PreparedCall {
 
 const promiseMethods: readonly PropertyKey[] = ["then", "catch", "finally"];
 
-/** Does what a server does when a client's process ends. Otherwise, subscriptions would outlast the run. */
+/**
+ * Does what a server does when a client's process ends. Otherwise, subscriptions would outlast the run. The names are
+ * those of ioredis, and a client without them is left alone.
+ */
 export function closeClient(client: object): void {
   // A client that the service has already closed may reject these calls.
   void Promise.allSettled(

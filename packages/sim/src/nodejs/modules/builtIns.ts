@@ -1,19 +1,17 @@
 /** The globals and built-in modules of one start of an entry file. */
+
 import { Console } from "node:console";
 import { Writable } from "node:stream";
-import { runInThisContext } from "node:vm";
+import { copyLoaderTable } from "../privateNames.ts";
+import { nativeRequire, realGlobal, realProcess } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
 import { afterRuns } from "../runtime/globals.ts";
-import { realProcess } from "../runtime/replacements.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import { nativeRequire } from "./compiler.ts";
 import { Overlay } from "./overlay.ts";
 import { cached } from "./sources.ts";
 import { awaitThreadPool } from "./threadPool.ts";
 
-/** Modules run in the main realm, as the built-in modules do. In Jest, the simulator has another one. */
-export const realGlobal: typeof globalThis = runInThisContext("globalThis");
-
+/** What distinguishes one start of a process from the test and from other starts. */
 export interface Identity {
   readonly entry: string;
   readonly env: Readonly<Record<string, string>>;
@@ -24,9 +22,12 @@ export interface Identity {
 
 const fs = realProcess.getBuiltinModule("node:fs");
 const { writeSync } = fs;
+/** The globals that `globals.ts` wraps. They are enumerable, as are those of the next list. */
 const virtualGlobals = /^((set|clear)(Timeout|Interval|Immediate)|queueMicrotask|Date|fetch)$/;
 const enumerableGlobals = /^(atob|btoa|crypto|navigator|performance|structuredClone)$/;
+/** The globals that existed before any service ran. */
 const knownGlobals = new Set(Object.getOwnPropertyNames(realGlobal));
+/** The classes whose instances pass between the test and the service, which Jest runs in different realms. */
 const sharedClasses = [
   "Error",
   "TypeError",
@@ -68,6 +69,7 @@ export class BuiltIns {
     const overlay = new Overlay(runtime);
     this.#overlay = overlay;
     this.global = overlay.viewOf(realGlobal, isOfTest);
+    // The methods of `Reflect` are not enumerable, so a spread would copy none.
     const names = Object.getOwnPropertyNames(realGlobal.Reflect);
     Object.assign(overlay.layerOf(realGlobal), {
       global: this.global,
@@ -75,6 +77,7 @@ export class BuiltIns {
       // reflect-metadata adds a registry that cannot be removed.
       Reflect: Object.fromEntries(names.map((name) => [name, Reflect.get(realGlobal.Reflect, name)])),
     });
+    // Each process has its own instances of `shared()`.
     overlay.assign(globalThis, { [Symbol.for("quorate.shared")]: undefined });
     // An assignment to an undeclared variable bypasses the view. Only the first process to make it keeps the real
     // global. Vitest adds globals of its own at any time.
@@ -87,7 +90,10 @@ export class BuiltIns {
     awaitThreadPool(runtime, overlay);
   }
 
-  /** `id` begins with `node:`. */
+  /**
+   * Returns a built-in module as this process sees it, so that a library that patches it affects no other process. `id`
+   * begins with `node:`.
+   */
   module(id: string): unknown {
     return cached(this.#modules, id, () => {
       const exports = inRealTime(() => nativeRequire(id));
@@ -95,6 +101,10 @@ export class BuiltIns {
     });
   }
 
+  /**
+   * In Jest, the simulator has wrapped the globals of the test's realm, but the service runs in the main realm. This
+   * gives the service the wrapped functions, and lets its `instanceof` accept the objects of both realms.
+   */
   #bridgeRealms(): void {
     for (const name of Object.getOwnPropertyNames(globalThis).filter((each) => virtualGlobals.test(each)))
       this.#overlay.assign(realGlobal, { [name]: Reflect.get(globalThis, name) });
@@ -111,11 +121,14 @@ export class BuiltIns {
       });
   }
 
+  /** Gives the process its own `process` object and `node:module`. */
   #createProcess({ createRequire, entry, env: given, pid }: Identity): void {
+    // Like the real `process.env`, it converts each value to a string.
     const env = new Proxy(
       { ...given },
       { set: (target, key, value) => Reflect.set(target, key, String(value)) },
     );
+    // Shared packages and Node.js itself also read these two.
     for (const owner of [process, realProcess]) this.#overlay.assign(owner, { env, pid });
     // A test runner's own channel must not get the service's messages.
     const channel = { send: undefined, disconnect: undefined, channel: undefined, connected: undefined };
@@ -123,6 +136,7 @@ export class BuiltIns {
       argv: [process.execPath, entry],
       execArgv: [],
       chdir(directory: string) {
+        // A thread has only one working directory, so the change is real until the run ends.
         const before = realProcess.cwd();
         realProcess.chdir(directory);
         afterRuns(() => realProcess.chdir(before));
@@ -130,6 +144,7 @@ export class BuiltIns {
       getBuiltinModule: (id: string) =>
         realProcess.getBuiltinModule(id) && this.module(id.replace(/^(node:)?/, "node:")),
       loadEnvFile(path = ".env") {
+        // As in Node.js, a variable that is already set takes precedence over the file.
         Object.assign(env, { ...nativeRequire("node:util").parseEnv(fs.readFileSync(path, "utf8")), ...env });
       },
     });
@@ -141,11 +156,12 @@ export class BuiltIns {
       register() {},
       registerHooks() {},
       syncBuiltinESMExports() {},
-      _extensions: { ...real._extensions },
+      ...copyLoaderTable(real),
     };
     this.#modules.set("node:module", Object.assign(Module, real, hooks, { Module, createRequire }));
   }
 
+  /** Sends each way of printing to `print`, which a search silences. */
   #captureOutput({ print }: Identity): void {
     const [stdout, stderr] = [1, 2].map((fd) => {
       const write = (chunk: unknown, _encoding: string, done: () => void): void => {
@@ -188,6 +204,7 @@ export class BuiltIns {
       });
       Reflect.set(this.#overlay.layerOf(owner), name, tracking);
     }
+    // An arrow function could not be called with `new`.
     const refuse = (what: string, remedy: string) =>
       function refused(): never {
         throw runtime.run.refuse(`${runtime.name} ${what}`, remedy);
@@ -197,6 +214,7 @@ export class BuiltIns {
       isMainThread: true,
       parentPort: null,
     });
+    // `node:async_hooks` does not report the synchronous functions.
     const start = refuse("started a child process", childRemedy);
     Object.assign(this.#overlay.layerOf(nativeRequire("node:child_process")), {
       execFileSync: start,

@@ -1,30 +1,48 @@
-/** Turns a file into a function that evaluates it. Oxc does the parsing and the rewriting. */
+/**
+ * Turns a file into a function that evaluates it. Oxc does the parsing and the rewriting.
+ *
+ * Node.js evaluates a module once and never frees it, but each start of a replica needs fresh modules. A function can
+ * be compiled once, and called for every start.
+ */
+
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { compileFunction } from "node:vm";
 import type * as Tsconfig from "get-tsconfig";
 import type * as Oxc from "oxc-transform";
-import { realProcess } from "../runtime/replacements.ts";
+import { nativeRequire } from "../real.ts";
 
-/** The `require` of Node.js, which a test runner does not intercept. */
-export const nativeRequire: NodeJS.Require = realProcess
-  .getBuiltinModule("node:module")
-  .createRequire(import.meta.url);
-
+/** A native addon must be loaded by Node.js itself. */
 const oxc: typeof Oxc = nativeRequire("oxc-transform");
 const { getTsconfig }: typeof Tsconfig = nativeRequire("get-tsconfig");
 
-/** The variables of a compiled file, in the order of its arguments. The first five differ in each process. */
-const moduleScope = ["globalThis", "global", "Reflect", "process", "console"].concat(
-  ["dynamic_import", "import", "exportAll", "exports", "import_meta"].map((name) => `__vite_ssr_${name}__`),
-);
-const commonJsScope = [...moduleScope, "exports", "require", "module", "__filename", "__dirname"];
+/**
+ * The variables of a compiled file. The first five shadow globals, and differ in each process. Oxc rewrites `import`,
+ * `export` and `import.meta` to uses of the others, whose names come from Vite.
+ */
+const moduleScope = [
+  "globalThis",
+  "global",
+  "Reflect",
+  "process",
+  "console",
+  "__vite_ssr_dynamic_import__",
+  "__vite_ssr_import__",
+  "__vite_ssr_exportAll__",
+  "__vite_ssr_exports__",
+  "__vite_ssr_import_meta__",
+] as const;
+const commonJsVariables = ["exports", "require", "module", "__filename", "__dirname"] as const;
+
+type Variable = (typeof moduleScope)[number] | (typeof commonJsVariables)[number];
+
+const commonJsScope: readonly Variable[] = [...moduleScope, ...commonJsVariables];
 
 export interface Compiled {
   /** The body of an ES module is a generator. Its first step links the module, and its second step evaluates it. */
   readonly kind: "commonjs" | "module" | "asyncModule";
   /** Takes the variables, and returns the body. */
-  readonly bind: (...scope: unknown[]) => () => unknown;
+  readonly bind: (variables: Readonly<Record<Variable, unknown>>) => () => unknown;
   /** The source maps of the transformations, the last one first. */
   readonly maps: readonly Oxc.SourceMap[];
 }
@@ -40,34 +58,44 @@ const linkStatement =
 /** `isModule` is true if the extension or `package.json` declares an ES module. Throws a `SyntaxError`. */
 export function compile(path: string, isModule: boolean): Compiled {
   const maps: Oxc.SourceMap[] = [];
+  // Returns the code of one transformation, and keeps its source map.
   const take = ({ code, errors, map }: Text): string => {
     const error = errors.find(({ severity }) => String(severity) === "Error");
     if (error) throw new SyntaxError(`${error.message} in ${path}\n${error.codeframe ?? ""}`);
     if (map) maps.unshift({ ...map, sourcesContent: [] });
     return code;
   };
+  // A hashbang is valid only at the start of a file. A comment keeps the lines in place.
   let code = readFileSync(path, "utf8").replace(/^\uFEFF?#!/, "//");
   if (isTypeScript(path)) code = take(withoutTypes(path, code));
+  // Like Node.js, treat a file of no declared type as CommonJS, unless it does not parse as that.
   const script = isModule ? undefined : tryToWrap(path, "function () {", code);
   if (script !== undefined) {
+    // CommonJS needs the transformation only for `import()`, which would otherwise reach the test's own loader.
     const options = { sourcemap: true };
     const text = /\bimport\s*\(/.test(code) && oxc.moduleRunnerTransformSync(`${path}.cjs`, code, options);
     const isChanged = text !== false && text.code.includes("__vite_ssr_dynamic_import__");
     return { kind: "commonjs", bind: isChanged ? wrap(path, "function () {", take(text)) : script, maps };
   }
+  // Oxc takes the type of a file from its extension.
   const name = /\.m?js$/.test(path) ? path : `${path}.mjs`;
   code = inTwoSteps(take(oxc.moduleRunnerTransformSync(name, code, { sourcemap: true })));
   // A function would read `await (x)` as a call, but a static block reserves the word.
   const isAsync =
     /\bawait\b/.test(code) && !tryToWrap(path, "class { static {", `${code.replace(linked, "")}\n}`);
   const head = `${isAsync ? "async " : ""}function* () { "use strict";`;
+  // TypeScript that `tsc` would compile to CommonJS may use `require` and `__dirname` beside `import`.
   const scope = isTypeScript(path) && !isModule ? commonJsScope : moduleScope;
   return { kind: isAsync ? "asyncModule" : "module", bind: wrap(path, head, code, scope), maps };
 }
 
 const linked = 'yield "linked";';
 
-/** Keeps every line in its place, so that the source map stays valid. */
+/**
+ * Puts a `yield` between the imports and exports, which Oxc has moved to the top, and the rest of the module. The
+ * imports lose their `await`, because linking is synchronous. Every line and column keeps its place, so that the source
+ * map stays valid.
+ */
 function inTwoSteps(code: string): string {
   const last = [...code.matchAll(linkStatement)].at(-1);
   const end = last === undefined ? 0 : last.index + last[0].length;
@@ -75,10 +103,13 @@ function inTwoSteps(code: string): string {
   return links + linked + code.slice(end);
 }
 
+/** Compiles `code` as the body of a function that begins with `head`. */
 function wrap(filename: string, head: string, code: string, scope = commonJsScope): Compiled["bind"] {
   try {
+    // The offset takes the line of `head` out of stack traces.
     const options = { filename, lineOffset: -1 };
-    return compileFunction(`return (${head}\n${code}\n})`, scope, options) as Compiled["bind"];
+    const compiled = compileFunction(`return (${head}\n${code}\n})`, [...scope], options);
+    return (variables) => compiled(...scope.map((name) => variables[name]));
   } catch (cause) {
     const remedy =
       "If Node.js lacks this syntax, such as standard decorators, use the compiled file as the entry.";
@@ -95,8 +126,10 @@ function tryToWrap(path: string, head: string, code: string): Compiled["bind"] |
   }
 }
 
+/** Compiles TypeScript with the settings of the nearest `tsconfig.json` that change what the code does. */
 function withoutTypes(path: string, code: string): Text {
   const options = getTsconfig(dirname(path))?.config.compilerOptions ?? {};
+  // Below the target ES2022, `tsc` assigns class fields in the constructor by default.
   const assignsFields = !(
     options.useDefineForClassFields ?? !/^es(\d|201\d|202[01])$/i.test(options.target ?? "")
   );

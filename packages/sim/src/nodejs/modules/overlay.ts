@@ -1,4 +1,10 @@
-/** Gives a process its own properties on objects that all processes share, such as `globalThis` and `process`. */
+/**
+ * Gives a process its own properties on objects that all processes share, such as `globalThis` and `process`.
+ *
+ * The own properties of one process on one object are its *layer*. Code can see a layer in two ways. The modules of the
+ * process get a *view*, which is a proxy that reads the layer first. All other code has the real object, on which
+ * single properties are *redirected*: an accessor chooses the layer of the running process.
+ */
 import { type Context, currentContext } from "../runtime/context.ts";
 import { afterRuns, redefine } from "../runtime/globals.ts";
 import { cached } from "./sources.ts";
@@ -15,6 +21,7 @@ function baseOf(owner: object, key: PropertyKey): object {
   return found?.keys.has(key) ? found.originals : owner;
 }
 
+/** Replaces a property of the real object with an accessor, until no run is in progress. */
 function redirect(owner: object, key: PropertyKey): void {
   if (redirected.size === 0) afterRuns(() => redirected.clear());
   const create = () => ({
@@ -67,6 +74,7 @@ export class Overlay {
 
 function createView(owner: object, layer: object, isHidden: (key: PropertyKey) => boolean): object {
   const holderOf = (key: PropertyKey): object => (key in layer || isHidden(key) ? layer : baseOf(owner, key));
+  // The target is the layer, because a proxy may not contradict a property of its target that is not configurable.
   const view: object = new Proxy(layer, {
     get: (_, key) => Reflect.get(holderOf(key), key),
     has: (_, key) => key in holderOf(key),
@@ -75,11 +83,15 @@ function createView(owner: object, layer: object, isHidden: (key: PropertyKey) =
     getPrototypeOf: () => Object.getPrototypeOf(owner),
     getOwnPropertyDescriptor(_, key) {
       const found = Object.getOwnPropertyDescriptor(holderOf(key), key);
+      // A proxy may call a property non-configurable only if its target has that property.
       return found === undefined || key in layer ? found : { ...found, configurable: true };
     },
     defineProperty(_, key, descriptor) {
+      // A partial descriptor changes the existing property, so the layer first gets a copy of that.
       const inherited = key in layer ? undefined : Object.getOwnPropertyDescriptor(view, key);
       if (inherited !== undefined) Object.defineProperty(layer, key, inherited);
+      // A module may read the new global without `globalThis.`, which bypasses the view. `Reflect` is a variable of
+      // each module.
       if (typeof key === "string" && key !== "Reflect") redirect(owner, key);
       return Reflect.defineProperty(layer, key, descriptor);
     },

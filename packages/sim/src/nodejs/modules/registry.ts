@@ -1,13 +1,17 @@
 /** The modules of one start of a process. ES modules are linked first and evaluated afterwards (ECMA-262 §16.2.1.5). */
+
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { nativeRequire } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
-import { type Compiled, isTypeScript, nativeRequire } from "./compiler.ts";
+import { type Compiled, isTypeScript } from "./compiler.ts";
 import { type Condition, cached, type Sources } from "./sources.ts";
 
+/** What `import * as` yields. Oxc turns each use of an import into a read of a property of it. */
 type Namespace = Record<PropertyKey, unknown>;
 
+/** What the modules of one process get from outside. */
 export interface RegistryHost {
   readonly sources: Sources;
   readonly entry: string;
@@ -18,6 +22,7 @@ export interface RegistryHost {
   fail(error: unknown): void;
 }
 
+/** One `import` or `export … from` statement. */
 interface Dependency {
   readonly module: Module;
   readonly names: readonly string[];
@@ -60,6 +65,7 @@ export class Registry {
   readonly #host: RegistryHost;
   /** This is `require.cache`. */
   readonly #files: Record<string, Module> = Object.create(null);
+  /** A copy, so that a loader that the service registers does not reach the test. */
   readonly #extensions = { ...nativeRequire.extensions };
   readonly #provided = new Map<string, Module>();
 
@@ -72,6 +78,7 @@ export class Registry {
     await this.#evaluate(this.#link(this.#host.entry, null));
   }
 
+  /** Implements `import()`. */
   async import(specifier: unknown, parent: Module = new Module(this.#host.entry, null)): Promise<Namespace> {
     // The importing module must finish first.
     await undefined;
@@ -86,6 +93,7 @@ export class Registry {
     return this.#requireOf(new Module(path.replace(/[/\\]$/, "$&index.js"), null));
   }
 
+  /** Returns the `require` function of `parent`. */
   #requireOf(parent: Module): unknown {
     const { entry, sources } = this.#host;
     const require = (specifier: string): unknown => {
@@ -95,6 +103,8 @@ export class Registry {
         throw Object.assign(new Error(message), { code: "ERR_REQUIRE_ASYNC_MODULE" });
       }
       const { exports, namespace } = module;
+      // The rest applies to an ES module, and follows "Loading ECMAScript modules using require()" of the Node.js
+      // manual.
       if (exports !== namespace) return exports;
       if ("default" in namespace) Reflect.defineProperty(namespace, "__esModule", { value: true });
       return "module.exports" in namespace ? namespace["module.exports"] : namespace;
@@ -103,6 +113,7 @@ export class Registry {
       options?.paths
         ? nativeRequire.resolve(specifier, options)
         : sources.resolve(specifier, parent.filename, "require");
+    // `require.main` is undefined if the entry file is an ES module.
     const main = this.#files[entry]?.isEs && !sources.becomesCommonJs(entry) ? undefined : this.#files[entry];
     return Object.assign(require, {
       resolve,
@@ -112,6 +123,7 @@ export class Registry {
     });
   }
 
+  /** `tsc` would have turned the imports of such a file into calls of `require`, which resolve differently. */
   #conditionOf({ filename }: Module): Condition {
     return this.#host.sources.becomesCommonJs(filename) ? "require" : "import";
   }
@@ -119,6 +131,7 @@ export class Registry {
   #find(specifier: string, parent: Module, condition: Condition): Module {
     const { provide, sources } = this.#host;
     const from = parent.filename;
+    // A replacement is asked for by the specifier first, because the real package need not be installed.
     const id = provide(specifier, from) ? specifier : sources.resolve(specifier, from, condition);
     const provided = provide(id, from);
     if (provided === undefined) return this.#files[id] ?? this.#link(id, parent);
@@ -127,11 +140,14 @@ export class Registry {
     );
   }
 
+  /** Creates a module and, recursively, those that it imports. Runs none of their code. */
   #link(path: string, parent: Module | null): Module {
     const module = new Module(path, parent);
+    // A cycle of imports ends at a module that is already in the cache.
     this.#files[path] = module;
     try {
       if (path.endsWith(".json")) module.exports = readJson(path);
+      // A native addon can be loaded only once, so all processes share it.
       else if (path.endsWith(".node")) module.exports = inRealTime(() => nativeRequire(path));
       else this.#instantiate(module);
       return module;
@@ -142,6 +158,7 @@ export class Registry {
     }
   }
 
+  /** Binds the variables of a compiled file. For an ES module, also runs its first step, which calls `addImport`. */
   #instantiate(module: Module): void {
     const { global, sources } = this.#host;
     const { dependencies, filename, namespace } = module;
@@ -157,6 +174,7 @@ export class Registry {
         return undefined;
       }
     };
+    // Oxc imports the module of `export *` just before it calls this function.
     const reexport = (): void => {
       if (module.failure !== undefined) return;
       const last = dependencies.at(-1) as Dependency;
@@ -166,18 +184,23 @@ export class Registry {
     module.kind = kind;
     module.require = this.#requireOf(module);
     if (module.isEs) module.exports = namespace;
-    const body = bind(
-      ...[
-        global,
-        global,
-        global.Reflect,
-        global.process,
-        global.console,
-        (specifier: unknown) => this.import(specifier, module),
-      ],
-      ...[addImport, reexport, namespace, module.isEs && this.#metaOf(module)],
-      ...[module.exports, module.require, module, filename, module.path],
-    );
+    const body = bind({
+      globalThis: global,
+      global,
+      Reflect: global.Reflect,
+      process: global.process,
+      console: global.console,
+      __vite_ssr_dynamic_import__: (specifier: unknown) => this.import(specifier, module),
+      __vite_ssr_import__: addImport,
+      __vite_ssr_exportAll__: reexport,
+      __vite_ssr_exports__: namespace,
+      __vite_ssr_import_meta__: module.isEs && this.#metaOf(module),
+      exports: module.exports,
+      require: module.require,
+      module,
+      __filename: filename,
+      __dirname: module.path,
+    });
     if (module.isEs) {
       const steps = body() as Generator | AsyncGenerator;
       void steps.next();
@@ -207,6 +230,7 @@ export class Registry {
     const { body, dependencies, failure, namespace } = module;
     if (failure !== undefined) throw failure.error;
     if (body === undefined) return module.pending;
+    // A cycle that leads back here returns above, and sees the exports that exist so far.
     module.body = undefined;
     const run = (): unknown => {
       const { prepareStackTrace } = this.#host.global.Error;
@@ -218,6 +242,7 @@ export class Registry {
     };
     const end = (): void => void Object.assign(module, { loaded: true, pending: undefined });
     try {
+      // The names of a CommonJS module are known only after it has run, so they are forwarded again here.
       const waits = dependencies.flatMap((each) => {
         const pending = this.#evaluate(each.module);
         exposeExports(each.module);
@@ -231,6 +256,7 @@ export class Registry {
       return module.pending;
     } catch (error) {
       module.failure = { error };
+      // Node.js evaluates a failed CommonJS module again at the next `require`. An ES module keeps its error.
       if (!module.isEs) delete this.#files[module.filename];
       throw error;
     }
@@ -245,6 +271,7 @@ function readJson(path: string): unknown {
   }
 }
 
+/** Uses getters, because an export is a live binding. `export *` skips the default, and yields to own exports. */
 function forward(source: Namespace, target: Namespace, keys: readonly string[] = Object.keys(source)): void {
   for (const key of keys)
     if (key !== "default" && !(key in target))

@@ -1,14 +1,15 @@
 /** Finds and compiles each file of a service once per search, and maps stack traces back to the sources. */
+
 import { existsSync, readFileSync } from "node:fs";
 import type { SourceMap, SourceMapPayload } from "node:module";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type * as Oxc from "oxc-resolver";
 import { originOf } from "../../story/callSites.ts";
+import { nativeRequire, realProcess } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
 import { afterRuns, redefine } from "../runtime/globals.ts";
-import { realProcess } from "../runtime/replacements.ts";
-import { type Compiled, compile, isTypeScript, nativeRequire } from "./compiler.ts";
+import { type Compiled, compile, isTypeScript } from "./compiler.ts";
 
 const { ResolverFactory }: typeof Oxc = nativeRequire("oxc-resolver");
 const nodeModule = realProcess.getBuiltinModule("node:module");
@@ -24,10 +25,12 @@ const pathOf = (text: string): string => (text.startsWith("file:") ? fileURLToPa
 
 export class Sources {
   readonly #resolvers = new Map<string, Oxc.ResolverFactory>();
+  /** By condition, importing file and specifier. */
   readonly #resolved: Record<Condition, Map<string, Map<string, Oxc.ResolveResult>>> = {
     import: new Map(),
     require: new Map(),
   };
+  /** The files whose extension or `package.json` declares an ES module. */
   readonly #declaredModules = new Set<string>();
   readonly #compiled = new Map<string, Compiled>();
   readonly #maps = new Map<string, readonly SourceMap[]>();
@@ -87,12 +90,14 @@ export class Sources {
       const others = frames.filter((_, at) => own[at] === undefined);
       const text =
         outer?.(error, others) ?? [Error.prototype.toString.call(error), ...others].join("\n    at ");
+      // A test runner's format has one line for each frame at its end, so the two lists can be merged in their order.
       const lines = String(text).split("\n");
       const formatted = lines.splice(lines.length - others.length);
       return [...lines, ...own.map((line) => line ?? formatted.shift())].join("\n");
     };
   }
 
+  /** Returns the line of a frame in a stack trace, or undefined if its file is not one of the service. */
   #describe(frame: NodeJS.CallSite): string | undefined {
     const path = frame.getFileName() ?? "";
     const compiled = this.#compiled.get(path);
@@ -112,6 +117,7 @@ export class Sources {
     return `    at ${String(frame).replace(generated, () => `${file}:${line}:${column}`)}`;
   }
 
+  /** TypeScript also finds `./a.ts` under the name `./a.js`, and through the `paths` of its `tsconfig.json`. */
   #resolver(condition: Condition, isTyped: boolean): Oxc.ResolverFactory {
     const options: Oxc.NapiResolveOptions = {
       builtinModules: true,

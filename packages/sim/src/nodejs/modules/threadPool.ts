@@ -1,8 +1,9 @@
 /** Lets an entry file read files, compile WebAssembly and use `node:crypto`. Virtual time stops meanwhile. */
+
 import { runInThisContext } from "node:vm";
+import { nativeRequire } from "../real.ts";
 import { runOutside } from "../runtime/externalCall.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import { nativeRequire } from "./compiler.ts";
 import type { Overlay } from "./overlay.ts";
 
 type BuiltIn = (...given: unknown[]) => unknown;
@@ -11,6 +12,7 @@ type BuiltIn = (...given: unknown[]) => unknown;
 const reads = "access lstat readdir readFile readlink realpath stat statfs";
 const crypto = nativeRequire("node:crypto");
 
+/** Each row has an object, and the names of its functions that wait for the thread pool. */
 const withCallback: readonly (readonly [object, string])[] = [
   [nativeRequire("node:fs"), `${reads} close exists fstat open read`],
   [crypto, "generateKey generateKeyPair hkdf pbkdf2 scrypt sign verify"],
@@ -21,6 +23,7 @@ const withPromise: readonly (readonly [object, string])[] = [
   [runInThisContext("WebAssembly"), "compile instantiate"],
 ];
 
+/** Makes each listed function of the process run as if it were inside `world.outside`. */
 export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {
   const promising = (real: BuiltIn, self: unknown, given: unknown[]): Promise<unknown> =>
     runOutside(runtime, () => real.apply(self, given));
@@ -34,6 +37,7 @@ export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {
           given.with(-1, (...results: unknown[]) => resolve(results)),
         ),
       );
+    // The results travel in a promise, so that the callback runs in virtual time and respects a pause.
     return void runOutside(runtime, call)
       .catch((error: unknown) => [error])
       .then((results) => runtime.dispatch(() => callback(...results)));

@@ -1,4 +1,9 @@
-/** A TCP connection in virtual time. It treats each request as `remote` treats a call: as a step, and as a target. */
+/**
+ * A TCP connection in virtual time. It treats each request as `remote` treats a call: as a step, and as a target.
+ *
+ * A request passes through `#prepare` when the client writes it, `#begin` when it leaves, and `#arrive` at the server.
+ * Its response passes through `#respond`, and `#finish` completes its step.
+ */
 import type { Cancel } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
 import { duration, type Step } from "../../story/story.ts";
@@ -25,6 +30,7 @@ export interface Destination {
   accept(client: Endpoint): Endpoint | undefined;
 }
 
+/** A request, and what its response needs. */
 interface Exchange {
   readonly request: RequestSummary;
   readonly site: CallSite;
@@ -77,6 +83,7 @@ export class Connection {
   readonly #subject: Runtime | undefined;
   /** True if the test is the client. */
   readonly #isInbound: boolean;
+  /** From the client to the server. */
   readonly #up: Direction;
   readonly #down: Direction;
   #server: Endpoint | undefined;
@@ -84,6 +91,7 @@ export class Connection {
   #open: Exchange | undefined;
   /** What the client sends when its pause ends. Set if it was paused just before a request. */
   #unsent: (() => void)[] | undefined;
+  /** A fault lets the request take effect, and resets the connection in place of the response. */
   #losesResponse = false;
   #isReset = false;
 
@@ -114,6 +122,7 @@ export class Connection {
           return client.deliver(() => socket.destroy(systemError("connect", "ECONNREFUSED", address)));
         }
         client.deliver(() => {
+          // The types declare `connecting` as read-only, but it is an ordinary field.
           Object.assign(socket, { connecting: false }).emit("connect");
           socket.emit("ready");
         });
@@ -133,6 +142,7 @@ export class Connection {
     return this.#run.world.scheduler.nowMs < (this.#service?.downUntilMs ?? 0);
   }
 
+  /** Returns the endpoint to which the client's socket writes. */
   #toServer(): Endpoint {
     const inOrder = (send: () => void): void => {
       if (this.#unsent === undefined || !this.#subject?.isAlive) send();
@@ -145,6 +155,7 @@ export class Connection {
     };
   }
 
+  /** Returns the endpoint to which the server writes. */
   #toClient(): Endpoint {
     return {
       write: (bytes) => this.#respond(bytes),
@@ -166,6 +177,8 @@ export class Connection {
     const subject = this.#subject;
     const wasRunning = subject?.isRunning;
     this.#reach("before", request, site);
+    // The search has just paused or killed the client. It has already written, so the connection holds the bytes back,
+    // as if the fault had come first.
     if (wasRunning && !subject.isRunning && !this.#isInbound) {
       const unsent: (() => void)[] = [];
       this.#unsent = unsent;
@@ -192,6 +205,7 @@ export class Connection {
     };
   }
 
+  /** Adds the step of a request to the story. */
   #begin(request: RequestSummary, site: CallSite): Exchange {
     const { story, world } = this.#run;
     if (this.#subject === undefined) return { request, site, step: undefined, cancelTimeout: undefined };
@@ -202,7 +216,9 @@ export class Connection {
       this.#isInbound ? `gets ${request.text}` : call,
       site.place,
     );
-    Object.assign(step, { call, outcome: "open" });
+    step.call = call;
+    step.outcome = "open";
+    if (this.#isInbound) step.subkind = "inbound";
     const giveUp = (): void => this.#reset("unknown", `with nothing in ${duration(gatewayTimeoutMs)}`);
     const hasTimeout = this.#isInbound && !request.isOneWay;
     const cancelTimeout = hasTimeout
@@ -235,6 +251,7 @@ export class Connection {
     });
   }
 
+  /** Completes the step of the open request, and returns that request. */
   #answer({ isFailure, text }: ResponseSummary): Exchange | undefined {
     const exchange = this.#open;
     const told = this.#isInbound ? text.replace(/^returns/, "with") : text;
@@ -258,6 +275,7 @@ export class Connection {
     world.trace.note(step.process, step.text);
   }
 
+  /** Breaks the connection. Each end learns of it after the segments that are already on their way. */
   #reset(
     outcome: Step["outcome"] = "unknown",
     result: string = this.#isInbound ? "with nothing" : "throws ECONNRESET",

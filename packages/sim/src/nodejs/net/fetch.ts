@@ -21,6 +21,7 @@ const decoders = new Map([
   ["br", createBrotliDecompress],
 ]);
 
+/** One request. Each redirect leads to another. */
 interface Attempt {
   readonly url: URL;
   readonly method: string;
@@ -36,10 +37,12 @@ export function headersOf({ headersDistinct }: IncomingMessage): Headers {
 }
 
 export async function virtualFetch(input: URL | Request, init?: RequestInit): Promise<Response> {
+  // The real class validates the arguments, and encodes the body.
   const request = new Request(input, init);
   // The signal of a `Request` stops following the caller's when the request is garbage-collected.
   const signal = init?.signal ?? ("signal" in input ? input.signal : request.signal);
   try {
+    // Any other body is read first, so that it has a length and can be sent again after a redirect.
     const isStream = Symbol.asyncIterator in Object(init?.body);
     const body = request.body && (isStream ? request.body : Buffer.from(await request.arrayBuffer()));
     const { headers, method, redirect } = request;
@@ -66,9 +69,11 @@ function failureOf(message: string, error: unknown, signal: AbortSignal): unknow
     name: "SocketError",
     code: "UND_ERR_SOCKET",
   });
+  // `node:http` reports an early FIN as ECONNRESET without a system call. The built-in function has its own code.
   return new TypeError(message, { cause: code === "ECONNRESET" && syscall === undefined ? closed : error });
 }
 
+/** Resolves with the head of the response. */
 function send({ body, headers, method, url }: Attempt, signal: AbortSignal): Promise<IncomingMessage> {
   signal.throwIfAborted();
   const length = Buffer.isBuffer(body) && { "content-length": body.length };
@@ -121,8 +126,10 @@ function responseOf(
 ): Response {
   const { statusCode: status = 0, statusMessage: statusText = "" } = incoming;
   const body = method === "HEAD" || emptyStatuses.includes(status) ? null : bodyOf(incoming, signal);
+  // The agent can use the connection again only after the response has been read.
   if (body === null) incoming.resume();
   const response = new Response(body, { status, statusText, headers: headersOf(incoming) });
+  // The constructor cannot set these properties.
   return Object.defineProperties(response, {
     url: { value: url.href },
     redirected: { value: isRedirected },

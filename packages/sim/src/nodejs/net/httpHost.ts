@@ -17,6 +17,7 @@ export function hostContextName(name: string): string {
   return `The host "${name}"`;
 }
 
+/** Returns a server that never listens. The virtual network hands it a connection through its `connection` event. */
 export function createHostServer(test: Context, name: string, host: HttpHost, isSecure: boolean): Server {
   const { run } = test;
   const subject = hostContextName(name);
@@ -36,6 +37,7 @@ export function createHostServer(test: Context, name: string, host: HttpHost, is
     if (response.type === "error") incoming.socket.resetAndDestroy();
     else await send(response, outgoing);
   };
+  // Without a timeout, an idle connection stays open until the client closes it.
   const server = createServer({ keepAliveTimeout: 0 }, (incoming, outgoing) => {
     const chunks: Buffer[] = [];
     incoming.on("data", (chunk) => chunks.push(chunk));
@@ -45,6 +47,7 @@ export function createHostServer(test: Context, name: string, host: HttpHost, is
         .catch((error: unknown) => run.fail(error)),
     );
   });
+  // The parser fails in this way on the first bytes of another protocol.
   return server.on("clientError", (error, socket) => {
     if (errorCode(error) === "HPE_INVALID_METHOD")
       run.refuse(
@@ -58,6 +61,7 @@ export function createHostServer(test: Context, name: string, host: HttpHost, is
 /** These concern one connection, so `fetch` refuses to pass them on (RFC 9110 §7.6.1). */
 const hopHeaders = ["connection", "keep-alive", "transfer-encoding", "expect"];
 
+/** Writes the body as it is produced, so that a host can stream. */
 async function send(response: Response, outgoing: ServerResponse): Promise<void> {
   // A response with a URL comes from `fetch`, which has decoded its body.
   const stale = response.url === "" ? [] : [...hopHeaders, "content-encoding", "content-length"];

@@ -1,7 +1,24 @@
-/** Lists the built-in functions that lead to the virtual network. */
-import type { Agent } from "node:http";
+/**
+ * Lists the built-in functions that lead to the virtual network.
+ *
+ * The replacements are at the lowest level that JavaScript can reach, so drivers, frameworks and `node:http` run
+ * unchanged on top of them.
+ */
+
+import type { Agent, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import { timers } from "@quorate/base";
+import {
+  connectionTrackerOf,
+  expiryTimerOf,
+  hasHandle,
+  normalizeArguments,
+  optionsOf,
+  replacedMethods,
+  revive,
+  sendThrough,
+} from "../privateNames.ts";
+import { realProcess } from "../real.ts";
 import { type Context, inRealTime } from "../runtime/context.ts";
 import {
   type Arguments,
@@ -10,7 +27,6 @@ import {
   type Replacement,
   type Replacements,
   realIo,
-  realProcess,
 } from "../runtime/replacements.ts";
 import { Runtime } from "../runtime/runtime.ts";
 import { virtualFetch } from "./fetch.ts";
@@ -36,9 +52,9 @@ interface Target {
   readonly timeout?: number;
 }
 
-/** Reads the arguments of `connect` or `listen`. `net.connect` passes them on in this form. */
+/** Reads the arguments of `connect` or `listen`, which have many forms. */
 function targetOf(given: Arguments): readonly [Target, (() => void) | null] {
-  return Reflect.get(net, "_normalizeArgs")(Array.isArray(given[0]) ? given[0] : given);
+  return normalizeArguments(given);
 }
 
 /** Returns undefined if the connection is real. A process is then refused, as for other real I/O. */
@@ -47,6 +63,7 @@ function networkFor(context: Context, { host, path, port }: Target): VirtualNetw
   return network?.isVirtual(context, host || "localhost", Number(port)) ? network : undefined;
 }
 
+/** Every TCP client ends up in `Socket.prototype.connect`. */
 const connect: Replacement = (call, ...given) => {
   const { context, self } = call;
   const socket = self as Socket;
@@ -54,9 +71,10 @@ const connect: Replacement = (call, ...given) => {
   const network = networkFor(context, target);
   if (network === undefined) {
     realIo("SOCKET")(call);
+    // `setIdleTimeout` has only stored a timeout that was set before the socket had a handle.
     return socket.timeout ? socket.setTimeout(socket.timeout) : socket;
   }
-  if (socket.destroyed) Reflect.get(socket, "_undestroy").call(socket);
+  if (socket.destroyed) revive(socket);
   if (onConnect) socket.once("connect", onConnect);
   network.connect(context, socket, target.host || "localhost", Number(target.port));
   return socket;
@@ -65,14 +83,16 @@ const connect: Replacement = (call, ...given) => {
 /** A socket without a handle is virtual, or `connect` starts its timer later. */
 const setIdleTimeout: Replacement = ({ real, self }, timeout, onTimeout) => {
   const socket = self as Socket;
-  if (Reflect.get(socket, "_handle")) return real();
+  if (hasHandle(socket)) return real();
   if (onTimeout) socket[timeout === 0 ? "off" : "once"]("timeout", onTimeout);
   virtualSockets.get(Object.assign(socket, { timeout }))?.restartTimeout();
   return socket;
 };
 
+/** Returns a plain virtual socket that looks like a `TLSSocket`, so a host needs no certificate. */
 const connectSecurely: Replacement = ({ context, real }, ...given) => {
   const [first, onConnect] = targetOf(given);
+  // Unlike `net.connect`, `tls.connect` takes options after a port and a host.
   const target: Target = { ...first, ...given.findLast((each) => typeof each === "object") };
   if (target.socket ? !virtualSockets.has(target.socket) : !networkFor(context, target)) return real();
   const socket = Object.assign(
@@ -97,6 +117,7 @@ const listen = inProcess((runtime, call, ...given) => {
   if (onListening) server.once("listening", onListening);
   const error = network.listen(runtime, server, host ?? "::", number);
   trackConnections(server);
+  // Node.js emits both events after `listen` has returned.
   process.nextTick(() =>
     error ? server.emit("error", error) : server.listening && server.emit("listening"),
   );
@@ -105,45 +126,45 @@ const listen = inProcess((runtime, call, ...given) => {
 
 /** An HTTP server needs its list of connections to close them, but must not expire them by the real clock. */
 function trackConnections(server: Server): void {
-  const setUp = server.listeners("listening").find(({ name }) => name === "setupConnectionsTracking");
+  const setUp = connectionTrackerOf(server);
   if (setUp === undefined) return;
-  server.off("listening", setUp as () => void);
+  server.off("listening", setUp);
   inRealTime(() => setUp.call(server));
-  for (const key of Object.getOwnPropertySymbols(server))
-    if (/connectionsCheckingInterval/i.test(String(key))) timers.clearTimeout(Reflect.get(server, key));
+  timers.clearTimeout(expiryTimerOf(server));
 }
 
+/** Sends the requests of a global agent through a copy, so that processes do not share pooled connections. */
 const addRequest: Replacement = ({ context, real, self }, request, options) => {
   const module = [http, https].find(({ globalAgent }) => globalAgent === self);
   if (module === undefined || !networkFor(context, { ...options, path: options.socketPath })) return real();
   const own = agents.get(context) ?? new Map<unknown, Agent>();
   // The balancer chooses a process for each connection, so the test opens one for each request.
-  request.agent =
-    own.get(self) ??
-    new module.Agent(
-      context instanceof Runtime ? { ...Object(self).options, maxSockets: Object(self).maxSockets } : {},
-    );
-  agents.set(context, own.set(self, request.agent));
-  return request.agent.addRequest(request, options);
+  const agent =
+    own.get(self) ?? new module.Agent(context instanceof Runtime ? optionsOf(module.globalAgent) : {});
+  agents.set(context, own.set(self, agent));
+  return sendThrough(agent, request, options);
 };
 
 /** Node.js takes the `Date` header from the real clock, and caches it with a real timer. */
 const storeHeader: Replacement = ({ real, self }, statusLine, headers) => {
-  const response = Object(self);
+  const response = self as ServerResponse;
   if (!response.sendDate || /"date"/i.test(JSON.stringify(headers))) return real();
   response.sendDate = false;
   return real([`${statusLine}Date: ${new Date().toUTCString()}\r\n`, headers]);
 };
 
+/** Decides between `virtualFetch` and the built-in function. The test's own paths go to the balancer. */
 const fetch: Replacement = (call, input, init) => {
   const { context } = call;
   const isRequest = typeof input?.url === "string";
   const text = String(isRequest ? input.url : input);
   const base = text.startsWith("/") && !(context instanceof Runtime) ? `http://${balancerName}` : undefined;
   const url = URL.canParse(text, base) ? new URL(text, base) : undefined;
+  // The built-in function reports an invalid URL, and serves `data:` and `blob:` without a network.
   if (url === undefined || !/^https?:$/.test(url.protocol)) return inRealTime(call.real);
   const port = url.port || (url.protocol === "https:" ? 443 : 80);
   if (networkFor(context, { host: url.hostname, port })) return virtualFetch(isRequest ? input : url, init);
+  // For a process, this fails the run. For a hook or a host, it stops virtual time.
   context.usedResource("SOCKET", {});
   // The connections and timers of the built-in function are shared with the code outside the run.
   return context.hasRealTimers ? inRealTime(call.real) : new Promise(() => {});
@@ -153,6 +174,7 @@ function addressOf({ context }: Invocation, host: string): string | undefined {
   return net.isIP(host) ? undefined : networkFor(context, { host })?.addressOf(host);
 }
 
+/** Some clients resolve a name themselves, and then connect to the address. */
 const lookup: Replacement = (call, host, ...rest) => {
   const address = addressOf(call, host);
   if (address === undefined) return call.real();
@@ -165,6 +187,7 @@ const lookupAsPromise: Replacement = async (call, host, options) => {
   return options?.all ? [{ address, family: 4 }] : { address, family: 4 };
 };
 
+/** A replica that advertises its own address gets one that the other replicas can reach. */
 const networkInterfaces = inProcess(({ name }, call) => {
   const of = (address: string | undefined, internal: boolean) => [
     {
@@ -179,14 +202,15 @@ const networkInterfaces = inProcess(({ name }, call) => {
   return { lo: of("127.0.0.1", true), eth0: of(addressOf(call, name), false) };
 });
 
+/** These ask a name server, which the simulation does not have. */
 const queries = Object.keys(dns).filter((name) => /^(resolve|reverse|lookupService)/.test(name));
 
 export const socketReplacements: Replacements = [
   [[net.Socket.prototype], { connect, setTimeout: setIdleTimeout }],
   [[net.Server.prototype], { listen }],
   [[tls], { connect: connectSecurely }],
-  [[http.Agent.prototype], { addRequest }],
-  [[http.ServerResponse.prototype], { _storeHeader: storeHeader }],
+  [[http.Agent.prototype], { [replacedMethods.addRequest]: addRequest }],
+  [[http.ServerResponse.prototype], { [replacedMethods.storeHeader]: storeHeader }],
   [[globalThis], { fetch }],
   [[dgram.Socket.prototype], { bind: realIo("UDP"), send: realIo("UDP") }],
   [

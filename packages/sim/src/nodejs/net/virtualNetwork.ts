@@ -1,7 +1,9 @@
 /** The names, addresses and listeners that the sockets of one run can reach. */
+
 import { AsyncResource } from "node:async_hooks";
 import { type Server, Socket } from "node:net";
 import { type Cancel, invalidArgument, showValue } from "@quorate/base";
+import { addConnection, freeParser, setListeningHandle } from "../privateNames.ts";
 import { type Context, contexts, inRealTime } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import type { Run } from "../runtime/run.ts";
@@ -33,11 +35,14 @@ interface Listener {
   readonly runtime: Runtime;
   readonly server: Server;
   readonly port: number;
+  /** Carries the application's own `AsyncLocalStorage` from `listen` to the connections. */
   readonly scope: AsyncResource;
 }
 
+/** `Run` belongs to a lower layer, so it has no field for its network. */
 export const networks: WeakMap<Run, VirtualNetwork> = new WeakMap();
 
+/** Gives all spellings of a host one name. */
 function normalized(host: string): string {
   const name = host.toLowerCase().replace(/^\[(.*)\]$/, "$1");
   return loopback.test(name) ? "localhost" : name;
@@ -56,6 +61,7 @@ export class VirtualNetwork {
   /** Keyed by `name` or `name:port`. */
   readonly #hosts = new Map<string, object>();
   readonly #listeners = new Set<Listener>();
+  /** The ports on which any process has ever listened. */
   readonly #usedPorts = new Set<number>();
   readonly #namesByAddress = new Map<string, string>();
   readonly #sockets = new Set<Socket>();
@@ -85,6 +91,7 @@ export class VirtualNetwork {
   isVirtual(context: Context, host: string, port?: number): boolean {
     if (!(context instanceof ExternalCall)) return true;
     const name = this.#nameOf(host);
+    // A host that calls its own name forwards the request to the real server.
     return context.name !== hostContextName(name) && port !== undefined && this.#isKnown(context, name, port);
   }
 
@@ -105,12 +112,10 @@ export class VirtualNetwork {
     const port = wanted || this.#ephemeralPort();
     if (this.#listenerOf(runtime.name, port)) return systemError("listen", "EADDRINUSE", `${host}:${port}`);
     const listener = { runtime, server, port, scope: new AsyncResource("VirtualServer") };
+    // A listener keeps its process alive, unless it is unreferenced.
     let endWait: Cancel | undefined = runtime.wait();
     const handle = {
-      getsockname(result: object): number {
-        Object.assign(result, addressInfo(host === "localhost" ? "127.0.0.1" : host, port));
-        return 0;
-      },
+      address: addressInfo(host === "localhost" ? "127.0.0.1" : host, port),
       ref(): void {
         endWait ??= runtime.wait();
       },
@@ -129,10 +134,11 @@ export class VirtualNetwork {
     this.#listeners.add(listener);
     this.#usedPorts.add(port);
     runtime.onEnd.add(handle.close);
-    Object.assign(server, { _handle: handle });
+    setListeningHandle(server, handle);
     return undefined;
   }
 
+  /** Turns `socket` into a virtual one, and starts its handshake. Fails the run if the host is unknown. */
   connect(context: Context, socket: Socket, host: string, port: number): void {
     const name = this.#nameOf(host);
     const site = currentSite();
@@ -158,12 +164,7 @@ export class VirtualNetwork {
 
   /** Frees the HTTP parsers of the open sockets. Each would keep its process in memory for ever. */
   close(): void {
-    for (const socket of this.#sockets) {
-      const parser = Reflect.get(socket, "parser");
-      parser?.remove?.();
-      parser?.close?.();
-      Reflect.set(socket, "parser", null);
-    }
+    for (const socket of this.#sockets) freeParser(socket);
     this.#sockets.clear();
   }
 
@@ -176,15 +177,18 @@ export class VirtualNetwork {
     return firstEphemeralPort + (this.#lastPort++ % firstEphemeralPort);
   }
 
+  /** Also accepts an address that `addressOf` has returned. */
   #nameOf(host: string): string {
     return this.#namesByAddress.get(host) ?? normalized(host);
   }
 
+  /** Returns the test's host for this name and port. On `localhost`, a port of the service comes first. */
   #hostOf(name: string, port: number): object | undefined {
     const isOwnPort = name === "localhost" && this.#usedPorts.has(port);
     return isOwnPort ? undefined : (this.#hosts.get(`${name}:${port}`) ?? this.#hosts.get(name));
   }
 
+  /** A connection to a known host may still be refused, as while a replica restarts. */
   #isKnown(context: Context, name: string, port: number): boolean {
     if (this.#hostOf(name, port) !== undefined || name === balancerName) return true;
     if (name !== "localhost") return this.#processNames().map(normalized).includes(name);
@@ -232,6 +236,7 @@ export class VirtualNetwork {
         this.#accept(listener.runtime, client, addresses),
       );
       accepted.deliver(() => {
+        // The server may have closed while the connection waited for a paused process.
         if (this.#listeners.has(listener)) announce(listener.server, accepted.socket);
         else accepted.socket.resetAndDestroy();
       });
@@ -245,6 +250,7 @@ export class VirtualNetwork {
     };
   }
 
+  /** Chooses a random process that listens. Ports 80 and 443 lead to the main port of each process. */
   #balance(port: number): Listener | undefined {
     const isMain = defaultPorts.includes(port);
     if (!isMain && !this.#usedPorts.has(port) && this.#usedPorts.size > 0)
@@ -258,6 +264,7 @@ export class VirtualNetwork {
     return ready[Math.floor(this.#test.run.random("balancer").fraction() * ready.length)];
   }
 
+  /** Creates the server's end of a connection. */
   #accept(owner: Context, client: Endpoint, addresses: Addresses): VirtualSocket {
     const socket = this.#track(new Socket({ allowHalfOpen: true }));
     const accepted = new VirtualSocket(owner, socket, { place: "", path: "" }, addresses);
@@ -266,10 +273,9 @@ export class VirtualNetwork {
   }
 }
 
-/** Does what `node:net` does with an accepted socket. `server.close()` waits until the count is 0 again. */
+/** Hands an accepted socket to its server. A TLS server gets it as if the handshake were over. */
 function announce(server: Server, socket: Socket): void {
-  Reflect.set(server, "_connections", Reflect.get(server, "_connections") + 1);
-  Object.assign(socket, { server, _server: server, allowHalfOpen: Reflect.get(server, "allowHalfOpen") });
+  addConnection(server, socket);
   if ("setSecureContext" in server) server.emit("secureConnection", Object.assign(socket, secured));
   else server.emit("connection", socket);
 }

@@ -1,9 +1,11 @@
 /** Makes a `net.Socket` one end of a virtual connection. Node.js's own streams, HTTP parser and agents run on top. */
+
 import { AsyncResource } from "node:async_hooks";
 import type { AddressInfo, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { Cancel } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
+import { setAddresses } from "../privateNames.ts";
 import { type Context, currentContext } from "../runtime/context.ts";
 import { Runtime } from "../runtime/runtime.ts";
 import { asyncSites, currentSite } from "./asyncSites.ts";
@@ -20,6 +22,7 @@ const sharingRemedy =
 
 export const virtualSockets: WeakMap<object, VirtualSocket> = new WeakMap();
 
+/** Returns an error with the fields and the message that Node.js gives a failed system call. */
 export function systemError(syscall: string, code: string, subject: string = ""): Error {
   return Object.assign(new Error(`${syscall} ${code} ${subject}`.trimEnd()), { code, syscall });
 }
@@ -39,10 +42,13 @@ export class VirtualSocket implements Endpoint {
   /** The application's line that last connected or wrote. */
   site: CallSite;
   readonly #runtime: Runtime | undefined;
+  /** Carries the application's own `AsyncLocalStorage` to the events of the socket. */
   readonly #scope = new AsyncResource("VirtualSocket");
   /** Undefined until the connection is established. */
   #peer: Endpoint | undefined;
+  /** Each deferred callback takes the oldest event, so the order holds even if a pause reorders the callbacks. */
   readonly #inbox: (() => void)[] = [];
+  /** The writes of the current event, which leave as one segment. */
   readonly #outbox: Buffer[] = [];
   #bufferedBytes = 0;
   /** What follows the bytes of the outbox. */
@@ -59,7 +65,10 @@ export class VirtualSocket implements Endpoint {
     this.site = site;
     this.#runtime = owner instanceof Runtime ? owner : undefined;
     virtualSockets.set(socket, this);
-    Object.assign(socket, this.#methods(), { _sockname: local, _peername: remote });
+    // The application already has this object, so its methods are replaced on the instance.
+    Object.assign(socket, this.#methods());
+    setAddresses(socket, local, remote);
+    // The real getter is true for every socket without a handle.
     Object.defineProperty(socket, "pending", { get: () => socket.connecting, configurable: true });
     this.#runtime?.onEnd.add(this.#close);
     this.#setRef(true);
@@ -74,6 +83,7 @@ export class VirtualSocket implements Endpoint {
   }
 
   write(bytes: Buffer): void {
+    // A kernel answers data for a closed socket with a reset.
     if (this.#isClosed) this.#peer?.reset();
     else
       for (let at = 0; at < bytes.length; at += maxReadBytes)
@@ -83,6 +93,7 @@ export class VirtualSocket implements Endpoint {
   end(): void {
     this.deliver(() => {
       this.socket.push(null);
+      // A stream emits `end` only after a read. Node.js does the same when it receives a FIN.
       this.socket.read(0);
     });
   }
@@ -102,6 +113,7 @@ export class VirtualSocket implements Endpoint {
     );
   }
 
+  /** Implements `socket.setTimeout`, which any activity restarts. */
   restartTimeout(): void {
     const { owner, socket } = this;
     this.#cancelTimeout?.();
@@ -117,6 +129,7 @@ export class VirtualSocket implements Endpoint {
     this.owner.dispatch(() => this.#isClosed || this.#scope.runInAsyncScope(event));
   }
 
+  /** Returns the methods that would use the native handle. Those with an underscore are the API of `node:stream`. */
   #methods(): Partial<Socket> {
     const { socket } = this;
     const { _destroy: destroy } = Object.getPrototypeOf(socket) as Socket;
@@ -142,13 +155,12 @@ export class VirtualSocket implements Endpoint {
         this.#farewell = "reset";
         return socket.destroy();
       },
-      address: () => Reflect.get(socket, "_sockname"),
-      ...{ _getsockname: () => socket.address() },
       ref: () => this.#setRef(true),
       unref: () => this.#setRef(false),
     };
   }
 
+  /** Fails the run if code writes to the socket of another process, which real processes could not do. */
   #checkUser(): void {
     const { owner } = this;
     const user = currentContext() ?? owner;
@@ -191,6 +203,7 @@ export class VirtualSocket implements Endpoint {
     return this.socket;
   }
 
+  /** Called when the socket is destroyed, and when its process ends. The kernel then closes the connection. */
   readonly #close = (): void => {
     this.#isClosed = true;
     this.#farewell ??= "end";

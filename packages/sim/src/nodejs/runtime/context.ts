@@ -1,9 +1,17 @@
-/** Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation. */
+/**
+ * Tracks whose code is running: a simulated process, the test, or a call that leaves the simulation.
+ *
+ * All of this code shares one thread and one set of globals. An `AsyncLocalStorage` follows each caller through its
+ * promises and callbacks, and every replaced function asks it whether to act in virtual or in real time.
+ */
+
 import { AsyncLocalStorage } from "node:async_hooks";
 import { type Cancel, type Clock, timers } from "@quorate/base";
 import { callerFiles, callSite } from "../../story/callSites.ts";
+import { callsBack, internalFiles, type ResourceKind, resourceKindOf } from "../privateNames.ts";
 import type { Run } from "./run.ts";
 
+/** The owner of some code. `Runtime` is that of a process, and `ExternalCall` that of a hook or a remote object. */
 export interface Context {
   readonly run: Run;
   readonly name: string;
@@ -16,6 +24,7 @@ export interface Context {
   dispatch(callback: () => void): void;
   /** Marks the code as waiting for something in virtual time, until the returned function is called. */
   wait(): Cancel;
+  /** Called when the code starts something that needs virtual time to pass. */
   usedVirtualTimer?(): void;
   /** Returns true if the context delays a call of `process.nextTick`. It then calls `schedule` later. */
   delaysTick?(schedule: () => void): boolean;
@@ -27,6 +36,7 @@ export interface Context {
 
 export const contexts: AsyncLocalStorage<Context | undefined> = new AsyncLocalStorage();
 
+/** Returns undefined outside a run, and wherever everything should be real. */
 export function currentContext(): Context | undefined {
   return contexts.getStore()?.effective;
 }
@@ -36,11 +46,11 @@ export function inRealTime<T>(fn: () => T): T {
   return contexts.run(undefined, fn);
 }
 
-const ioTypes: readonly (readonly [RegExp, string])[] = [
-  [/^FS/, "a file"],
-  [/^(TCP|UDP|PIPE|GETADDR|GETNAME|QUERY|HTTP|SOCKET)/, "the network"],
-  [/^(PROCESS|WORKER)/, "another process or thread"],
-];
+const ioSubjects: Partial<Record<ResourceKind, string>> = {
+  file: "a file",
+  network: "the network",
+  process: "another process or thread",
+};
 
 export const ioRemedy: string =
   "Virtual time does not wait for real I/O. Put it behind remote(object) or inside world.outside(fn), and load " +
@@ -48,29 +58,30 @@ export const ioRemedy: string =
 
 /** Fails the run if the resource would call back in real time. */
 export function refuseResource({ name, run }: Context, type: string, resource: object): void {
-  const what = ioTypes.find(([pattern]) => pattern.test(type))?.[1];
+  const kind = resourceKindOf(type);
+  const what = ioSubjects[kind];
   if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
-  else if (type.endsWith("REQUEST")) {
+  else if (kind === "cryptoJob") {
     // The synchronous functions of `node:crypto` create the same resources, but set no callback.
     // In Node.js 26, the Web Crypto API sets none either, although it is always asynchronous.
-    const isWebCrypto = callerFiles(refuseResource).includes("node:internal/crypto/webcrypto");
+    const isWebCrypto = callerFiles(refuseResource).includes(internalFiles.webCrypto);
+    // The check must wait until Node.js has set the callback, but by then the application's line is off the stack.
     const site = callSite(100);
     const check = (): void => {
-      if (isWebCrypto || Object(resource).ondone) run.refuse(`${name} used the thread pool`, ioRemedy, site);
+      if (isWebCrypto || callsBack(resource)) run.refuse(`${name} used the thread pool`, ioRemedy, site);
     };
     inRealTime(() => queueMicrotask(check));
-  } else if (type === "Immediate" && callerFiles(refuseResource).includes("node:internal/blob")) {
+  } else if (kind === "immediate" && callerFiles(refuseResource).includes(internalFiles.blob)) {
     // Node.js reads a Blob with the real `setImmediate`, so virtual time waits until that has run.
     run.setHold(resource, true);
     inRealTime(() => queueMicrotask(() => timers.setImmediate(() => run.setHold(resource, false))));
-  } else if (type === "Timeout" || type === "Immediate")
+  } else if (kind === "timer" || kind === "immediate")
     run.refuse(
       `${name} started a real timer`,
       'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first. ' +
         "In Jest, add it to setupFiles.",
     );
-  // The other types of Node.js itself are in capitals.
-  else if (run.isSearch && /[a-z]/.test(type))
+  else if (run.isSearch && kind === "addon")
     run.refuse(`${name} used the thread of a native addon (${type})`, ioRemedy);
 }
 
@@ -103,6 +114,7 @@ export function follow<T>(run: Run, who: string, what: string, promise: Promise<
   return promise.finally(ended);
 }
 
+/** Like `follow`, for a call that ends when the returned function is called. */
 export function beginWaiting(run: Run, who: string, what: string): Cancel {
   const waiting = { who, what, sinceMs: run.world.scheduler.nowMs };
   const ended = currentContext()?.wait();

@@ -1,7 +1,9 @@
 /** Runs code that may use real I/O. Virtual time stops meanwhile, so the speed of the I/O cannot change the run. */
+
 import { type Cancel, type Clock, invalidArgument, QuorateError, timers } from "@quorate/base";
 import { callerFiles, callSite, originOf } from "../../story/callSites.ts";
 import { duration } from "../../story/story.ts";
+import { hasEnded, resourceKindOf } from "../privateNames.ts";
 import { type Context, contexts, inRealTime } from "./context.ts";
 import type { Run } from "./run.ts";
 
@@ -21,6 +23,7 @@ export class ExternalCall implements Context {
   /** The call may wait for real work that began earlier, such as the start of a database. */
   #isSetup: boolean;
   #isPending = false;
+  /** The number of things in virtual time that the call waits for. Holding time for such a call would deadlock. */
   #waits = 0;
   #limit: NodeJS.Timeout | undefined;
 
@@ -41,6 +44,7 @@ export class ExternalCall implements Context {
     return (this.#isReal && this.#isPending) || this.run.world.isIdle;
   }
 
+  /** Calls `fn` in this context. */
   async call<T>(fn: () => T | PromiseLike<T>): Promise<T> {
     const { name, run } = this;
     this.#isPending = true;
@@ -48,6 +52,8 @@ export class ExternalCall implements Context {
     try {
       return await contexts.run(this, async () => fn());
     } finally {
+      // No event is running and nothing holds virtual time, so only real work that the simulator has not seen begin can
+      // have settled the call.
       if (run.world.isIdle && !run.isHeld)
         run.refuse(
           `${name} waited for real work that began elsewhere`,
@@ -73,11 +79,13 @@ export class ExternalCall implements Context {
   }
 
   usedResource(type: string, resource: object): void {
-    if (type === "Timeout" && !this.run.isOver) this.run.realTimers.push(resource as NodeJS.Timeout);
+    if (resourceKindOf(type) === "timer" && !this.run.isOver)
+      this.run.realTimers.push(resource as NodeJS.Timeout);
     this.#isReal = true;
     this.#update();
   }
 
+  /** Holds virtual time while the call waits only for real work, but no longer than the limit. */
   #update(): void {
     const isHeld =
       (this.#isReal || this.#isSetup) && this.#isPending && this.#waits === 0 && !this.run.isOver;
@@ -100,26 +108,33 @@ export class ExternalCall implements Context {
 /** Runs `fn` with nothing virtual. Code that `fn` starts and that the simulation resumes later belongs to `caller`. */
 export function runOutside<T>(caller: Context, fn: () => T | Promise<T>): Promise<T> {
   const { clock, dispatch, name, run, wait } = caller;
+  // The real timers that the application starts in `fn`, each with its line.
   const ownTimers = new Map<NodeJS.Timeout, string>();
   let isPending = true;
   const context: Context = {
-    ...{ clock, dispatch, name, run, wait, hasRealTimers: true },
+    clock,
+    dispatch,
+    name,
+    run,
+    wait,
+    hasRealTimers: true,
     get effective() {
       return isPending || run.world.isIdle || run.isHeld ? undefined : caller.effective;
     },
     usedResource(type, resource) {
-      if (type !== "Timeout" || !isPending) return;
+      if (resourceKindOf(type) !== "timer" || !isPending) return;
       const origins = callerFiles(context.usedResource).map(originOf);
       // A library's timers, such as those of a connection pool, may outlast the call.
       if (origins.find((origin) => origin === "application" || origin === "library") === "application")
         ownTimers.set(resource as NodeJS.Timeout, callSite().place);
     },
   };
+  // A timer that is left would call the application at a real time, which no seed can repeat.
   const end = (): void => {
     isPending = false;
     run.setHold(context, false);
     for (const [timer, place] of ownTimers) {
-      if (Reflect.get(timer, "_destroyed") || !timer.hasRef()) continue;
+      if (hasEnded(timer) || !timer.hasRef()) continue;
       timers.clearTimeout(timer);
       const remedy = "Clear it, or start the application with world.process(name, main).";
       run.fail(invalidArgument(`The real timer at ${place} outlasts world.outside(). ${remedy}`));

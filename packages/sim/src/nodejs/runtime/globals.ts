@@ -4,30 +4,27 @@
  * Timers, clocks, random functions and `process.exit` are wrapped when this module loads, because a library may save
  * them when it loads. Everything else is wrapped only while a run is in progress.
  */
+
 import { AsyncResource, createHook } from "node:async_hooks";
-import { runInThisContext } from "node:vm";
 import type { Cancel } from "@quorate/base";
 import { callerFiles } from "../../story/callSites.ts";
+import { resourceKindOf } from "../privateNames.ts";
+import { realGlobal, realProcess } from "../real.ts";
 import { compression } from "./compression.ts";
 import { contexts, currentContext } from "./context.ts";
-import {
-  processAndIo,
-  type Replacements,
-  readClock,
-  realProcess,
-  timeAndChance,
-  timerOwners,
-} from "./replacements.ts";
+import { processAndIo, type Replacements, readClock, timeAndChance, timerOwners } from "./replacements.ts";
 import { Runtime } from "./runtime.ts";
 import { timersById, VirtualTimer } from "./timers.ts";
 
 type BuiltIn = (...given: unknown[]) => unknown;
 
+/** Without a call of this function, `import { setTimeout } from "node:timers"` would keep the original. */
 const { syncBuiltinESMExports } = realProcess.getBuiltinModule("node:module");
-const realPromise: PromiseConstructor = runInThisContext("Promise");
+const realPromise: PromiseConstructor = realGlobal.Promise;
 /** The key under which a wrapper has the function that it wraps. */
 const wrapped = Symbol.for("quorate.sim.wrapped");
 const ownWrappers = new WeakSet<BuiltIn>();
+/** Several runs can be in progress at once. The first one wraps the functions, and the last one restores them. */
 const undo: Cancel[] = [];
 let runs = 0;
 let arePromisesWrapped = false;
@@ -45,6 +42,7 @@ export function redefine(owner: object, key: PropertyKey, descriptor: PropertyDe
   undo.push(() => (before ? Object.defineProperty(owner, key, before) : Reflect.deleteProperty(owner, key)));
 }
 
+/** Replaces a function with a proxy, which keeps its name, its length and properties such as `promisify.custom`. */
 function wrap(owner: object, key: string, traps: ProxyHandler<BuiltIn>): void {
   const found = Reflect.get(owner, key);
   if (typeof found !== "function" || ownWrappers.has(found)) return;
@@ -58,6 +56,7 @@ function wrap(owner: object, key: string, traps: ProxyHandler<BuiltIn>): void {
   redefine(owner, key, { value, writable: true });
 }
 
+/** Makes each listed function call its replacement in a context, and the original elsewhere. */
 function replace(replacements: Replacements): void {
   for (const [owners, functions] of replacements) {
     for (const [key, virtual] of Object.entries(functions)) {
@@ -74,6 +73,7 @@ function replace(replacements: Replacements): void {
   }
 }
 
+/** Returns the package that contains `file`, or "" for the application. */
 function libraryOf(file: string | undefined): string {
   // The caller is unknown while a stack is formatted. Jest then sorts each source map once, with random pivots.
   if (file === undefined) return "stack";
@@ -82,6 +82,7 @@ function libraryOf(file: string | undefined): string {
 
 function wrapTimeAndChance(): void {
   replace(timeAndChance());
+  // The handle decides here, and not the context, because any code may clear a virtual timer.
   const apply = (target: BuiltIn, self: unknown, [handle]: unknown[]): void => {
     const timer = ["number", "string"].includes(typeof handle) ? timersById.get(Number(handle)) : handle;
     if (timer instanceof VirtualTimer) timer.close();
@@ -91,19 +92,23 @@ function wrapTimeAndChance(): void {
     for (const key of ["clearTimeout", "clearInterval", "clearImmediate"]) wrap(owner, key, { apply });
 }
 
+/** Makes everything that reads the date without `Date.now()` follow the context. */
 function wrapDate(): void {
   const now = (): readonly number[] => {
     const context = currentContext();
     return context === undefined ? [] : [readClock(context, "wallMs")];
   };
   wrap(globalThis, "Date", {
+    // Without `new`, `Date()` ignores its arguments and returns a string.
     apply: (target) => String(Reflect.construct(target, now())),
     construct: (target, given, newTarget) =>
       Reflect.construct(target, given.length > 0 ? given : now(), newTarget),
   });
+  // Keeps `date.constructor === Date` true, now that `Date` is a proxy.
   redefine(Date.prototype, "constructor", { value: Date });
   // Without an argument, these format the current time.
-  for (const { prototype } of new Set([Intl.DateTimeFormat, runInThisContext("Intl.DateTimeFormat")])) {
+  for (const { prototype } of new Set([Intl.DateTimeFormat, realGlobal.Intl.DateTimeFormat])) {
+    // `format` is not a method, but a getter that returns a bound function (ECMA-402).
     const boundFormat = Object.getOwnPropertyDescriptor(prototype, "format")?.get;
     const apply = (target: BuiltIn, self: unknown, [date = now()[0]]: unknown[]) => target.call(self, date);
     wrap(prototype, "formatToParts", { apply });
@@ -113,6 +118,7 @@ function wrapDate(): void {
       },
     });
   }
+  // Libraries add `timeOrigin` to `performance.now()` to get the date.
   const { timeOrigin } = performance;
   redefine(performance, "timeOrigin", {
     get: () => (currentContext() === undefined ? timeOrigin : Date.now() - Math.floor(performance.now())),
@@ -126,6 +132,7 @@ function wrapDate(): void {
 function wrapPromises(builtIn: PromiseConstructor): void {
   const { prototype } = builtIn;
   const { then } = prototype;
+  // The subclass is never instantiated. Its species makes `then` return ordinary promises.
   const subclass = Object.defineProperties(class extends builtIn<unknown> {}, {
     name: { value: "Promise" },
     [Symbol.species]: { value: builtIn },
@@ -138,6 +145,7 @@ function wrapPromises(builtIn: PromiseConstructor): void {
   };
   redefine(prototype, "constructor", {
     get,
+    // An assignment to the `constructor` of one promise must still create a property of that promise.
     set(value) {
       Object.defineProperty(this, "constructor", { value, configurable: true, writable: true });
     },
@@ -156,12 +164,11 @@ function wrapPromises(builtIn: PromiseConstructor): void {
   });
 }
 
-/** The HTTP types belong to the parser, which only reads what a socket gives it. */
-const withoutIo = ["PROMISE", "TickObject", "HTTPINCOMINGMESSAGE", "HTTPCLIENTREQUEST"];
-
+/** Reports the real I/O and the real timers that get past the replaced functions, such as those of a saved original. */
 const resourceHook = createHook({
   init(_id, type, _trigger, resource) {
-    if (withoutIo.includes(type) || resource instanceof AsyncResource) return;
+    // An `AsyncResource` that JavaScript creates only carries a context, and does no I/O.
+    if (resourceKindOf(type) === "noIo" || resource instanceof AsyncResource) return;
     contexts.getStore()?.usedResource(type, resource);
   },
 });
@@ -195,6 +202,7 @@ export function virtualizeGlobals(sockets: Replacements, hasProcesses: boolean =
     for (const restore of undo.splice(0).reverse()) restore();
     syncBuiltinESMExports();
     resourceHook.disable();
+    // An enabled `AsyncLocalStorage` slows down every promise of the test.
     contexts.disable();
     timersById.clear();
   };

@@ -1,6 +1,8 @@
 /** Lists the built-in functions that behave differently inside a run. */
-import { runInThisContext } from "node:vm";
+
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
+import { replacedMethods } from "../privateNames.ts";
+import { realProcess } from "../real.ts";
 import { type Context, inRealTime } from "./context.ts";
 import { exited, Runtime } from "./runtime.ts";
 import { type TimerKind, ticks, VirtualTimer, waitFor } from "./timers.ts";
@@ -8,6 +10,7 @@ import { type TimerKind, ticks, VirtualTimer, waitFor } from "./timers.ts";
 // biome-ignore lint/suspicious/noExplicitAny: each replacement gets the arguments of its own built-in function.
 export type Arguments = any[];
 
+/** One call of a replaced function. */
 export interface Invocation {
   readonly context: Context;
   readonly self: unknown;
@@ -22,9 +25,6 @@ export type Replacement = (call: Invocation, ...given: Arguments) => unknown;
 /** The objects that have the functions, and the replacement of each function by its name. */
 export type Replacements = readonly (readonly [readonly object[], Readonly<Record<string, Replacement>>])[];
 
-/** Jest gives each test file a copy of `process`, but Node.js itself uses the original. */
-export const realProcess: NodeJS.Process = runInThisContext("process");
-
 // Jest copies the exports of a built-in module when it is first imported, so these must not be imported.
 const crypto = realProcess.getBuiltinModule("node:crypto");
 const fs = realProcess.getBuiltinModule("node:fs");
@@ -33,8 +33,10 @@ const { ChildProcess } = realProcess.getBuiltinModule("node:child_process");
 const { Socket } = realProcess.getBuiltinModule("node:net");
 const { Worker } = realProcess.getBuiltinModule("node:worker_threads");
 const { performance: realPerformance } = realProcess.getBuiltinModule("node:perf_hooks");
+/** The timer functions are both globals and exports of `node:timers`. */
 export const timerOwners: readonly object[] = [globalThis, realProcess.getBuiltinModule("node:timers")];
 
+/** For a function that waits. It stays real in a context that waits for real I/O, where virtual time stands still. */
 function timed(virtual: (context: Context, ...given: Arguments) => unknown): Replacement {
   return ({ context, real }, ...given) => (context.hasRealTimers ? real() : virtual(context, ...given));
 }
@@ -48,6 +50,7 @@ function callbackTimer(kind: TimerKind): Replacement {
   };
 }
 
+/** The real `AbortSignal.timeout` calls the timers of Node.js directly, so it does not see the wrapped `setTimeout`. */
 function timeoutSignal(context: Context, delayMs: number): AbortSignal {
   const controller = new AbortController();
   const reason = () => new DOMException("The operation was aborted due to timeout", "TimeoutError");
@@ -67,10 +70,12 @@ function hrtime({ context }: Invocation, [seconds, nanos]: readonly [number, num
   return [Math.floor(passed / 1e9), passed % 1e9];
 }
 
+/** A process counts from its own start, and other code from the start of its clock. */
 function uptime({ context }: Invocation): number {
   return (readClock(context, "nowMs") - (context instanceof Runtime ? context.startMs : 0)) / 1_000;
 }
 
+/** Fills `buffer` with random bytes. As in `crypto.randomFill`, `offset` and `size` count elements. */
 function fill<T extends ArrayBufferView | ArrayBuffer>(
   call: Invocation,
   buffer: T,
@@ -89,6 +94,7 @@ function fill<T extends ArrayBufferView | ArrayBuffer>(
 
 function randomUUID(call: Invocation): string {
   const bytes = fill(call, Buffer.alloc(16));
+  // The version and the variant (RFC 9562 §5.4).
   bytes[6] = (bytes.readUint8(6) & 0x0f) | 0x40;
   bytes[8] = (bytes.readUint8(8) & 0x3f) | 0x80;
   return bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
@@ -112,6 +118,7 @@ function seeded(virtual: Replacement, isChecked: boolean = true): Replacement {
 
 /** The functions that a library may save when it loads. */
 export function timeAndChance(): Replacements {
+  // In Jest, these are two objects. The same holds for `performance`.
   const processes = [process, realProcess];
   const kinds = ["setTimeout", "setInterval", "setImmediate"] as const;
   const yieldTurn = (context: Context, value?: unknown, options?: object) =>
@@ -161,6 +168,7 @@ export function timeAndChance(): Replacements {
   ];
 }
 
+/** For a function that is virtual only in a simulated process. For the test and its hooks, it stays real. */
 export function inProcess(
   virtual: (runtime: Runtime, call: Invocation, ...given: Arguments) => unknown,
 ): Replacement {
@@ -168,6 +176,7 @@ export function inProcess(
     call.context instanceof Runtime ? virtual(call.context, call, ...given) : call.real();
 }
 
+/** Each simulated process has its own listeners, so that its SIGTERM handler does not end up on the test's process. */
 const listenerMethods = [
   "on",
   "once",
@@ -184,16 +193,22 @@ const listenerMethods = [
 function listenerMethod(name: (typeof listenerMethods)[number]): Replacement {
   return inProcess(({ events }, { self }, ...given) => {
     const result: unknown = Reflect.apply(events[name], events, given);
+    // Most of these methods return their emitter, so that calls can be chained.
     return result === events ? self : result;
   });
 }
 
+/**
+ * For `nextTick` and `queueMicrotask`. The real queue keeps the order, and `dispatch` applies pauses and crashes. An
+ * invalid callback goes to Node.js, which throws the right error.
+ */
 const queued = inProcess((runtime, { real }, callback, ...given) => {
   if (typeof callback !== "function") real();
   else if (runtime.run.countStep(runtime.name) === undefined)
     real([() => runtime.dispatch(() => callback(...given))]);
 });
 
+/** The real `process.exit` never returns. Throwing is the only way to keep the rest of the caller from running. */
 const exit = inProcess((runtime, _call, code) => {
   runtime.terminate({ code: Number(code ?? runtime.exitCode) });
   throw exited;
@@ -209,7 +224,9 @@ const processMethods: Readonly<Record<string, Replacement>> = {
     throw exited;
   }),
   kill: inProcess((runtime, { real }, pid, signal = "SIGTERM") => {
+    // Signal 0 only tests whether a process exists.
     if (pid !== process.pid || signal === 0) return real();
+    // A signal without a listener ends the process.
     if (runtime.events.listenerCount(signal) === 0) return process.abort();
     setImmediate(() => runtime.events.emit(signal, signal));
     return true;
@@ -218,10 +235,13 @@ const processMethods: Readonly<Record<string, Replacement>> = {
     const runtime = context instanceof Runtime ? context : undefined;
     if (runtime && /^SIG/.test(String(event))) return runtime.events.emit(event, ...given);
     if (event !== "unhandledRejection") return inRealTime(real);
+    // Node.js emits this event in the context of the promise, which shows whose rejection it is. Returning true keeps
+    // the test's own process alive.
     if (runtime) runtime.uncaught(given[0], event, given[1]);
     else if (given[0] !== exited) context.run.fail(context.explainRejection?.(given[0]) ?? given[0]);
     return true;
   },
+  // A search would print the same warning in each of its runs.
   emitWarning: ({ context, real }) => (context.run.isSearch ? undefined : inRealTime(real)),
 };
 
@@ -239,6 +259,7 @@ export function realIo(type: string): Replacement {
 
 /** The functions that concern the process and its I/O. */
 export function processAndIo(): Replacements {
+  // Printing is real I/O, but the application never waits for it, so it cannot change a run.
   const printing: Replacement = ({ real }) => inRealTime(real);
   const printers = ["log", "info", "debug", "warn", "error", "trace", "dir", "table", "group"];
   return [
@@ -249,7 +270,7 @@ export function processAndIo(): Replacements {
     // Loggers such as pino print through the file descriptors.
     [[fs], { write: (call, fd) => (fd === 1 || fd === 2 ? printing(call) : call.real()) }],
     [[Socket.prototype], { write: realIo("SOCKET") }],
-    [[ChildProcess.prototype], { spawn: realIo("PROCESS") }],
+    [[ChildProcess.prototype], { [replacedMethods.spawn]: realIo("PROCESS") }],
     [[Worker.prototype], { postMessage: realIo("WORKER") }],
   ];
 }

@@ -1,3 +1,6 @@
+/**
+ * A *run* is one execution of a test in one virtual cluster. This file has its failure, and its holds on virtual time.
+ */
 import { deferred, invalidArgument, type QuorateError } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
@@ -27,6 +30,10 @@ export interface Waiting {
 /** Code that continues or reads the clock this often within one event is probably in an endless loop. */
 const maxStepsPerEvent = 2_000_000;
 
+/**
+ * Recognizes the assertion errors of test frameworks by their fields, because the simulator imports no framework. Also
+ * looks at the causes of an error.
+ */
 export function isAssertion(error: unknown, depth: number = 0): boolean {
   const { name, cause, errors, matcherResult, constructor: type } = Object(error);
   if (name === "AssertionError" || matcherResult !== undefined || /^Jest\w+Error$/.test(type?.name))
@@ -52,12 +59,14 @@ export class Run {
   readonly cleanups: ((hasPassed: boolean) => Promise<void>)[] = [];
   /** True for the runs of `checkService`, which print no process warnings. */
   readonly isSearch: boolean;
+  /** Set by a search, which may inject a fault at the point. */
   onPoint: ((point: Point) => void) | undefined;
   /** Called with the remaining time of each lease that the application receives. */
   onGrant: ((remainingMs: number) => void) | undefined;
   readonly #randoms = new Map<string, DeterministicRandom>();
   readonly #holds = new Set<object>();
   #released = deferred();
+  /** How often code has continued or read the clock in the current event. */
   #steps = { event: 0, count: 0 };
 
   constructor(world: World, isSearch: boolean = false) {
@@ -66,6 +75,7 @@ export class Run {
     this.story = new Story(world);
   }
 
+  /** Keeps the first error. The event loop stops after the current event. */
   fail(error: unknown): void {
     if (!this.isOver) this.failure ??= { error };
     this.#released.resolve();
@@ -100,6 +110,7 @@ export class Run {
     );
   }
 
+  /** Each purpose has its own stream, so that one more draw for one purpose changes no other. */
   random(stream: string): DeterministicRandom {
     const random = this.#randoms.get(stream) ?? this.world.random(stream);
     this.#randoms.set(stream, random);
@@ -111,6 +122,7 @@ export class Run {
     return this.#holds.size > 0;
   }
 
+  /** Starts or ends the hold of `work` on virtual time. */
   setHold(work: object, isHeld: boolean): void {
     if (isHeld) this.#holds.add(work);
     else if (this.#holds.delete(work)) this.#released.resolve();

@@ -1,3 +1,9 @@
+/**
+ * The life of a simulated process: pauses, uncaught errors and its exit.
+ *
+ * JavaScript cannot be stopped from outside. Instead, all code of a process is entered through `dispatch` or `gated`,
+ * which hold it back during a pause, and drop it after the process has died.
+ */
 import { EventEmitter } from "node:events";
 import { type Cancel, type Clock, invalidArgument, sleep } from "@quorate/base";
 import type { Lease } from "@quorate/client";
@@ -41,11 +47,14 @@ export class Runtime implements Context {
   exit: ProcessExit = { code: null };
   /** The value that the code has assigned to `process.exitCode`. */
   #exitCode: unknown;
+  /** The `exitCode` of the test's own process when the current callback began. */
   #hostExitCode: typeof process.exitCode;
   /** If set, collects the promises that get a callback. */
   handled: Promise<unknown>[] | undefined;
   readonly #kill: () => void;
+  /** The callbacks that became due during the current pause. */
   readonly #held: (() => void)[] = [];
+  /** The number of timers, sockets and calls that would keep a real process alive. */
   #waits = 0;
 
   constructor(run: Run, process: SimulatedProcess, kill: () => void) {
@@ -91,6 +100,7 @@ export class Runtime implements Context {
     return "";
   }
 
+  /** Releases what the process holds outside itself, such as its sockets. */
   end(): void {
     for (const listener of this.onEnd) inRealTime(listener);
     this.onEnd.clear();
@@ -114,13 +124,16 @@ export class Runtime implements Context {
     return (value) => {
       const { name, run } = this;
       if (!this.isRunning)
+        // The chain continues when the pause ends. In a dead process, it never settles.
         return new Promise((resolve) => this.dispatch(() => resolve(undefined))).then(() => callback(value));
+      // No event is running and nothing holds virtual time, so real work has settled the promise.
       if (run.world.isIdle && !run.isHeld)
         run.fail(
           invalidArgument(
             `${name} waited for something outside the simulation, such as import(). ${ioRemedy}`,
           ),
         );
+      // A promise that never settles breaks a busy loop, which could catch an error and go on.
       return run.countStep(name) === undefined ? this.#execute(callback, value) : new Promise(() => {});
     };
   }
@@ -136,6 +149,7 @@ export class Runtime implements Context {
     }
   }
 
+  /** Includes an assignment in the current callback, as in `process.exitCode = 1; process.exit()`. */
   get exitCode(): number {
     return Number((process.exitCode === this.#hostExitCode ? this.#exitCode : process.exitCode) ?? 0);
   }
@@ -164,6 +178,7 @@ export class Runtime implements Context {
       inRealTime(() => onPoint({ process: this.name, kind, phase, name, site, ...(service && { service }) }));
   }
 
+  /** Emits the events that Node.js would, in its order, and ends the process unless a listener takes the error. */
   uncaught(error: unknown, origin: "uncaughtException" | "unhandledRejection", promise?: unknown): void {
     if (!this.isAlive || error === exited) return;
     this.run.failIfBug(error);
@@ -181,12 +196,14 @@ export class Runtime implements Context {
     this.terminate({ code: 1, error: fatal });
   }
 
+  /** Ends the process. As in Node.js, `exit` listeners run unless it is killed, and can do only synchronous work. */
   terminate(exit: ProcessExit): void {
     if (!this.isAlive || this.exit.code !== null) return;
     this.exit = exit;
     const text = "error" in exit ? `dies of ${brief(exit.error, 100)}` : `exits with code ${exit.code}`;
     if (exit.code !== null) {
-      this.run.story.note(this.name, text, "error" in exit ? placeOf(exit.error) : callSite().place);
+      const place = "error" in exit ? placeOf(exit.error) : callSite().place;
+      this.run.story.note(this.name, text, place, exit.code === 0 ? "exit" : "failure");
       this.dispatch(() => this.events.emit("exit", exit.code));
     }
     inRealTime(this.#kill);

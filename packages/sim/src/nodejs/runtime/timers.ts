@@ -23,7 +23,9 @@ export class VirtualTimer {
   readonly #callback: () => void;
   /** Carries the application's own `AsyncLocalStorage` to the callback. */
   readonly #scope = new AsyncResource("VirtualTimer");
+  /** Set only in a search, because reading the stack is slow. */
   readonly #site: CallSite | undefined;
+  /** Set while the timer is scheduled. */
   #cancel: Cancel | undefined;
   #endWait: Cancel | undefined;
   #hasRef = true;
@@ -34,6 +36,7 @@ export class VirtualTimer {
     const ms = Math.trunc(Number(delayMs));
     this.#context = context;
     this.#kind = kind;
+    // Node.js also uses 1 ms for a delay that is too short, too long or not a number.
     this.#delayMs = ms >= 1 && ms <= maxDelayMs ? ms : 1;
     if (kind === "setImmediate") this.#delayMs = immediateMs;
     this.#callback = callback;
@@ -71,6 +74,7 @@ export class VirtualTimer {
     return this.#hasRef;
   }
 
+  /** `clearTimeout` also accepts the number of a timer. */
   [Symbol.toPrimitive](): number {
     this.#id ??= ++lastId;
     timersById.set(this.#id, this);
@@ -84,6 +88,7 @@ export class VirtualTimer {
   #fire(): void {
     this.#reach("after");
     this.#context.dispatch(() => {
+      // The timer may have been cleared while a pause held this callback back.
       if (this.#isClosed) return;
       this.#cancel = undefined;
       if (this.#kind === "setInterval") this.refresh();
@@ -92,6 +97,7 @@ export class VirtualTimer {
     });
   }
 
+  /** A scheduled timer keeps its process alive, unless it is unreferenced. */
   #update(): this {
     const isWaiting = this.#hasRef && this.#cancel !== undefined && this.#context instanceof Runtime;
     this.#endWait?.();
@@ -99,6 +105,7 @@ export class VirtualTimer {
     return this;
   }
 
+  /** Lets a search inject a fault when the timer starts or fires. */
   #reach(phase: "before" | "after"): void {
     if (this.#context instanceof Runtime && this.#site)
       this.#context.reach("timer", phase, this.#kind, this.#site);
@@ -110,6 +117,7 @@ export interface WaitOptions {
   readonly ref?: boolean;
 }
 
+/** Node.js does not export its class `AbortError`. */
 function abortError(signal: AbortSignal | undefined): Error {
   const error = new Error("The operation was aborted", { cause: signal?.reason });
   return Object.assign(error, { name: "AbortError", code: "ABORT_ERR" });
