@@ -1,4 +1,9 @@
-/** The rule for crashes that all jobs share, and the records of leaders and shards. */
+/**
+ * The rule for crashes that all jobs share, and the records of leaders and shards.
+ *
+ * The replicated queue applies this rule too, so its numbers and formulas are frozen with the cluster version. To
+ * change one, see "Adding a cluster version" in CONTRIBUTING.md.
+ */
 import { recipeKey } from "./recipeKeys.ts";
 
 /** A run or a message fails after this many attempts that recorded no end. */
