@@ -3,6 +3,7 @@ import { type Cluster, connect } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
 import { readDirectoryStore, rebuildDirectory, restoreSnapshot, saveDirectory } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
+import { inspectSnapshotFile } from "@quorate/storage";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
@@ -201,7 +202,8 @@ it("follows restores and rebuilds by default, but never back to an earlier clust
     node = await start({ listen: address, dataDir: `${directory}/${name}` });
     await node.kv.put("k", name, { timeoutMs: 30_000 });
   };
-  const restore = (dataDir: string) => restoreSnapshot(backup, { dataDir, nodeId: "a" as NodeId, address });
+  const restore = async (dataDir: string) =>
+    restoreSnapshot(backup, await inspectSnapshotFile(backup), { dataDir, nodeId: "a" as NodeId, address });
   await using client = connect({ endpoints: [address], requestTimeoutMs: 30_000 });
   const read = async (): Promise<unknown> => (await client.kv.get("k"))?.value;
   await restart(0, (dataDir) => saveDirectory(dataDir, backup));

@@ -6,6 +6,7 @@ import { gunzipSync } from "node:zlib";
 import { createStore, finish, hashState, restoreContent } from "@quorate/kv/machine";
 import { commandSpecs, latestClusterVersion, peekCommandKind } from "@quorate/protocol";
 import type { NodeId } from "@quorate/raft";
+import { inspectSnapshotFile } from "@quorate/storage";
 import { readRequests, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
 import { hashMachineState, loadState, saveState } from "../../packages/node/src/hosting/savedState.ts";
@@ -126,7 +127,8 @@ describe.each(versions)("cluster version %i", (version) => {
   frozen("restores its backup", async () => {
     const dataDir = temporaryDirectory();
     const member = { nodeId: "a" as NodeId, address: "ws://in-process:1" };
-    await restoreSnapshot(join(folder, "backup"), {
+    const backup = join(folder, "backup");
+    await restoreSnapshot(backup, await inspectSnapshotFile(backup), {
       dataDir,
       ...member,
       skipGracePeriod: true,

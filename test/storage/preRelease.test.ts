@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
-import { readDirectoryStore, restoreSnapshot } from "@quorate/node/restore";
+import { readDirectoryStore } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
-import { inspectDirectory, openDirectory } from "@quorate/storage";
+import { inspectDirectory, inspectSnapshotFile, openDirectory } from "@quorate/storage";
 import { expect, it } from "vitest";
 import { fingerprint, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
@@ -21,16 +21,14 @@ it.each(["witness", "superblock"])(
     writeFileSync(join(directory, file), record.padEnd(4_096, "0").repeat(4), "hex");
     writeFileSync(backup, snapshot, "hex");
     const before = fingerprint(directory);
-    const options = { nodeId: "a" as NodeId, now: new Date(), address: "ws://a:1", skipGracePeriod: false };
+    const options = { nodeId: "a" as NodeId };
     const refusal = { code: "WRONG_DIRECTORY", message: expect.stringContaining("pre-release build") };
     await expect(openDirectory(directory, { ...options, random: systemRandom() })).rejects.toMatchObject(
       refusal,
     );
     await expect(inspectDirectory(directory)).rejects.toMatchObject(refusal);
     await expect(readDirectoryStore(directory)).rejects.toMatchObject(refusal);
-    await expect(
-      restoreSnapshot(backup, { ...options, dataDir: join(directory, "new") }),
-    ).rejects.toMatchObject(refusal);
+    await expect(inspectSnapshotFile(backup)).rejects.toMatchObject(refusal);
     expect(fingerprint(directory)).toBe(before);
   },
 );

@@ -56,7 +56,7 @@ async function inspect(file: string, given: ParsedOptions): Promise<number> {
   const { inspectSnapshotFile } = await import("@quorate/storage");
   const found = await inspectSnapshotFile(file);
   printSummary(
-    await (found.membership.isApplication ? inspectLog(file, found) : inspectSnapshot(file)),
+    await (found.membership.isApplication ? inspectLog(file, found) : inspectSnapshot(file, found)),
     given,
   );
   return exitCodes.done;
@@ -85,7 +85,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
       addNodesAdvice,
     ]);
   }
-  const cluster = await restoreSnapshot(file, {
+  const cluster = await restoreSnapshot(file, found, {
     dataDir,
     nodeId,
     address,

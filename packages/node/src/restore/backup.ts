@@ -23,7 +23,12 @@ import {
   type NodeId,
   nodeIdOf,
 } from "@quorate/raft";
-import { inspectSnapshotFile, readSnapshotFile, writeSnapshotFile } from "@quorate/storage";
+import {
+  type DescribedSnapshot,
+  inspectSnapshotFile,
+  readSnapshotFile,
+  writeSnapshotFile,
+} from "@quorate/storage";
 import { replaceDirectory } from "@quorate/storage/internal";
 import { assertWholeLog, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions, OnProgress } from "./newCluster.ts";
@@ -77,7 +82,7 @@ export async function saveDirectory(
   await writeSnapshotFile(path, metadata, writeBackup(viewOf(store)), (bytes) =>
     onProgress?.("Saving", bytes),
   );
-  return inspectSnapshot(path, onProgress);
+  return inspectSnapshot(path, await inspectSnapshotFile(path), onProgress);
 }
 
 /** Saves a snapshot from a running node to a file. */
@@ -94,7 +99,7 @@ export async function saveStoreSnapshot(
     membership: { clusterId: members.clusterId, genesis: 0 },
   };
   await writeSnapshotFile(path, metadata, snapshot.content(), (bytes) => onProgress?.("Saving", bytes));
-  return inspectSnapshot(path, onProgress);
+  return inspectSnapshot(path, await inspectSnapshotFile(path), onProgress);
 }
 
 async function* counted(
@@ -121,15 +126,20 @@ function configurationOf({ members }: MemberList): Configuration {
   return { voters, outgoing: [], learners };
 }
 
-export async function inspectSnapshot(path: string, onProgress?: OnProgress): Promise<SnapshotSummary> {
-  return (await loadSnapshot(path, onProgress)).summary;
+/** `file` is the result of `inspectSnapshotFile`, which verifies the checksum. */
+export async function inspectSnapshot(
+  path: string,
+  file: DescribedSnapshot,
+  onProgress?: OnProgress,
+): Promise<SnapshotSummary> {
+  return (await loadSnapshot(path, file, onProgress)).summary;
 }
 
 async function loadSnapshot(
   path: string,
+  { header, membership }: DescribedSnapshot,
   onProgress?: OnProgress,
 ): Promise<{ summary: SnapshotSummary; store: StoreState }> {
-  const { header, membership } = await inspectSnapshotFile(path);
   const restoration = restoreContent();
   const pieces = counted(readSnapshotFile(path, header), (read) =>
     onProgress?.("Verifying", read, header.bytes),
@@ -160,15 +170,17 @@ async function loadSnapshot(
 }
 
 /**
- * Creates a new single-node cluster from a snapshot file. Rejects with `INVALID_ARGUMENT` if the directory is
- * not empty. If the file is corrupt, rejects with `SNAPSHOT_CORRUPT` before creating anything.
+ * Creates a new single-node cluster from a snapshot file that `inspectSnapshotFile` has verified. Rejects with
+ * `INVALID_ARGUMENT` if the directory is not empty. If the content is invalid, rejects with `SNAPSHOT_CORRUPT` before
+ * creating anything.
  */
 export async function restoreSnapshot(
   path: string,
+  file: DescribedSnapshot,
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
-  const { store, summary } = await loadSnapshot(path, options.onProgress);
-  const { lastIncluded } = (await inspectSnapshotFile(path)).header;
+  const { store, summary } = await loadSnapshot(path, file, options.onProgress);
+  const { lastIncluded } = file.header;
   return replaceDirectory(dataDir, {}, (directory) =>
     makeNewCluster({ store, lastIncluded, clusterId: summary.clusterId }, { directory, nodeId, ...options }),
   );
