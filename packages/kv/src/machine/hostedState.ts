@@ -1,5 +1,5 @@
 /** The state of the application-defined machines that run inside the store. */
-import type { Notice, Steps } from "@quorate/base/pure";
+import { type Notice, partitionPoint, type Steps } from "@quorate/base/pure";
 import type { CommandOf, MachineResult } from "@quorate/protocol";
 
 export interface LoggedCommand
@@ -127,13 +127,7 @@ export function storeCommand(
 
 /** Returns the number of stored commands that a state at `position` includes. */
 export function commandsUpTo({ commands }: HostedMachine, position: number): number {
-  let [low, high] = [0, commands.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((commands[middle] as StoredCommand).position <= position) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(0, commands.length, (at) => (commands[at] as StoredCommand).position <= position);
 }
 
 /** Replaces the commands that the image includes. Returns false if the machine has an image that is as recent. */

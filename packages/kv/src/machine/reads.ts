@@ -16,6 +16,7 @@ import {
   type SessionReport,
   type StoredKeyValue,
 } from "@quorate/protocol";
+import { userById } from "./access/forbidden.ts";
 import { leaseOf } from "./leaseQueues.ts";
 import { type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { type Acquisition, grantOf, type LeaseState, type SessionState, type StoreState } from "./state.ts";
@@ -86,13 +87,11 @@ export function listSessions(
   limit: number,
 ): { readonly sessions: readonly SessionReport[]; readonly more: boolean } {
   const sessions: SessionReport[] = [];
-  const names = new Map([
-    [0, ""],
-    ...[...state.access.users.values()].map(({ id, name }) => [id, name] as const),
-  ]);
   for (const [id, session] of state.sessions.entries(from)) {
     if (sessions.length >= limit) return { sessions, more: true };
-    sessions.push(reportOf(id, session, names.get(session.owner) ?? `#${session.owner}`));
+    const { owner } = session;
+    const user = owner === 0 ? "" : (userById(state.access, owner)?.name ?? `#${owner}`);
+    sessions.push(reportOf(id, session, user));
   }
   return { sessions, more: false };
 }
