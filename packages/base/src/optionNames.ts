@@ -48,8 +48,6 @@ export function rejectUndefinedConditions(
   for (const name in conditions) {
     if (!(name in given) || given[name] !== undefined) continue;
     rejectUnknownOptions({ [name]: null }, accepted);
-    // `{ ifRevision: entry?.modRevision, ifAbsent: !entry }` always has a condition.
-    if (name === "ifRevision" && given.ifAbsent === true) continue;
     throw invalidArgument(
       `${name} is undefined in ${accepted.call}. Pass ${conditions[name]}. If the call needs no ${name}, omit the property`,
     );

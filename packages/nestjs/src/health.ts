@@ -73,6 +73,7 @@ function problemIn(error: unknown): Notice<ProblemCode> {
   return problem(error.code === "CLOSED" ? "CLOSED" : "NO_QUORUM", error.message);
 }
 
+/** Repeats `notice()` of Quorate, because this package can import only the public API. */
 function problem(code: ProblemCode, message: string): Notice<ProblemCode> {
   return Object.defineProperty({ code, message }, "toString", { value: () => `${code}: ${message}` });
 }
