@@ -97,6 +97,8 @@ export interface NodePorts {
    * has stopped.
    */
   readonly stopClient?: ((reason: string, hasFailed: boolean) => Promise<void>) | undefined;
+  /** Called before `close()` settles, when the node has released its directory. Not called if the node has failed. */
+  readonly onClosed?: (() => void) | undefined;
   /** The open etcd port, if any. It is closed when the node closes or fails to start. */
   readonly etcd?: { urlFor(address: string): string; close(): Promise<void> } | undefined;
   /** Returns additional warnings for `status` and `health`. */
@@ -374,6 +376,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     {
       logger,
       statusChanged: ports.statusChanged,
+      onClosed: ports.onClosed,
       async startEmpty(old, formerMembers) {
         invariant(archive !== undefined, "a node with autopilot can archive its data", { id });
         const parts = startParts({ ...ports, ...(await archive(old)) }, options, listening, {

@@ -1,4 +1,3 @@
-import { rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { guardLogger, isUrl, type Logger, QuorateError, systemClock, systemRandom } from "@quorate/base";
 import { holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
@@ -7,7 +6,7 @@ import { withClaim } from "./claims.ts";
 import { type EnvironmentOptions, rejectLostSettings, withEnvironment } from "./environment.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
-import { createLifelineFile } from "./lifelineFiles.ts";
+import { createLifelineFile, deleteLifelineFile } from "./lifelineFiles.ts";
 import { networkOf } from "./network.ts";
 import {
   checkNodeOptions,
@@ -30,39 +29,27 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
   // A custom network has its own addresses.
   const address = options.network === undefined ? resolved.node.listen : undefined;
   const { dataDir } = resolved;
-  const cluster = await withClaim(dataDir, address, () => start(options, resolved));
+  const logger = guardLogger(options.logger);
+  let lifelineFile: string | undefined;
+  // The file stays if the node fails, because the application is then likely to exit with open sessions. It is deleted
+  // before `close()` resolves, because some programs cannot copy a directory that contains a socket.
+  const onClosed = (): void => {
+    if (lifelineFile !== undefined) deleteLifelineFile(lifelineFile, logger);
+  };
+  const cluster = await withClaim(dataDir, address, () => start(options, resolved, logger, onClosed));
   if (dataDir !== undefined && options.failureDetector !== "ttl" && !isDedicatedProcess())
-    await addLifelineFile(cluster, resolve(dataDir), guardLogger(options.logger));
+    lifelineFile = await createLifelineFile(resolve(dataDir), logger);
   return cluster;
 }
 
-/**
- * The file stays if the node fails, because the application is then likely to exit with open sessions. It is deleted
- * before `close()` resolves, because some programs cannot copy a directory that contains a socket.
- */
-async function addLifelineFile(cluster: NodeCluster, dataDir: string, logger: Logger): Promise<void> {
-  const path = await createLifelineFile(dataDir, logger);
-  if (path === undefined) return;
-  const deleted = cluster.node.closed
-    .then(() => rmSync(path, { force: true }))
-    .catch((err: unknown) => logger.debug({ err }, `Left ${path} in place.`));
-  const { close } = cluster;
-  cluster.close = async (options) => {
-    try {
-      await close(options);
-    } finally {
-      // A failed handover rejects after the node has closed. Invalid options reject, and leave it running.
-      if (cluster.node.status().standing === "closed") await deleted;
-    }
-  };
-  cluster[Symbol.asyncDispose] = () => cluster.close();
-}
-
-async function start(options: JoinSettings, resolved: ResolvedJoin): Promise<NodeCluster> {
-  const { isolation, node } = resolved;
-  const logger = guardLogger(options.logger);
+async function start(
+  options: JoinSettings,
+  { isolation, node }: ResolvedJoin,
+  logger: Logger,
+  onClosed: () => void,
+): Promise<NodeCluster> {
   // Only the thread that runs the server loads it.
-  if (isolation === "inline") return (await import("./runNode.ts")).runNode(options);
+  if (isolation === "inline") return (await import("./runNode.ts")).runNode(options, { onClosed });
   const network = networkOf(options, { logger });
   const ports = {
     network,
@@ -72,6 +59,7 @@ async function start(options: JoinSettings, resolved: ResolvedJoin): Promise<Nod
     hold: holdProcess,
     holder: processHolder(),
     lifeline: processLifeline,
+    onClosed,
   };
   return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
 }

@@ -28,6 +28,7 @@ export interface DepartureOptions {
 interface LifecyclePorts {
   readonly logger: Logger;
   readonly statusChanged?: (() => void) | undefined;
+  readonly onClosed?: (() => void) | undefined;
   /** Archives the data of the closed parts, and starts empty ones. */
   startEmpty(old: NodeStatus, formerMembers: readonly PeerAddress[]): Promise<NodeParts>;
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
@@ -143,6 +144,7 @@ export class NodeLifecycle {
     // Close the listeners and the data directory at the same time. A replacement process binds the same TCP port as
     // soon as it has locked the directory, so the port must be free by then.
     await Promise.all([raft.close(), this.#ports.closeListeners()]);
+    if (this.#failure === undefined) this.#ports.onClosed?.();
     await retiring;
   }
 }

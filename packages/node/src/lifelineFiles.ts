@@ -9,6 +9,7 @@
  */
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { rmSync } from "node:fs";
 import { chmod, open, readdir, readFile, rename, rm, stat, statfs } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -57,6 +58,14 @@ export async function createLifelineFile(dataDir: string, logger: Logger): Promi
       "The data directory has no lifeline file. If this process restarts in a new container, its old sessions last until they expire.",
     );
     return undefined;
+  }
+}
+
+export function deleteLifelineFile(path: string, logger: Logger): void {
+  try {
+    rmSync(path, { force: true });
+  } catch (err) {
+    logger.debug({ err }, `Left ${path} in place.`);
   }
 }
 

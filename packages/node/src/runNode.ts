@@ -22,8 +22,8 @@ import { type JoinOptions, type JoinSettings, type ResolvedJoin, resolveJoinOpti
 import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
-/** The application's side, if the node is isolated. */
-interface Host extends Pick<NodePorts, "stopClient" | "statusChanged"> {
+/** The application's side. An inline node needs only `onClosed`. */
+interface Host extends Pick<NodePorts, "stopClient" | "statusChanged" | "onClosed"> {
   metrics?(): ClusterMetrics | undefined;
 }
 
@@ -83,6 +83,7 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
       replaced: openRoutes,
       stopClient: host?.stopClient,
       statusChanged: host?.statusChanged,
+      onClosed: host?.onClosed,
       lifeline: processLifeline,
       warnings: (quota) => [
         ...delays.warnings(),

@@ -37,13 +37,18 @@ const closeTimeoutMs = 60_000;
 /** Limits the wait for an exit, because a thread or process that is blocked on a hung disk cannot end. */
 const exitTimeoutMs = 10_000;
 
+interface HostPorts extends ClusterPorts {
+  /** See `NodePorts`. */
+  readonly onClosed: () => void;
+}
+
 /**
  * Starts the node in a worker or child process. Like an inline node, this node keeps the application's process alive
  * only if the node has a listen address.
  */
 export async function runIsolated(
   { logger: _, ...options }: JoinSettings,
-  ports: ClusterPorts,
+  ports: HostPorts,
   listens: boolean,
 ): Promise<NodeCluster> {
   const node = new IsolatedNode(ports, options.isolation === "process" ? spawnProcess : spawnWorker);
@@ -59,7 +64,7 @@ function holding<T>(promise: Promise<T>): Promise<T> {
 class IsolatedNode {
   /** Resolves after the node's resources are released. The value is the error that stopped the node, if any. */
   readonly ended: Promise<unknown>;
-  readonly #ports: ClusterPorts;
+  readonly #ports: HostPorts;
   readonly #runner: Runner;
   readonly #link: Link<NodeMethods>;
   readonly #stopped = deferred<unknown>();
@@ -69,7 +74,7 @@ class IsolatedNode {
   #silentIntervals = 0;
   #lastChannel = 0;
 
-  constructor(ports: ClusterPorts, spawn: typeof spawnWorker) {
+  constructor(ports: HostPorts, spawn: typeof spawnWorker) {
     this.#ports = ports;
     const methods: HostMethods = {
       log: (level, fields, message) =>
@@ -194,6 +199,7 @@ class IsolatedNode {
     this.#runner.kill();
     await withTimeout(this.#ports.clock, exitTimeoutMs, this.#runner.exited);
     await this.#client?.stop(reason, error !== undefined);
+    if (error === undefined) this.#ports.onClosed();
     return error;
   }
 }
