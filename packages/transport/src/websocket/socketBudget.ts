@@ -18,7 +18,7 @@ const maxAnonymousBytes = 16 * 1_048_576;
 /** A node has memory for this many clients per port. Sockets use the places of absent clients, so all can reconnect. */
 const clientPlaces = 4_096;
 
-interface Entry {
+interface TrackedSocket {
   readonly socket: Socket;
   /** The number of sockets that were accepted before this one. */
   readonly serial: number;
@@ -49,9 +49,9 @@ export class SocketBudget {
   readonly #descriptors: number = descriptorLimit();
   readonly #socketBytes: number;
   /** TCP sockets by address. A TLS socket has the same key as the TCP socket that it wraps. */
-  readonly #sockets = new Map<string, Entry>();
+  readonly #sockets = new Map<string, TrackedSocket>();
   /** The sockets that may be evicted, grouped by remote address. */
-  readonly #evictable = new Map<string | undefined, Set<Entry>>();
+  readonly #evictable = new Map<string | undefined, Set<TrackedSocket>>();
   #evictableBytes = 0;
   #evictableCount = 0;
   #accepted = 0;
@@ -74,7 +74,7 @@ export class SocketBudget {
 
   /** Destroys all unprotected sockets, including those in a TLS handshake. */
   evictAll(): void {
-    for (const entries of this.#evictable.values()) for (const { socket } of entries) socket.destroy();
+    for (const group of this.#evictable.values()) for (const { socket } of group) socket.destroy();
   }
 
   get limits(): SocketLimits {
@@ -96,19 +96,19 @@ export class SocketBudget {
     }
     if (this.#sockets.size >= this.limits.sockets) this.#evict(this.#socketBytes);
     const key = keyOf(socket);
-    const entry = { socket, serial: this.#accepted++, bytes: 0 };
+    const tracked = { socket, serial: this.#accepted++, bytes: 0 };
     this.#sockets.get(key)?.socket.destroy();
-    this.#sockets.set(key, entry);
-    socket.once("close", () => this.#remove(entry));
-    this.#update(entry, true);
+    this.#sockets.set(key, tracked);
+    socket.once("close", () => this.#remove(tracked));
+    this.#update(tracked, true);
   }
 
   /** Protects an authenticated TCP or TLS socket from eviction until the returned function is called. */
   protect(socket: Socket): () => void {
-    const entry = this.#sockets.get(keyOf(socket));
-    if (entry === undefined) return () => {};
-    this.#update(entry, false);
-    return () => this.#update(entry, !entry.socket.destroyed);
+    const tracked = this.#sockets.get(keyOf(socket));
+    if (tracked === undefined) return () => {};
+    this.#update(tracked, false);
+    return () => this.#update(tracked, !tracked.socket.destroyed);
   }
 
   /**
@@ -116,10 +116,10 @@ export class SocketBudget {
    * protected, this may evict other sockets or the socket itself.
    */
   hold(socket: Socket, bytes: number): () => void {
-    const entry = this.#sockets.get(keyOf(socket));
-    if (entry === undefined) return () => {};
-    this.#update(entry, this.#isEvictable(entry), bytes);
-    return () => this.#update(entry, this.#isEvictable(entry), -bytes);
+    const tracked = this.#sockets.get(keyOf(socket));
+    if (tracked === undefined) return () => {};
+    this.#update(tracked, this.#isEvictable(tracked), bytes);
+    return () => this.#update(tracked, this.#isEvictable(tracked), -bytes);
   }
 
   /**
@@ -127,14 +127,14 @@ export class SocketBudget {
    * sockets. The weight is the memory times the square of the age, so new sockets outlive idle ones at many addresses.
    */
   #evict(socketBytes: number): void {
-    const weigh = ({ bytes, serial }: Entry): number =>
+    const weigh = ({ bytes, serial }: TrackedSocket): number =>
       (socketBytes + bytes) * (this.#accepted - serial) ** 2;
-    let heaviest: Iterable<Entry> = [];
+    let heaviest: Iterable<TrackedSocket> = [];
     let most = 0;
-    for (const entries of this.#evictable.values()) {
+    for (const group of this.#evictable.values()) {
       let weight = 0;
-      for (const entry of entries) weight += weigh(entry);
-      if (weight > most) [heaviest, most] = [entries, weight];
+      for (const tracked of group) weight += weigh(tracked);
+      if (weight > most) [heaviest, most] = [group, weight];
     }
     if (most === 0) return;
     const victim = [...heaviest].reduce((a, b) => (weigh(b) > weigh(a) ? b : a));
@@ -142,28 +142,28 @@ export class SocketBudget {
     this.#remove(victim);
   }
 
-  #remove(entry: Entry): void {
-    const key = keyOf(entry.socket);
-    if (this.#sockets.get(key) === entry) this.#sockets.delete(key);
-    this.#update(entry, false);
+  #remove(tracked: TrackedSocket): void {
+    const key = keyOf(tracked.socket);
+    if (this.#sockets.get(key) === tracked) this.#sockets.delete(key);
+    this.#update(tracked, false);
   }
 
-  #isEvictable(entry: Entry): boolean {
-    return this.#evictable.get(entry.socket.remoteAddress)?.has(entry) === true;
+  #isEvictable(tracked: TrackedSocket): boolean {
+    return this.#evictable.get(tracked.socket.remoteAddress)?.has(tracked) === true;
   }
 
-  #update(entry: Entry, isEvictable: boolean, addedBytes = 0): void {
-    const { remoteAddress } = entry.socket;
-    const entries = this.#evictable.get(remoteAddress) ?? new Set();
-    if (entries.has(entry)) this.#evictableBytes -= entry.bytes;
-    this.#evictableCount += Number(isEvictable) - Number(entries.has(entry));
-    entry.bytes += addedBytes;
-    if (isEvictable) entries.add(entry);
-    else entries.delete(entry);
-    if (entries.size > 0) this.#evictable.set(remoteAddress, entries);
+  #update(tracked: TrackedSocket, isEvictable: boolean, addedBytes = 0): void {
+    const { remoteAddress } = tracked.socket;
+    const group = this.#evictable.get(remoteAddress) ?? new Set();
+    if (group.has(tracked)) this.#evictableBytes -= tracked.bytes;
+    this.#evictableCount += Number(isEvictable) - Number(group.has(tracked));
+    tracked.bytes += addedBytes;
+    if (isEvictable) group.add(tracked);
+    else group.delete(tracked);
+    if (group.size > 0) this.#evictable.set(remoteAddress, group);
     else this.#evictable.delete(remoteAddress);
     if (!isEvictable) return;
-    this.#evictableBytes += entry.bytes;
+    this.#evictableBytes += tracked.bytes;
     for (;;) {
       const unplaced = Math.max(0, Math.min(this.#evictableCount, this.#sockets.size - clientPlaces));
       if (this.#evictableBytes + unplaced * this.#socketBytes <= maxAnonymousBytes) return;
