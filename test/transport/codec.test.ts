@@ -250,8 +250,8 @@ describe("decoding", () => {
   const data = Uint8Array.of(1);
   const append = (terms: readonly number[], rest: object = {}) => {
     const entries = terms.map((term) => ({ term, kind: "command", data }));
-    const position = { prevIndex: 10, prevTerm: 3, commitIndex: 9 };
-    return fieldsOf({ kind: "appendRequest", term: 7, epoch: 1, ...position, entries, ...rest });
+    const indexes = { prevIndex: 10, prevTerm: 3, commitIndex: 9 };
+    return fieldsOf({ kind: "appendRequest", term: 7, epoch: 1, ...indexes, entries, ...rest });
   };
   const vote = fieldsOf({ kind: "voteResponse", term: 1, granted: true });
   const request = fieldsOf({ kind: "preVoteRequest", term: 1, lastIndex: 0, lastTerm: 0 });

@@ -29,10 +29,10 @@ export class OrderedBytes {
     for (const operation of batch) {
       const key = textOf(operation.key);
       if (operation.kind === "put") {
-        if (!this.values.has(key)) this.keys.splice(this.positionOf(key), 0, key);
+        if (!this.values.has(key)) this.keys.splice(this.lowerBound(key), 0, key);
         this.values.set(key, new Uint8Array(operation.value));
       } else if (this.values.delete(key)) {
-        this.keys.splice(this.positionOf(key), 1);
+        this.keys.splice(this.lowerBound(key), 1);
       }
     }
   }
@@ -44,14 +44,14 @@ export class OrderedBytes {
 
   /** Returns copies of the first `limit` pairs from `from` up to, but excluding, `to`. By default, returns all. */
   range(from?: Uint8Array, to?: Uint8Array, limit: number = this.keys.length): MemoryContents {
-    const start = from === undefined ? 0 : this.positionOf(textOf(from));
-    const end = to === undefined ? this.keys.length : this.positionOf(textOf(to));
+    const start = from === undefined ? 0 : this.lowerBound(textOf(from));
+    const end = to === undefined ? this.keys.length : this.lowerBound(textOf(to));
     const keys = this.keys.slice(start, Math.min(end, start + limit));
     return keys.map((key) => [Buffer.from(key, "latin1"), this.values.get(key)!.slice()]);
   }
 
   /** Returns the index of `key`, or its insertion point. */
-  private positionOf(key: string): number {
+  private lowerBound(key: string): number {
     return partitionPoint(0, this.keys.length, (at) => this.keys[at]! < key);
   }
 }

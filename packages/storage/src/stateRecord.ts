@@ -41,8 +41,8 @@ export function preReleaseFormat(): QuorateError {
   );
 }
 
-/** A log position and its chain value, which is a checksum of the log up to that position. */
-export interface Position {
+/** An entry's index and term, and its chain value, which is a checksum of the log up to that entry. */
+export interface LogPoint {
   readonly index: Index;
   readonly term: Term;
   readonly chain: number;
@@ -74,8 +74,8 @@ export interface StateRecord extends Ownership {
   readonly vote: MemberId | undefined;
   readonly recoveryTarget: RecoveryTarget | undefined;
   /** The log contains the entries after `lastIncluded`, up to and including `last`. */
-  readonly lastIncluded: Position;
-  readonly last: Position;
+  readonly lastIncluded: LogPoint;
+  readonly last: LogPoint;
   /** Undefined while the node is uninitialized. */
   readonly membership: Membership | undefined;
   readonly promisedTo: MemberId | undefined;
@@ -133,7 +133,7 @@ function isMember(value: unknown): value is MemberId {
   return typeof value === "string" && isMemberId(value);
 }
 
-function isPosition(value: unknown): value is Position {
+function isLogPoint(value: unknown): value is LogPoint {
   return isRecord(value) && isCount(value.index) && isCount(value.term) && isCount(value.chain);
 }
 
@@ -166,7 +166,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   const { isSoleVoter, duplicateOf } = value;
   if (!isMember(member) || !isCount(sequence) || !isCount(generation)) return undefined;
   if (!isCount(bootCount) || !isCount(term) || !isCount(peersChecksum)) return undefined;
-  if (!isPosition(lastIncluded) || !isPosition(last)) return undefined;
+  if (!isLogPoint(lastIncluded) || !isLogPoint(last)) return undefined;
   if (vote !== undefined && !isMember(vote)) return undefined;
   if (recoveryTarget !== undefined && !isRecoveryTarget(recoveryTarget)) return undefined;
   if (membership !== undefined && !isMembership(membership)) return undefined;
@@ -197,7 +197,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   };
 }
 
-export const origin: Position = { index: asIndex(0), term: asTerm(0), chain: 0 };
+export const origin: LogPoint = { index: asIndex(0), term: asTerm(0), chain: 0 };
 
 /** Returns the state record of a new directory. */
 export function initialRecord(member: MemberId): StateRecord {

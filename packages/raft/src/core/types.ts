@@ -10,7 +10,7 @@ type Branded<T, Name extends string> = T & { readonly [brand]: Name };
 /** A Raft term: a non-negative integer that never decreases. It is 0 before the first election. */
 export type Term = Branded<number, "Term">;
 
-/** A position in the log. The first entry has index 1, and 0 is the position before it. */
+/** The number of an entry in the log. The first entry has index 1, and 0 stands for the place before it. */
 export type Index = Branded<number, "Index">;
 
 /** The name an operator gives to a node: `[A-Za-z0-9][A-Za-z0-9_-]{0,62}`. */
@@ -134,7 +134,7 @@ export function sameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolea
 }
 
 /**
- * The position at which a member's log ended before the member lost acknowledged entries. The member is recovering
+ * The entry at which a member's log ended before the member lost acknowledged entries. The member is recovering
  * until its durable log reaches `lastIndex` or contains a term above `lastTerm`. A recovering member neither votes nor
  * campaigns.
  */

@@ -148,7 +148,7 @@ function operationOf([text, { value }]: readonly [string, Latest]): BatchOperati
 
 function readerOf(latest: ReadonlyMap<string, Latest>): Pick<BatchStore, "get" | "range"> {
   const keys = [...latest.keys()].filter((key) => latest.get(key)!.value !== undefined).sort();
-  const positionOf = (key: Uint8Array): number => {
+  const lowerBound = (key: Uint8Array): number => {
     const text = textOf(key);
     return partitionPoint(0, keys.length, (at) => keys[at]! < text);
   };
@@ -158,8 +158,8 @@ function readerOf(latest: ReadonlyMap<string, Latest>): Pick<BatchStore, "get" |
       return value && (await readValues([value]))[0];
     },
     async range(from, to, limit) {
-      const start = positionOf(from);
-      const found = keys.slice(start, Math.min(positionOf(to), start + limit));
+      const start = lowerBound(from);
+      const found = keys.slice(start, Math.min(lowerBound(to), start + limit));
       const values = await readValues(found.map((key) => latest.get(key)!.value!));
       return found.map((key, at) => [Buffer.from(key, "latin1"), values[at]!]);
     },

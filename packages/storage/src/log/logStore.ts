@@ -32,17 +32,17 @@ import { equalBytes } from "../bytes.ts";
 import type { StoredSnapshot } from "../snapshots/format.ts";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
 import {
+  type LogPoint,
   type Membership,
   type Ownership,
   ownershipOf,
-  type Position,
   type StateRecord,
 } from "../stateRecord.ts";
 import { insertions, JournalWriter, withAppends } from "./journal.ts";
 import {
   configurationOf,
   endRecordAt,
-  positionAt,
+  pointAt,
   type Ranges,
   type ReadResult,
   readEntries,
@@ -179,7 +179,7 @@ export class ChainedLog implements LogStore {
         );
       }
       const put: BatchOperation = { kind: "put", key: bootstrapKey, value: bytes };
-      const start: Position = { ...record.lastIncluded, chain: genesis };
+      const start: LogPoint = { ...record.lastIncluded, chain: genesis };
       const initial = {
         membership: { clusterId: bootstrap.clusterId, genesis },
         lastIncluded: start,
@@ -207,7 +207,7 @@ export class ChainedLog implements LogStore {
       let kept = this.tail.last;
       if (truncateFrom !== undefined && truncateFrom <= kept.index) {
         await this.checkpointNow();
-        kept = await this.positionOf(asIndex(truncateFrom - 1));
+        kept = await this.pointOf(asIndex(truncateFrom - 1));
         obsolete = await this.truncateAfter(kept);
       }
       const encoder = new EntryEncoder(kept, entries);
@@ -222,7 +222,7 @@ export class ChainedLog implements LogStore {
       });
       await this.commit(concat(obsolete, encoder.operations()), change);
       if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
-      for (const position of encoder.positions) this.tail.push(position);
+      for (const point of encoder.points) this.tail.push(point);
       for (const end of encoder.recordEnds) this.recordEnds.push(end);
     });
   }
@@ -253,7 +253,7 @@ export class ChainedLog implements LogStore {
         upTo,
         compactableTo,
       });
-      await this.commit([], { lastIncluded: await this.positionOf(upTo) });
+      await this.commit([], { lastIncluded: await this.pointOf(upTo) });
     });
     await this.deleteCompacted();
   }
@@ -344,8 +344,8 @@ export class ChainedLog implements LogStore {
    */
   private async startAtSnapshot({ lastIncluded, chain, configuration }: SnapshotHeader): Promise<void> {
     const { record } = this;
-    const start: Position = { ...lastIncluded, chain };
-    const before = record.last.index < start.index ? undefined : await this.positionOf(start.index);
+    const start: LogPoint = { ...lastIncluded, chain };
+    const before = record.last.index < start.index ? undefined : await this.pointOf(start.index);
     const follows = before?.term === start.term;
     if (follows && before.chain !== chain) {
       throw this.checksumFault(`entry ${start.index} does not match the snapshot's last entry`);
@@ -380,7 +380,7 @@ export class ChainedLog implements LogStore {
   }
 
   /** Returns the operations that remove the entries after `kept`. The caller must commit these operations. */
-  private async truncateAfter(kept: Position): Promise<BatchOperation[]> {
+  private async truncateAfter(kept: LogPoint): Promise<BatchOperation[]> {
     const removed = deletions(this.recordEnds.splice(this.recordsUpTo(kept.index)));
     if (kept.index === this.record.lastIncluded.index || kept.index === this.recordEnds.at(-1))
       return removed;
@@ -410,9 +410,9 @@ export class ChainedLog implements LogStore {
   }
 
   private async chainAt({ index, term }: LastIncluded): Promise<number> {
-    const position = await this.enqueue(() => this.positionOf(index));
-    invariant(position.term === term, "the snapshot's last entry is in the log", { index, term });
-    return position.chain;
+    const point = await this.enqueue(() => this.pointOf(index));
+    invariant(point.term === term, "the snapshot's last entry is in the log", { index, term });
+    return point.chain;
   }
 
   private membership(): Membership & Ownership {
@@ -440,15 +440,15 @@ export class ChainedLog implements LogStore {
   }
 
   /** `index` must be between `lastIncluded` and the end of the log, inclusive. */
-  private async positionOf(index: Index): Promise<Position> {
+  private async pointOf(index: Index): Promise<LogPoint> {
     const { lastIncluded, last } = this.record;
     invariant(index >= lastIncluded.index && index <= last.index, "the entry is in the log", {
       index,
       lastIncluded,
     });
     if (index === lastIncluded.index) return lastIncluded;
-    const position = await this.guardRead(positionAt(this.records(), this.tail, index));
-    if (position !== undefined) return position;
+    const point = await this.guardRead(pointAt(this.records(), this.tail, index));
+    if (point !== undefined) return point;
     throw this.checksumFault(`entry ${index} is missing or corrupt`);
   }
 
@@ -497,7 +497,7 @@ export class ChainedLog implements LogStore {
     const written = this.journal.write({ generation, sequence, last, entries: bytes });
     await this.guardWrite(written, `Write ${sequence} to`);
     this.record = { ...this.record, sequence, last };
-    for (const position of encoder.positions) this.tail.push(position);
+    for (const point of encoder.points) this.tail.push(point);
   }
 
   private async guardWrite<T>(result: Promise<T>, action: string): Promise<T> {
@@ -575,13 +575,13 @@ function promisedElsewhere(coordinator: MemberId): string {
  * the event loop.
  */
 class EntryEncoder {
-  /** The positions of the entries encoded so far. */
-  readonly positions: Position[] = [];
+  /** The points of the entries encoded so far. */
+  readonly points: LogPoint[] = [];
   readonly recordEnds: Index[] = [];
   private readonly entries: readonly Entry[];
-  private end: Position;
+  private end: LogPoint;
 
-  constructor(after: Position, entries: readonly Entry[]) {
+  constructor(after: LogPoint, entries: readonly Entry[]) {
     let { index } = after;
     for (const entry of entries) {
       invariant(entry.index === index + 1, "entries are consecutive", { after: index, index: entry.index });
@@ -591,8 +591,8 @@ class EntryEncoder {
     this.entries = entries;
   }
 
-  /** The position of the last encoded entry. */
-  get last(): Position {
+  /** The point of the last encoded entry. */
+  get last(): LogPoint {
     return this.end;
   }
 
@@ -609,7 +609,7 @@ class EntryEncoder {
     const { bytes, chains } = encodeRecord(group, this.end.chain);
     group.forEach(({ index, term }, at) => {
       this.end = { index, term, chain: chains[at]! };
-      this.positions.push(this.end);
+      this.points.push(this.end);
     });
     this.recordEnds.push(this.end.index);
     return bytes;

@@ -18,7 +18,7 @@ import {
   type Term,
   type TermRun,
 } from "@quorate/raft";
-import type { Position, StateRecord } from "../stateRecord.ts";
+import type { LogPoint, StateRecord } from "../stateRecord.ts";
 import {
   decodeEntry,
   endOfEntry,
@@ -119,17 +119,17 @@ export async function readEntries(
 }
 
 /**
- * Returns an entry's position. Looks in the `tail` cache first, and then in the store. Returns undefined if the entry
+ * Returns an entry's point. Looks in the `tail` cache first, and then in the store. Returns undefined if the entry
  * is missing or corrupt.
  */
-export async function positionAt(batches: Ranges, tail: Tail, index: Index): Promise<Position | undefined> {
-  let position = tail.at(index);
-  if (position !== undefined) return position;
+export async function pointAt(batches: Ranges, tail: Tail, index: Index): Promise<LogPoint | undefined> {
+  let point = tail.at(index);
+  if (point !== undefined) return point;
   await visitEntries(batches, index, index, ({ entry, chain }) => {
-    position = { index, term: entry.term, chain };
+    point = { index, term: entry.term, chain };
     return false;
   });
-  return position;
+  return point;
 }
 
 /**
@@ -138,7 +138,7 @@ export async function positionAt(batches: Ranges, tail: Tail, index: Index): Pro
  */
 export async function endRecordAt(
   batches: BatchStore,
-  last: Position,
+  last: LogPoint,
 ): Promise<BatchOperation[] | undefined> {
   const [pair] = await batches.range(entryKey(last.index), entriesEnd, 1);
   if (pair === undefined) return undefined;
@@ -154,7 +154,7 @@ export async function endRecordAt(
 }
 
 export interface Scan {
-  /** Recent positions, up to the last verified entry. */
+  /** Recent points, up to the last verified entry. */
   readonly tail: Tail;
   /** The last index of each record that has a verified entry. */
   readonly recordEnds: readonly Index[];
@@ -180,7 +180,7 @@ interface ScanProgress {
  * LevelDB may have lost any batch silently. As a result, an entry may be missing or corrupt, or an overwritten or
  * deleted entry may have reappeared.
  */
-export async function scanLog(batches: Ranges, lastIncluded: Position, last: Position): Promise<Scan> {
+export async function scanLog(batches: Ranges, lastIncluded: LogPoint, last: LogPoint): Promise<Scan> {
   const progress: ScanProgress = {
     tail: new Tail(lastIncluded),
     recordEnds: [],
@@ -215,7 +215,7 @@ function copyOf(entry: Entry): Entry {
   return { ...entry, data: Uint8Array.from(entry.data) };
 }
 
-function endFault(tail: Tail, last: Position): string | undefined {
+function endFault(tail: Tail, last: LogPoint): string | undefined {
   const { index, term, chain } = tail.last;
   if (chain === last.chain && term === last.term) return undefined;
   return `entry ${index} is not the one that was written last`;
@@ -229,7 +229,7 @@ function endFault(tail: Tail, last: Position): string | undefined {
  * the node could vote with a stale log. The log must therefore reach the target only through entries that the leader
  * sends.
  */
-export function keptEnd(scan: Scan, targetIndex: Index, targetTerm: Term, lastIncluded: Position): Index {
+export function keptEnd(scan: Scan, targetIndex: Index, targetTerm: Term, lastIncluded: LogPoint): Index {
   let index = Math.min(scan.tail.last.index, targetIndex - 1);
   for (const run of scan.termRuns) {
     if (run.term > targetTerm) index = Math.min(index, run.firstIndex - 1);

@@ -33,15 +33,15 @@ import {
 } from "@quorate/raft";
 import { insertions } from "../log/journal.ts";
 import { ChainedLog } from "../log/logStore.ts";
-import { endRecordAt, positionAt, restoredState } from "../log/read.ts";
+import { endRecordAt, pointAt, restoredState } from "../log/read.ts";
 import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
 import { emptySlot } from "../log/slots.ts";
 import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
 import {
   encodeStateRecord,
   initialRecord,
+  type LogPoint,
   type Ownership,
-  type Position,
   type StateRecord,
 } from "../stateRecord.ts";
 import { readStoredState, type StoredState } from "./decide.ts";
@@ -152,7 +152,7 @@ async function recover(
 ): Promise<ChainedLog> {
   const { stores } = context;
   const { scan, peerWatermarks, bootstrap } = plan;
-  const last = await keptPosition(stores.batches, plan);
+  const last = await keptPoint(stores.batches, plan);
   if (plan.cleanUp) await removeEntriesAfter(stores.batches, last, plan.lastIncluded);
   scan.tail.cutTo(last);
   const record = openingRecord(plan, last);
@@ -184,7 +184,7 @@ async function recover(
   });
 }
 
-function openingRecord(plan: RecoveryPlan, last: Position): StateRecord {
+function openingRecord(plan: RecoveryPlan, last: LogPoint): StateRecord {
   const { record, lastIncluded, recoveryTarget, peerWatermarks } = plan;
   const term = asTerm(Math.max(record.term, last.term));
   return {
@@ -217,13 +217,13 @@ function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: Recove
   return { kind: "initialized", bootstrap, restored };
 }
 
-async function keptPosition(
+async function keptPoint(
   batches: BatchStore,
   { scan, keepTo, lastIncluded }: RecoveryPlan,
-): Promise<Position> {
+): Promise<LogPoint> {
   if (keepTo === lastIncluded.index) return lastIncluded;
-  const position = await positionAt(batches, scan.tail, keepTo);
-  if (position !== undefined) return position;
+  const point = await pointAt(batches, scan.tail, keepTo);
+  if (point !== undefined) return point;
   throw unreadable(keepTo);
 }
 
@@ -236,8 +236,8 @@ function unreadable(index: Index): QuorateError {
 
 async function removeEntriesAfter(
   batches: BatchStore,
-  last: Position,
-  lastIncluded: Position,
+  last: LogPoint,
+  lastIncluded: LogPoint,
 ): Promise<void> {
   const operations = last.index > lastIncluded.index ? await endRecordAt(batches, last) : [];
   if (operations === undefined) throw unreadable(last.index);

@@ -15,7 +15,7 @@ import {
   type Term,
 } from "@quorate/raft";
 import { withAppends } from "../log/journal.ts";
-import { keptEnd, positionAt, type Ranges, type Scan, scanLog } from "../log/read.ts";
+import { keptEnd, pointAt, type Ranges, type Scan, scanLog } from "../log/read.ts";
 import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
 import { Tail } from "../log/tail.ts";
 import {
@@ -26,7 +26,7 @@ import {
   type StoredSnapshot,
 } from "../snapshots/format.ts";
 import { isOwnFile } from "../snapshots/snapshotStore.ts";
-import { origin, type Position, type StateRecord } from "../stateRecord.ts";
+import { type LogPoint, origin, type StateRecord } from "../stateRecord.ts";
 import type { OpenDecision, StoredState } from "./decide.ts";
 
 export interface RecoveryPlan {
@@ -34,8 +34,8 @@ export interface RecoveryPlan {
   readonly outcome: "uninitialized" | "metadataLost" | "recovering" | "voter";
   readonly record: StateRecord;
   readonly bootstrap: BootstrapRecord | undefined;
-  /** The position before the first retained entry. */
-  readonly lastIncluded: Position;
+  /** The point before the first retained entry. */
+  readonly lastIncluded: LogPoint;
   readonly scan: Scan;
   /** The index of the last entry to keep. Later entries are removed. */
   readonly keepTo: Index;
@@ -126,7 +126,7 @@ export async function planRecovery(
   };
 }
 
-function trustedEnd(scan: Scan, start: Position, last: Position): Index {
+function trustedEnd(scan: Scan, start: LogPoint, last: LogPoint): Index {
   return scan.fault === undefined ? last.index : keptEnd(scan, last.index, last.term, start);
 }
 
@@ -203,7 +203,7 @@ function logFindings(whole: Scan, { lastIncluded, last }: StateRecord, base: Log
 }
 
 export interface LogBase {
-  readonly lastIncluded: Position;
+  readonly lastIncluded: LogPoint;
   /** The scan of the retained log, starting after `lastIncluded`. */
   readonly scan: Scan;
   /** The index of the last entry to keep. Later entries are removed. */
@@ -243,13 +243,13 @@ async function chooseBase(files: SnapshotSource, candidates: BaseCandidates): Pr
   const { kept, findings } = await usableSnapshots(files, candidates);
   const newest = kept[0];
   if (newest === undefined && lastIncluded.index > 0) {
-    const start: Position = { ...origin, chain: record.membership?.genesis ?? 0 };
+    const start: LogPoint = { ...origin, chain: record.membership?.genesis ?? 0 };
     const gone = loss(`no intact snapshot is left, and the log begins after entry ${lastIncluded.index}`);
     return { ...emptyLogAt(start, scan), kept, isStateLost: true, findings: [...findings, gone] };
   }
   if (newest !== undefined && newest.header.lastIncluded.index > keepTo) {
     const { header } = newest;
-    const start: Position = { ...header.lastIncluded, chain: header.chain };
+    const start: LogPoint = { ...header.lastIncluded, chain: header.chain };
     const rest = await scanLog(candidates.batches, start, record.last);
     const log = { lastIncluded: start, scan: rest, keepTo: trustedEnd(rest, start, record.last) };
     return { ...log, kept: [newest], isStateLost: false, findings };
@@ -258,7 +258,7 @@ async function chooseBase(files: SnapshotSource, candidates: BaseCandidates): Pr
 }
 
 /** Returns an empty log at `start`. */
-function emptyLogAt(start: Position, { fault }: Scan): Pick<LogBase, "lastIncluded" | "scan" | "keepTo"> {
+function emptyLogAt(start: LogPoint, { fault }: Scan): Pick<LogBase, "lastIncluded" | "scan" | "keepTo"> {
   const scan: Scan = {
     tail: new Tail(start),
     recordEnds: [],
@@ -293,9 +293,9 @@ async function matchesLog({ header }: StoredSnapshot, candidates: BaseCandidates
   const { index, term } = header.lastIncluded;
   if (index < record.lastIncluded.index || index > record.last.index) return false;
   if (index > keepTo) return true;
-  const position =
-    index === record.lastIncluded.index ? record.lastIncluded : await positionAt(batches, scan.tail, index);
-  return position?.term === term && position.chain === header.chain;
+  const point =
+    index === record.lastIncluded.index ? record.lastIncluded : await pointAt(batches, scan.tail, index);
+  return point?.term === term && point.chain === header.chain;
 }
 
 /** Returns a recovery target that covers both the previous target and the end of the lost log. */

@@ -60,7 +60,7 @@ function valid<Value>(field: Field<Value>, isValid: (value: Value) => boolean): 
 const term = branded<Term>(nonNegative);
 const index = branded<Index>(nonNegative);
 const epoch = nonNegative;
-/** A term and the position of the sender's last entry. */
+/** A term, and the index and term of the sender's last entry. */
 const logEnd = { term, lastIndex: index, lastTerm: term };
 const requestId = struct({ bootCount: nonNegative, counter: nonNegative });
 
