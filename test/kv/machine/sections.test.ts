@@ -149,7 +149,7 @@ describe("a snapshot", () => {
     ["pairs", "alias of its session", set({ alias: 6n })],
     ["keyTimers", "unknown key", set({ key: "none" })],
     ["messages", "message appears twice", twice],
-    ["messages", "future revision", set({ position: 9_999 })],
+    ["messages", "future revision", set({ dueRevision: 9_999 })],
     ["messages", "delivery does not fit", set({ state: "ready" })],
     ["messages", "timer does not fit", set({ timer: undefined })],
     ["history", "descending order", (all) => all.toReversed()],

@@ -70,7 +70,7 @@ export const queues: readonly Mutant[] = [
     name: "a retry goes to the front of its queue",
     source: "healthy work is not delayed by failing work",
     file: "packages/kv/src/machine/queue/handlers.ts",
-    find: "position: entryRevision(context), atMs",
+    find: "dueRevision: entryRevision(context), atMs",
     replace: "atMs",
     killedBy: "test/client/recipes/userCode.gate.test.ts",
     search,

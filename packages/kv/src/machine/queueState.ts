@@ -30,9 +30,9 @@ export interface Message {
   readonly orderingKey: ByteString | undefined;
   readonly deduplication: CommandOf<"sendMessage">["deduplication"];
   /** Orders the messages of one `orderingKey`: the revision of the send or of the latest redrive. */
-  readonly keyPosition: number;
+  readonly keyRevision: number;
   /** Orders the deliveries of the queue: the revision at which the message became due. */
-  readonly position: number;
+  readonly dueRevision: number;
   readonly attempts: number;
   /** How many of the attempts ended without an answer. */
   readonly crashes: number;
@@ -144,8 +144,8 @@ export function hashOfContent(message: Pick<Message, "name" | "value" | "format"
 }
 
 function hashOfMessage(message: Message): number {
-  const { id, state, keyPosition, position, attempts, crashes, reason, delivery, timer } = message;
-  const counts = [id, keyPosition, position, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
+  const { id, state, keyRevision, dueRevision, attempts, crashes, reason, delivery, timer } = message;
+  const counts = [id, keyRevision, dueRevision, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
   const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0, message.crashedStartMs];
   const hash = message.failedBy.reduce(mixNumber, mixNumber(message.hash, message.newSessionsFrom));
   return others.reduce(mixNumber, counts.reduce(mixNumber, hash));
@@ -164,8 +164,8 @@ export function findMessage(
   return all && (all.inFlight.get(id) ?? all.ready.get(id) ?? all.delayed.get(id) ?? all.dead.get(id));
 }
 
-export function byPosition(a: Message, b: Message): number {
-  return a.position - b.position || a.id - b.id;
+export function byDueRevision(a: Message, b: Message): number {
+  return a.dueRevision - b.dueRevision || a.id - b.id;
 }
 
 function byFailures(one: Message, other: Message): number {
@@ -176,11 +176,11 @@ function byFailures(one: Message, other: Message): number {
 }
 
 function byGroup(a: Message, b: Message): number {
-  return byFailures(a, b) || byPosition(a, b);
+  return byFailures(a, b) || byDueRevision(a, b);
 }
 
 function byOrderingKey(a: Message, b: Message): number {
-  if (a.orderingKey === b.orderingKey) return a.keyPosition - b.keyPosition || a.id - b.id;
+  if (a.orderingKey === b.orderingKey) return a.keyRevision - b.keyRevision || a.id - b.id;
   return (a.orderingKey ?? "") < (b.orderingKey ?? "") ? -1 : 1;
 }
 
@@ -202,12 +202,12 @@ function mutableQueue(store: Store, name: ByteString): QueueState {
       inFlight: copy("inFlight"),
       dead: copy("dead"),
     },
-    available: found?.available.clone() ?? createOrderedMap(byPosition),
+    available: found?.available.clone() ?? createOrderedMap(byDueRevision),
     keyed: found?.keyed.clone() ?? createOrderedMap(byOrderingKey),
-    lastChance: found?.lastChance.clone() ?? createOrderedMap(byPosition),
+    lastChance: found?.lastChance.clone() ?? createOrderedMap(byDueRevision),
     lastChanceInFlight: found?.lastChanceInFlight ?? 0,
     retries: found?.retries.clone() ?? createOrderedMap(byGroup),
-    firstRetries: found?.firstRetries.clone() ?? createOrderedMap(byPosition),
+    firstRetries: found?.firstRetries.clone() ?? createOrderedMap(byDueRevision),
     inFlightBySession: found?.inFlightBySession.clone() ?? createNumberMap(),
   };
   queues.byName.set(name, queue);
@@ -266,7 +266,7 @@ function updateLine(queue: QueueState, message: Message, sign: 1 | -1): void {
 }
 
 function firstOfKey({ keyed }: QueueState, message: Message): Message | undefined {
-  const first = keyed.nextHigherKey({ ...message, keyPosition: -1 });
+  const first = keyed.nextHigherKey({ ...message, keyRevision: -1 });
   return first?.orderingKey === message.orderingKey ? first : undefined;
 }
 

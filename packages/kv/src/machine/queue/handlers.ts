@@ -69,7 +69,7 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
   },
   redriveMessages: (context, range) =>
     changeAll(context, range, "dead", (message) =>
-      due(context, { ...message, ...untried, keyPosition: entryRevision(context) }),
+      due(context, { ...message, ...untried, keyRevision: entryRevision(context) }),
     ),
   purgeMessages: (context, range) => changeAll(context, range, range.state, () => undefined),
 };
@@ -109,7 +109,7 @@ function ready(message: Message): Message {
  * delay if the wall clock was set back, or was ahead when it began. 1 ms is added because `timeMs` is rounded down.
  */
 function due(context: ApplyContext, message: Message, delayMs: number = 0): Message {
-  if (delayMs === 0) return { ...ready(message), position: entryRevision(context), atMs: context.timeMs };
+  if (delayMs === 0) return { ...ready(message), dueRevision: entryRevision(context), atMs: context.timeMs };
   const timer = timerOf(context, message, delayMs);
   return { ...ready(message), state: "delayed", atMs: context.timeMs + delayMs + 1, timer };
 }
@@ -138,8 +138,8 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
     state: atMs > context.timeMs ? "delayed" : "ready",
     orderingKey,
     deduplication,
-    keyPosition: id,
-    position: id,
+    keyRevision: id,
+    dueRevision: id,
     attempts: 0,
     crashes: 0,
     crashedStartMs: 0,

@@ -1,6 +1,6 @@
 /** Read-only queries on queues. Their cost depends only on the size of the result. */
 import { type ByteString, type MessageReport, type MessageState, maxPageBytes } from "@quorate/protocol";
-import { byPosition, bytesOfMessage, type Message, type QueueState } from "../queueState.ts";
+import { byDueRevision, bytesOfMessage, type Message, type QueueState } from "../queueState.ts";
 import type { StoreState } from "../state.ts";
 
 type Store = Pick<StoreState, "queues">;
@@ -42,14 +42,14 @@ export function nextMessage({ queues }: Store, name: ByteString, receiver: Recei
   const first = firstFor(queue, receiver);
   const last = queue.lastChanceInFlight === 0 ? queue.lastChance.minKey() : undefined;
   if (last === undefined || !mayReceive(receiver, last)) return first;
-  return last.position < (first?.position ?? Infinity) ? last : first;
+  return last.dueRevision < (first?.dueRevision ?? Infinity) ? last : first;
 }
 
 function firstFor({ available, firstRetries }: QueueState, receiver: Receiver): Message | undefined {
   const first = available.minKey();
   let retry = firstRetries.minKey();
   for (let skipped = 0; retry !== undefined && skipped < maxSkippedGroups; skipped += 1) {
-    if (first !== undefined && byPosition(first, retry) < 0) break;
+    if (first !== undefined && byDueRevision(first, retry) < 0) break;
     if (mayReceive(receiver, retry)) return retry;
     retry = firstRetries.nextHigherKey(retry);
   }

@@ -520,8 +520,8 @@ const messages = section({
     state: messageStateField,
     orderingKey: orUndefined(messageKeyField),
     deduplication: orUndefined(deduplicationField),
-    keyPosition: positive,
-    position: positive,
+    keyRevision: positive,
+    dueRevision: positive,
     attempts: integer(0, maxStartRevision),
     crashes: integer(0, maxStartRevision),
     crashedStartMs: nonNegative,
@@ -556,7 +556,7 @@ const messages = section({
   },
   restore: each((state, message) => {
     const { name, id, delivery, timer } = message;
-    const newest = Math.max(id, message.position, message.keyPosition, delivery?.term ?? 0);
+    const newest = Math.max(id, message.dueRevision, message.keyRevision, delivery?.term ?? 0);
     check(newest <= state.revision, "a message has a future revision");
     check(findMessage(state, name, id) === undefined, "a message appears twice");
     check((message.state === "inFlight") === (delivery !== undefined), "a delivery does not fit its message");
