@@ -156,21 +156,21 @@ export async function runList(positionals: readonly string[], options: ParsedOpt
   const [prefix = ""] = positionals;
   const keysOnly = options["keys-only"] === true;
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
-  let position = { cursor: textOption(options, "cursor"), ...revisionOption(options) };
+  let next = { cursor: textOption(options, "cursor"), ...revisionOption(options) };
   notePattern(prefix);
   await withCluster(connectionOptions(options), async ({ kv }) => {
     do {
-      const page = await kv.list({ prefix }, { keysOnly, limit, ...position });
+      const page = await kv.list({ prefix }, { keysOnly, limit, ...next });
       const lines = options.json
         ? [JSON.stringify(pageAsJson(page, keysOnly))]
         : page.entries.map((pair) => pairAsLine(pair, keysOnly));
       const text = lines.map((line) => `${line}\n`).join("");
       const readerGone = await new Promise((resolve) => process.stdout.write(text, resolve));
-      position = { cursor: readerGone ? undefined : page.cursor, revision: page.revision };
-    } while (position.cursor !== undefined && limit === undefined);
+      next = { cursor: readerGone ? undefined : page.cursor, revision: page.revision };
+    } while (next.cursor !== undefined && limit === undefined);
   });
-  if (position.cursor !== undefined && !options.json)
-    process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${position.cursor}\n`);
+  if (next.cursor !== undefined && !options.json)
+    process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${next.cursor}\n`);
   return exitCodes.done;
 }
 

@@ -382,7 +382,7 @@ function prefixPoll(
   const options = { signal };
   /** The last reported version of each lease that is in use. */
   const inUse = new Map<ByteString, string>();
-  let position: { readonly clusterId: string; readonly changed: number } | undefined;
+  let cursor: { readonly clusterId: string; readonly changed: number } | undefined;
 
   async function relist(after: number): Promise<readonly LeaseReport[]> {
     const all = await listReports(ports, prefix, Number.POSITIVE_INFINITY, options);
@@ -395,7 +395,7 @@ function prefixPoll(
   }
 
   return async () => {
-    const from = position?.clusterId === retrier.clusterId ? position : undefined;
+    const from = cursor?.clusterId === retrier.clusterId ? cursor : undefined;
     const timeoutMs = from === undefined ? requestTimeoutMs : longPollMs;
     const { body, clusterId } = await calls.wait(
       { timeoutMs, signal, clusterId: from?.clusterId },
@@ -404,7 +404,7 @@ function prefixPoll(
     );
     if (body.kind !== "leaseChanges") throw unexpectedResponse("a read", body, "none");
     const reports = body.complete ? body.leases : await relist(from?.changed ?? Number.POSITIVE_INFINITY);
-    position = { clusterId, changed: body.changed };
+    cursor = { clusterId, changed: body.changed };
     const versionOf = ({ changed }: LeaseReport): string => `${clusterId}/${changed}`;
     const changes = reports.filter((lease) => inUse.get(lease.name) !== versionOf(lease));
     for (const lease of changes) {

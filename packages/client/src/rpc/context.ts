@@ -47,7 +47,7 @@ export class CallContext extends AbortScope {
   readonly deadlineMs: number;
   readonly #clock: Clock;
   #timer: SharedTimer | undefined;
-  #position = 0;
+  #slot = 0;
 
   constructor(clock: Clock, { timeoutMs, signal, clusterId }: CallOptions) {
     super(signal);
@@ -72,14 +72,14 @@ export class CallContext extends AbortScope {
       newestTimers.set(this.#clock, timer);
     }
     this.#timer = timer;
-    this.#position = timer.contexts.push(this) - 1;
+    this.#slot = timer.contexts.push(this) - 1;
     timer.waiting += 1;
   }
 
   #leaveTimer(): void {
     const timer = this.#timer;
     if (timer === undefined) return;
-    this.#timer = timer.contexts[this.#position] = undefined;
+    this.#timer = timer.contexts[this.#slot] = undefined;
     if (--timer.waiting === 0) timer.cancel();
   }
 

@@ -75,7 +75,7 @@ export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
 export function replaceGrant(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
-    update(context, lease, { grants: lease.grants.with(positionOf(lease, acquisition), acquisition) });
+    update(context, lease, { grants: lease.grants.with(slotOf(lease, acquisition), acquisition) });
   }
   addToSession(context, acquisition);
 }
@@ -88,7 +88,7 @@ export function drop(context: ApplyContext, acquisition: Acquisition, end: Grant
     if (acquisition.term > 0) {
       const delayMs = isUnclean(end) ? acquisition.lockDelayMs : 0;
       const past = appendGrantHistory(context, lease, acquisition, end);
-      const grants = lease.grants.toSpliced(positionOf(lease, acquisition), 1);
+      const grants = lease.grants.toSpliced(slotOf(lease, acquisition), 1);
       const timers = lease.timers.filter(({ term }) => term !== acquisition.term);
       update(context, lease, {
         grants,
@@ -205,7 +205,7 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
   addToSession(context, grant);
 }
 
-function positionOf({ grants }: LeaseState, { term }: Acquisition): number {
+function slotOf({ grants }: LeaseState, { term }: Acquisition): number {
   const at = partitionPoint(0, grants.length, (n) => (grants[n] as Acquisition).term < term);
   invariant(grants[at]?.term === term, "a grant is in each of its leases");
   return at;

@@ -170,8 +170,8 @@ const transactionField = where(
  * transaction's revision and the operation's position among the executed operations. Keys therefore sort in creation
  * order and never repeat, and the store needs no counter per prefix.
  */
-export function sequenceSuffix(revision: number, position: number): string {
-  return `${String(revision).padStart(16, "0")}-${String(position).padStart(3, "0")}`;
+export function sequenceSuffix(revision: number, ordinal: number): string {
+  return `${String(revision).padStart(16, "0")}-${String(ordinal).padStart(3, "0")}`;
 }
 
 const maxSequencePrefixBytes = maxKeyBytes - sequenceSuffix(0, 0).length;

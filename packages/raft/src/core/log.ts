@@ -26,10 +26,10 @@ export interface LogState {
   lastIndex: Index;
   /** The terms of the entries, run-length encoded. The runs are in ascending order of both index and term. */
   runs: TermRun[];
-  /** The cached entries, from position `head` up to the entry at `lastIndex`. */
+  /** The cached entries, from slot `head` up to the entry at `lastIndex`. */
   tail: (Entry | undefined)[];
   /**
-   * Position of the first cached entry. The empty slots before it are removed in bulk, which keeps eviction
+   * The slot of the first cached entry. The empty slots before it are removed in bulk, which keeps eviction
    * cheap.
    */
   head: number;
@@ -101,7 +101,7 @@ export function termAt(log: LogState, index: Index): Term | undefined {
   return log.runs[runAt(log, index)]!.term;
 }
 
-/** Returns the position of the run that contains `index`, which must be within the log. */
+/** Returns the slot of the run that contains `index`, which must be within the log. */
 function runAt(log: LogState, index: Index): number {
   const last = log.runs.length - 1;
   if (log.runs[last]!.firstIndex <= index) return last;

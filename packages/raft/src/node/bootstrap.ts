@@ -254,7 +254,7 @@ function hasVoter(configuration: Configuration, member: MemberId): boolean {
  * wrong address.
  */
 function sameNodes(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
-  return a.length === b.length && a.every((peer, position) => peer.nodeId === b[position]?.nodeId);
+  return a.length === b.length && a.every((peer, at) => peer.nodeId === b[at]?.nodeId);
 }
 
 function list(peers: readonly PeerAddress[]): string {

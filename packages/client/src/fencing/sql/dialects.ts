@@ -37,9 +37,9 @@ export function quotedName(dialect: SqlDialect, name: string, kind: "table" | "c
   return parts.map((part) => `${mark}${part}${mark}`).join(".");
 }
 
-/** `position` starts at 1. */
-export function placeholder(dialect: SqlDialect, position: number): string {
-  return dialect === "postgresql" ? `$${position}` : "?";
+/** `ordinal` starts at 1. */
+export function placeholder(dialect: SqlDialect, ordinal: number): string {
+  return dialect === "postgresql" ? `$${ordinal}` : "?";
 }
 
 /**

@@ -62,8 +62,8 @@ export function rankIn(page: KeyPage, key: ByteString): number {
   return partitionPoint(0, page.items.length, (at) => keyAt(page, at) < key);
 }
 
-/** Returns the position of `key`, or -1. */
-export function positionIn(page: KeyPage, key: ByteString): number {
+/** Returns the slot of `key`, or -1. */
+export function slotIn(page: KeyPage, key: ByteString): number {
   const likely = page.hashes.indexOf(hashOfKey(key));
   if (likely < 0 || keyAt(page, likely) === key) return likely;
   // A client can choose many keys with the same hash, so do not try each of them.
@@ -74,7 +74,7 @@ export function positionIn(page: KeyPage, key: ByteString): number {
 /** Adds or replaces a record. Returns false if it should be packed, but the buffer is full. */
 export function setIn(page: KeyPage, record: PairRecord, packs: boolean): boolean {
   const { items, hashes, buffer } = page;
-  let at = positionIn(page, record.key);
+  let at = slotIn(page, record.key);
   const [old, oldBytes] = at < 0 ? [undefined, 0] : [items[at], packedBytesAt(page, at)];
   if (at < 0) {
     at = rankIn(page, record.key);

@@ -8,11 +8,11 @@ import {
   isWasteful,
   type KeyPage,
   keyAt,
-  positionIn,
   rankIn,
   rebuild,
   recordAt,
   setIn,
+  slotIn,
   storedAt,
 } from "./keyPage.ts";
 import { type PairRecord, pairOf } from "./pairRecord.ts";
@@ -62,12 +62,12 @@ export class Keyspace {
   }
 
   has(key: ByteString): boolean {
-    return positionIn(this.page(lowerBound(this.bounds, key)), key) >= 0;
+    return slotIn(this.page(lowerBound(this.bounds, key)), key) >= 0;
   }
 
   record(key: ByteString): PairRecord | undefined {
     const page = this.page(lowerBound(this.bounds, key));
-    const at = positionIn(page, key);
+    const at = slotIn(page, key);
     return at < 0 ? undefined : recordAt(page, at);
   }
 
@@ -95,7 +95,7 @@ export class Keyspace {
 
   delete(key: ByteString): void {
     const number = lowerBound(this.bounds, key);
-    const at = positionIn(this.page(number), key);
+    const at = slotIn(this.page(number), key);
     if (at < 0) return;
     const page = this.writablePage(number);
     deleteAt(page, at);
@@ -149,7 +149,7 @@ export class Keyspace {
     return size;
   }
 
-  /** The range starts at position `from` of page `first`, and ends before position `to` of page `last`. */
+  /** The range starts at slot `from` of page `first`, and ends before slot `to` of page `last`. */
   private locate(range: KeyRange): { first: number; from: number; last: number; to: number } {
     const first = lowerBound(this.bounds, range.from);
     const last = range.to === "" ? this.bounds.length : lowerBound(this.bounds, range.to);

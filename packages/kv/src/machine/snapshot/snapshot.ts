@@ -156,14 +156,14 @@ function frameReader(state: StoreState): (frame: Frame) => void {
       check(body.varint("count") === records && body.problem === undefined, "records are missing");
       return restoration?.end?.();
     }
-    const position = table.findIndex((section) => section.tag === tag);
-    const section = table[position];
+    const ordinal = table.findIndex((section) => section.tag === tag);
+    const section = table[ordinal];
     check(section !== undefined, `section ${tag} is unknown and may require a later version`);
-    check(position >= current, `section ${tag} is out of order`);
-    if (restoration === undefined || position > current) {
+    check(ordinal >= current, `section ${tag} is out of order`);
+    if (restoration === undefined || ordinal > current) {
       restoration?.end?.();
       restoration = section.restore(state);
-      current = position;
+      current = ordinal;
     }
     for (; !body.isAtEnd; records += 1) {
       const item = section.record.read(body, "record");

@@ -261,8 +261,8 @@ export class WatchHub {
     const candidates = candidatesOf(parts, watches);
     const demotes = isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
     const selectors: ReturnType<typeof rangeSelector>[] = [];
-    for (const [position, watch] of candidates.entries()) {
-      if (position > 0) yield;
+    for (const [ordinal, watch] of candidates.entries()) {
+      if (ordinal > 0) yield;
       const wanted: Change[] = [];
       for (const [at, changes] of parts.entries()) {
         if (revision < watch.next || !watches.has(watch)) break;
@@ -334,10 +334,8 @@ function rangeSelector(changes: readonly Change[]): (range: KeyRange) => Change[
   const firstFrom = (key: string): number =>
     partitionPoint(0, byKey.length, (at) => keyAt(byKey[at] as number) < key);
   return ({ from, to }) => {
-    const positions = byKey
-      .slice(firstFrom(from), to === "" ? undefined : firstFrom(to))
-      .sort((a, b) => a - b);
-    return positions.map((at) => changes[at] as Change);
+    const slots = byKey.slice(firstFrom(from), to === "" ? undefined : firstFrom(to)).sort((a, b) => a - b);
+    return slots.map((at) => changes[at] as Change);
   };
 }
 
@@ -354,7 +352,7 @@ export interface WatchSink {
 }
 
 /**
- * The server side of one watch: its filter, position and flow control window.
+ * The server side of one watch: its filter, next revision and flow control window.
  *
  *     starting ─► live ◄─► behind          live: receives each revision as it is applied
  *                  └── both ─► ended       behind: waits for room, or catches up from the history

@@ -117,8 +117,8 @@ export function List<Row>(props: {
   children: (page: Page<Row>) => ComponentChildren;
 }): VNode {
   const { title, path, prefix, query } = props;
-  const [position, setPosition] = useState({ prefix, cursors: [] as string[] });
-  const cursors = position.prefix === prefix ? position.cursors : [];
+  const [paging, setPaging] = useState({ prefix, cursors: [] as string[] });
+  const cursors = paging.prefix === prefix ? paging.cursors : [];
   const cursor = cursors.at(-1) ?? "";
   const { data, error } = usePolled<Page<Row>>(path, { ...query, prefix, cursor });
   const next = data?.next;
@@ -128,14 +128,14 @@ export function List<Row>(props: {
       <button
         type="button"
         disabled={cursors.length === 0}
-        onClick={() => setPosition({ prefix, cursors: cursors.slice(0, -1) })}
+        onClick={() => setPaging({ prefix, cursors: cursors.slice(0, -1) })}
       >
         Previous
       </button>
       <button
         type="button"
         disabled={next === undefined}
-        onClick={() => next && next !== cursor && setPosition({ prefix, cursors: [...cursors, next] })}
+        onClick={() => next && next !== cursor && setPaging({ prefix, cursors: [...cursors, next] })}
       >
         Next
       </button>

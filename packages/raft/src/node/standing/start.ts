@@ -38,7 +38,7 @@ export function firstStanding(origin: Origin, settings: Settings): Transition {
     settings.hasAutopilot || origin.hasSeeds ? [survey(search, settings, 0)] : [];
   const joining = (search: Search, ...actions: readonly Action[]): Transition =>
     to({ kind: "joining", search }, ...actions, ...looks(search));
-  const position = settings.peers.findIndex(({ nodeId }) => nodeId === nodeIdOf(settings.self));
+  const ordinal = settings.peers.findIndex(({ nodeId }) => nodeId === nodeIdOf(settings.self));
 
   if (formerMembers !== undefined) {
     const search = { ...newSearch, reason: joiningAgain, members: formerMembers };
@@ -46,13 +46,13 @@ export function firstStanding(origin: Origin, settings: Settings): Transition {
   }
   if (origin.hasSeeds)
     return joining({ ...newSearch, hasDeadline: true }, { kind: "setTimer", afterMs: joinTimeoutMs });
-  if (directory.isJoinOnly || position < 0) return joining(newSearch, ...joinOnly);
+  if (directory.isJoinOnly || ordinal < 0) return joining(newSearch, ...joinOnly);
   if (!origin.bootstrap)
     return joining(
       { ...newSearch, reason: ruledOut },
       { kind: "log", level: "warn", message: ruledOut.message },
     );
-  if (position > 0) return to({ kind: "bootstrapping", step: "promising" }, ...looks(newSearch));
+  if (ordinal > 0) return to({ kind: "bootstrapping", step: "promising" }, ...looks(newSearch));
   if (settings.bootstrapDelayMs > 0)
     return to({ kind: "bootstrapping", step: "unreached" }, ...looks(newSearch));
   return to(
