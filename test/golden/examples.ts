@@ -165,7 +165,7 @@ export const commandExamples = examples<Command>({
     { name, version: 2, maxResultBytes: 300, data: Uint8Array.of(49) },
     { name, version: 2, maxResultBytes: 300, data: Uint8Array.of(49), minVersion: 2 },
   ],
-  machineImage: [{ leaderTerm: 3, name, position: 257, bytes: 2, offset: 1, data: Uint8Array.of(49) }],
+  machineImage: [{ leaderTerm: 3, name, offset: 257, bytes: 2, pieceOffset: 1, data: Uint8Array.of(49) }],
   setLimits: [{ limits }, { limits: {} }],
   checkHash: [{ index, digest: [1, 0xffffffff], node: "a", machines: [{ name, results: 1, state: 2 }] }],
   raiseVersion: [{ leaderTerm: 2, version: 3, release: "1.2.3" }],
@@ -251,7 +251,7 @@ export const requestExamples = examples<RequestBody>({
   listQueues: [{ prefix: name, from: "y", limit: 20 }],
   peekMessages: [{ name, state: "dead", from: 3, limit: 20 }],
   awaitMessages: [{ name, session, max: 2, ticket: 3 }],
-  awaitMachine: [{ name, version: 2, query: "q", data: Uint8Array.of(49), position: -1 }],
+  awaitMachine: [{ name, version: 2, query: "q", data: Uint8Array.of(49), offset: -1 }],
 });
 
 const results = examples<CommandResult>({
@@ -380,9 +380,9 @@ export const responseExamples = examples<ResponseBody>({
   alarms: [{ alarms: ["a"], isComplete: true }],
   queueTurn: [{ isTurn: true, ticket: 3 }],
   machineState: [
-    { position: 0, result: undefined },
+    { offset: 0, result: undefined },
     {
-      position: 257,
+      offset: 257,
       result: { kind: "machineResult", failed: false, data: Uint8Array.of(49), reservedBytes: 1 },
     },
   ],

@@ -187,7 +187,7 @@ async function runQuery(
 /** Every read is linearizable and goes to the same cluster, so a result is never older than the previous one. */
 function watchQuery(ports: MachinePorts, query: Query, signal: AbortSignal): AsyncIterable<unknown> {
   let last: Awaited<ReturnType<typeof runQuery>> | undefined;
-  let position = -1;
+  let offset = -1;
   const poll: Poll<unknown> = async () => {
     // Start with a plain query, because the client is slower to leave a stalled node during a long poll.
     if (last === undefined) {
@@ -196,10 +196,10 @@ function watchQuery(ports: MachinePorts, query: Query, signal: AbortSignal): Asy
     }
     const { clusterId } = last;
     const { body } = await ports.calls.wait({ timeoutMs: longPollMs, signal, clusterId }, (context) =>
-      ports.retrier.call({ kind: "awaitMachine", ...query, position }, reading, context),
+      ports.retrier.call({ kind: "awaitMachine", ...query, offset }, reading, context),
     );
     if (body.kind !== "machineState") throw unexpectedResponse("a query", body, "none");
-    position = body.position;
+    offset = body.offset;
     const data = body.result === undefined ? last.data : dataOf(query.name, body.result, "none");
     if (Buffer.compare(data, last.data) === 0) return [];
     last = { data, clusterId };

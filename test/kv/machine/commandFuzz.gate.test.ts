@@ -72,8 +72,8 @@ function contentOf(state: StoreState): unknown {
     return Object(value).toArray?.() ?? value;
   };
   // A node that restores between two pieces of an image ignores the image, so only the commands must agree.
-  const positions = [...machines].map(([name, { version, position }]) => ({ name, version, position }));
-  return JSON.parse(JSON.stringify({ ...rest, positions, hash: hashState(state) }, replacer));
+  const offsets = [...machines].map(([name, { version, offset }]) => ({ name, version, offset }));
+  return JSON.parse(JSON.stringify({ ...rest, offsets, hash: hashState(state) }, replacer));
 }
 
 /** The leader makes these estimates for each command before it proposes the command. */

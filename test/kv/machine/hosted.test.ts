@@ -121,15 +121,15 @@ describe("a hosted machine", () => {
     const [leader, lacking] = [await hostWith(list), await hostWith()];
     for (const host of [leader, lacking]) push(host, 1);
     leader.machine.view();
-    const { position = 0, pieces: [saved = new Uint8Array()] = [] } =
+    const { offset = 0, pieces: [saved = new Uint8Array()] = [] } =
       leader.store.machines.get("list")?.base ?? {};
-    const send = (leaderTerm: number, offset: number, end?: number): number | undefined => {
+    const send = (leaderTerm: number, pieceOffset: number, end?: number): number | undefined => {
       const piece = {
         name: "list",
-        position,
-        bytes: saved.length,
         offset,
-        data: saved.subarray(offset, end),
+        bytes: saved.length,
+        pieceOffset,
+        data: saved.subarray(pieceOffset, end),
       };
       run(lacking, { kind: "anonymous" }, { kind: "machineImage", leaderTerm, ...piece });
       return lacking.store.machines.get("list")?.commands.length;

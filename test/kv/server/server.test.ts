@@ -401,7 +401,7 @@ describe("a wait for a lease", () => {
   it("shares its limit with the watches of machines", async () => {
     serve({ maxWaitsPerConnection: 1 });
     const wire = connected();
-    const query = { name: "m", version: 1, query: "q", data: new Uint8Array(), position: 0 };
+    const query = { name: "m", version: 1, query: "q", data: new Uint8Array(), offset: 0 };
     wire.requestWithin(
       30_000,
       { kind: "awaitLease", name: "x", changed: 0 },

@@ -155,7 +155,7 @@ describe("a machine that only some nodes have", () => {
 describe("a machine that all nodes run", () => {
   it("writes no image to the log until a member lacks the code", () =>
     deployed([[v1], [v1], [v1]], [9], async (fleet) => {
-      const logged = () => fleet.node("n1").host.store.machines.get("counter")?.logged.position;
+      const logged = () => fleet.node("n1").host.store.machines.get("counter")?.logged.offset;
       for (let count = 0; count < 14; count += 1) await fleet.propose(v1, large);
       await fleet.settled();
       expect(logged()).toBe(0);

@@ -22,7 +22,7 @@ import { virtualClock } from "../../harness/virtualClock.ts";
 const size = 8_000;
 const time = { ms: 0, nowMs: () => time.ms };
 
-/** A command changes the first and the last record, so a state that mixes two positions has unequal ends. */
+/** A command changes the first and the last record, so a state that mixes two offsets has unequal ends. */
 const records = defineMachine({
   name: "records",
   initial: () => ({ list: Array.from({ length: size }, (_, id) => ({ id, n: 0 })), stats: { scans: 0 } }),
@@ -75,7 +75,7 @@ async function replica(thresholds = defaultThresholds) {
     apply,
     stored,
     warnings: () => code.get("records")?.warnings().map(toMessage).join(),
-    query: (name: string) => textOf(run.query(stored().position, name, new Uint8Array())),
+    query: (name: string) => textOf(run.query(stored().offset, name, new Uint8Array())),
     propose: (sequence: number) =>
       apply(
         { kind: "machineCommand", name: "records", version: 1, maxResultBytes: 256, data: new Uint8Array() },
@@ -106,11 +106,11 @@ async function started() {
 describe("a large machine", () => {
   it("has exact snapshots and results while commands arrive between the steps of an image", async () => {
     const [one, other] = [await started(), await replica()];
-    const positions = new Set<number>();
+    const offsets = new Set<number>();
     for (let count = 2; count <= 9; count += 1) {
       one.propose(count);
       other.install(one.host.machine.view().chunks());
-      positions.add(one.stored().base.position);
+      offsets.add(one.stored().base.offset);
       one.work(3);
       expect(other.query("ends")).toBeUndefined();
       expect(other.work()).toBeGreaterThan(10);
@@ -119,7 +119,7 @@ describe("a large machine", () => {
         `${count}`,
       ]);
     }
-    expect([...positions].slice(0, 2)).toEqual([0, 512]);
+    expect([...offsets].slice(0, 2)).toEqual([0, 512]);
   });
 
   it("answers queries during an image, until a command waits for the image", async () => {
@@ -158,15 +158,15 @@ describe("a large machine", () => {
     const [leader, late] = [await started(), await replica()];
     void leader.run.takeImage();
     leader.work();
-    const { position, pieces } = leader.stored().base;
+    const { offset, pieces } = leader.stored().base;
     const [data, result] = [Buffer.concat(pieces), late.propose(1)];
     late.apply({
       kind: "machineImage",
       leaderTerm: 1,
       name: "records",
-      position,
+      offset,
       bytes: data.length,
-      offset: 0,
+      pieceOffset: 0,
       data,
     });
     expect([textOf(result), late.stored().commands]).toEqual(["1", []]);
@@ -182,7 +182,7 @@ describe("a large machine", () => {
   it("makes the log wait if it is far behind", async () => {
     const one = await replica({ ...defaultThresholds, imageIntervalBytes: 256 });
     for (let count = 1; count <= 12; count += 1) one.propose(count);
-    expect(one.stored().position - one.run.position).toBeLessThanOrEqual(5 * 256);
+    expect(one.stored().offset - one.run.offset).toBeLessThanOrEqual(5 * 256);
   });
 
   it("is named in a warning after a long pause", async () => {
@@ -277,7 +277,7 @@ describe("a query that reads much", () => {
     one.propose(2);
     one.work();
     expect(one.warnings()).toMatch("a query (hidden) changed the state");
-    expect([one.stored().base.position, one.query("sum")]).toEqual([256, "4"]);
+    expect([one.stored().base.offset, one.query("sum")]).toEqual([256, "4"]);
   });
 });
 
@@ -311,7 +311,7 @@ describe("a large state", () => {
   ])("is saved, loaded and hashed in steps: %s", (_what, create) => {
     const state = { value: create() };
     const pieces = inSteps(saveState(state));
-    const loaded = inSteps(loadState([...piecesOf({ position: 0, pieces }, 999)]));
+    const loaded = inSteps(loadState([...piecesOf({ offset: 0, pieces }, 999)]));
     expect(isDeepStrictEqual(loaded, state)).toBe(true);
     expect(inSteps(hashMachineState(loaded))).toEqual(finish(hashMachineState(state)));
     expect(() => finish(loadState([Buffer.concat(pieces).subarray(0, 9_999)]))).toThrow("incomplete");

@@ -46,17 +46,17 @@ export function isPendingResult({ failed, data }: MachineResult): boolean {
 /** Collects the pieces of an image. A node that loaded a snapshot between two pieces ignores the image. */
 export function addImagePiece(
   { state, term }: ApplyContext,
-  { leaderTerm, name, position, offset, bytes, data }: CommandOf<"machineImage">,
+  { leaderTerm, name, offset, pieceOffset, bytes, data }: CommandOf<"machineImage">,
 ): undefined {
   const machine = state.machines.get(name);
   if (machine === undefined || leaderTerm !== term) return;
-  if (offset === 0) machine.incoming = { position, pieces: [] };
+  if (pieceOffset === 0) machine.incoming = { offset, pieces: [] };
   const { incoming } = machine;
-  if (incoming?.position === position && bytesIn(incoming) === offset) incoming.pieces.push(data);
-  if (offset + data.length < bytes) return;
-  machine.logged = { position, bytes };
+  if (incoming?.offset === offset && bytesIn(incoming) === pieceOffset) incoming.pieces.push(data);
+  if (pieceOffset + data.length < bytes) return;
+  machine.logged = { offset, bytes };
   machine.incoming = undefined;
-  if (incoming?.position !== position || bytesIn(incoming) !== bytes) return;
+  if (incoming?.offset !== offset || bytesIn(incoming) !== bytes) return;
   if (replaceBase(machine, incoming)) machine.failure = undefined;
 }
 

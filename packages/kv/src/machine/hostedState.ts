@@ -12,8 +12,8 @@ export interface LoggedCommand
 }
 
 export interface StoredCommand extends LoggedCommand {
-  /** The machine's position after this command. */
-  readonly position: number;
+  /** The machine's offset after this command. */
+  readonly offset: number;
   /**
    * The object that the session stores and the proposer receives. It is filled in and dropped when the command has run.
    * Views and drafts of the store may share it, because its counted size is fixed and a command has only one result.
@@ -73,22 +73,22 @@ export interface MachineInstance {
   readonly saveFailure: string | undefined;
 }
 
-/** A saved state, and the position up to which it includes the commands. */
+/** A saved state, and the offset up to which it includes the commands. */
 export interface Image {
-  readonly position: number;
+  readonly offset: number;
   readonly pieces: Uint8Array[];
 }
 
 /**
- * The machine's replicated state is `base` followed by `commands`. Nodes may differ in how recent their `base` is. A
- * position is the total weight of all commands up to some point (see `weightOf`).
+ * The machine's replicated state is `base` followed by `commands`. Nodes may differ in how recent their `base` is. An
+ * offset is the total weight of all commands up to some point (see `weightOf`).
  */
 export interface HostedMachine {
   /** The highest version of any command. */
   version: number;
-  position: number;
-  /** The position and size of the last image in the log. */
-  logged: { readonly position: number; readonly bytes: number };
+  offset: number;
+  /** The offset and size of the last image in the log. */
+  logged: { readonly offset: number; readonly bytes: number };
   base: Image;
   commands: StoredCommand[];
   /** Why this node halted the machine although it has the code. Not replicated. */
@@ -107,9 +107,9 @@ function weightOf({ data }: LoggedCommand): number {
 export function emptyMachine(): HostedMachine {
   return {
     version: 1,
-    position: 0,
-    logged: { position: 0, bytes: 0 },
-    base: { position: 0, pieces: [] },
+    offset: 0,
+    logged: { offset: 0, bytes: 0 },
+    base: { offset: 0, pieces: [] },
     commands: [],
   };
 }
@@ -120,20 +120,20 @@ export function storeCommand(
   result: MachineResult | undefined,
 ): void {
   const { version, maxResultBytes, data, index, session, sequence } = command;
-  const position = machine.position + weightOf(command);
-  machine.commands.push({ version, maxResultBytes, data, index, session, sequence, position, result });
-  machine.position = position;
+  const offset = machine.offset + weightOf(command);
+  machine.commands.push({ version, maxResultBytes, data, index, session, sequence, offset, result });
+  machine.offset = offset;
 }
 
-/** Returns the number of stored commands that a state at `position` includes. */
-export function commandsUpTo({ commands }: HostedMachine, position: number): number {
-  return partitionPoint(0, commands.length, (at) => (commands[at] as StoredCommand).position <= position);
+/** Returns the number of stored commands that a state at `offset` includes. */
+export function commandsUpTo({ commands }: HostedMachine, offset: number): number {
+  return partitionPoint(0, commands.length, (at) => (commands[at] as StoredCommand).offset <= offset);
 }
 
 /** Replaces the commands that the image includes. Returns false if the machine has an image that is as recent. */
 export function replaceBase(machine: HostedMachine, image: Image): boolean {
-  if (image.position <= machine.base.position) return false;
-  machine.commands = machine.commands.slice(commandsUpTo(machine, image.position));
+  if (image.offset <= machine.base.offset) return false;
+  machine.commands = machine.commands.slice(commandsUpTo(machine, image.offset));
   machine.base = image;
   return true;
 }
@@ -142,11 +142,11 @@ export function replaceBase(machine: HostedMachine, image: Image): boolean {
 export function machineSizes(
   machines: ReadonlyMap<string, HostedMachine>,
 ): { name: string; version: number; imageBytes: number; commandBytes: number }[] {
-  return [...machines].map(([name, { version, base, position }]) => ({
+  return [...machines].map(([name, { version, base, offset }]) => ({
     name,
     version,
     imageBytes: bytesIn(base),
-    commandBytes: position - base.position,
+    commandBytes: offset - base.offset,
   }));
 }
 
@@ -164,8 +164,8 @@ export function bytesIn({ pieces }: Pick<Image, "pieces">): number {
 export function machinesView(machines: ReadonlyMap<string, HostedMachine>): Map<string, HostedMachine> {
   const view = new Map<string, HostedMachine>();
   for (const [name, machine] of machines) {
-    const { version, position, logged, base, commands } = machine;
-    view.set(name, { version, position, logged, base, commands: [...commands] });
+    const { version, offset, logged, base, commands } = machine;
+    view.set(name, { version, offset, logged, base, commands: [...commands] });
   }
   return view;
 }

@@ -213,7 +213,7 @@ class Drafts {
 /** Assumes that each command since a machine was last saved has added its own size to the state. */
 function machineBytes({ machines }: StoreState): number {
   let bytes = 0;
-  for (const { base, position } of machines.values()) bytes += bytesIn(base) + position - base.position;
+  for (const { base, offset } of machines.values()) bytes += bytesIn(base) + offset - base.offset;
   return bytes;
 }
 

@@ -30,8 +30,8 @@ export const machineCommands = {
     },
   }),
   /**
-   * Carries the piece at `offset` of a machine's saved state, which has `bytes` bytes. The state includes the commands
-   * up to `position`.
+   * Carries the piece at `pieceOffset` of a machine's saved state, which has `bytes` bytes. The state includes the
+   * commands up to `offset`.
    */
   machineImage: command({
     opcode: 67,
@@ -40,9 +40,9 @@ export const machineCommands = {
     fields: {
       leaderTerm: proposalTerm,
       name,
-      position: positive,
+      offset: positive,
       bytes: positive,
-      offset: nonNegative,
+      pieceOffset: nonNegative,
       data,
     },
   }),

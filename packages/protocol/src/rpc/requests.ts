@@ -150,10 +150,10 @@ export const requestBody = union({
   sessionTime: { session: positive },
   ...queueRequests,
   /**
-   * A linearizable long poll. It waits until the machine has applied a command after `position`, and then runs the
-   * query. `position` is that of the previous response, or -1.
+   * A linearizable long poll. It waits until the machine has applied a command after `offset`, and then runs the
+   * query. `offset` is that of the previous response, or -1.
    */
-  awaitMachine: { ...machineQuery, position: integer(-1) },
+  awaitMachine: { ...machineQuery, offset: integer(-1) },
   /** A local read of the alarms of the jobs that the caller may see. */
   listAlarms: {},
   /** Leader only. Raises the cluster version to the newest one that a member supports. */

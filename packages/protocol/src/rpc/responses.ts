@@ -134,8 +134,8 @@ export const responseBody = union({
    */
   executedAll: { responses: listOf(union(writeResponses), maxBatchCommands) },
   ...queueResponses,
-  /** `position` grows with each command of the machine. `result` is undefined if the client's position is current. */
-  machineState: { position: nonNegative, result: orUndefined(resultField) },
+  /** `offset` grows with each command of the machine. `result` is undefined if the client's offset is current. */
+  machineState: { offset: nonNegative, result: orUndefined(resultField) },
   /** If `isComplete` is false, another request checks more jobs. */
   alarms: { alarms: listOf(truncatedText(maxMessageChars), maxListLimit, 0), isComplete: boolean },
   /** `version` is the cluster version afterwards. */

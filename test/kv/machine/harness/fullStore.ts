@@ -27,7 +27,7 @@ export function fullStore(): Log {
   log.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: 7, revision: log.state.revision });
   const data = Uint8Array.of(0x31);
   for (const _ of [1, 2]) log.run({ kind: "machineCommand", name: "m", version: 1, maxResultBytes: 9, data });
-  log.run({ kind: "machineImage", leaderTerm: 1, name: "m", position: 257, bytes: 1, offset: 0, data });
+  log.run({ kind: "machineImage", leaderTerm: 1, name: "m", offset: 257, bytes: 1, pieceOffset: 0, data });
   beginGrace(log.state, 20_000);
   log.run({ kind: "raiseVersion", leaderTerm: 1, version: nextVersion, release: "1.2.3" });
   return log;

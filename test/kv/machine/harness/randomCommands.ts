@@ -61,7 +61,7 @@ function hintsFor(state: StoreState, record: Values): Hints {
     revision: [state.revision],
     leaderTerm: [term],
     alias: [0, 1],
-    offset: [0],
+    pieceOffset: [0],
     bytes: [1, 2],
     ...Object.fromEntries(["compares", "onSuccess", "onFailure"].map((name) => [name, [0, 0, 1, 2]])),
     ...Object.fromEntries(["key", "name", "names", "prefix", "role"].map((name) => [name, ["a", "b"]])),
@@ -69,7 +69,7 @@ function hintsFor(state: StoreState, record: Values): Hints {
   return (name, isFirstNumber) => {
     // A list reads its length under the name of its items.
     if (isFirstNumber && ["sessions", "ids", "names", "due", "timers"].includes(name)) return [1, 1, 2];
-    if (name === "position") return [...state.machines.values()].map(({ position }) => position);
+    if (name === "offset") return [...state.machines.values()].map(({ offset }) => offset);
     const found = named(record, name);
     return found.length > 0 ? found : (usual[name] ?? []);
   };
@@ -95,7 +95,7 @@ function mutated(bytes: Uint8Array, random: DeterministicRandom): Uint8Array {
 /** Only a leader makes internal commands. It computes their numbers, and names no version that a member lacks. */
 function mayLeaderPropose(state: StoreState, command: Command): boolean {
   if (command.kind === "raiseVersion") return command.version <= state.supportedVersion;
-  if (command.kind === "machineImage" && command.position !== state.machines.get(command.name)?.position)
+  if (command.kind === "machineImage" && command.offset !== state.machines.get(command.name)?.offset)
     return false;
   return valuesOf(command).every(([, value]) => value !== Number.MAX_SAFE_INTEGER);
 }

@@ -575,19 +575,19 @@ const pieceBytes = 65_536;
 
 type MachineParts = "base" | "commands" | "failure" | "incoming";
 
-/** `position` is that of the machine's image. Restoring the later commands advances it. */
+/** `offset` is that of the machine's image. Restoring the later commands advances it. */
 const machines = section({
   tag: 13,
   record: struct<Omit<HostedMachine, MachineParts> & { readonly name: string }>({
     name: id,
     version: nonNegative,
-    position: nonNegative,
-    logged: struct({ position: nonNegative, bytes: nonNegative }),
+    offset: nonNegative,
+    logged: struct({ offset: nonNegative, bytes: nonNegative }),
   }),
-  list: (view) => [...view.machines].map(([name, one]) => ({ ...one, name, position: one.base.position })),
+  list: (view) => [...view.machines].map(([name, one]) => ({ ...one, name, offset: one.base.offset })),
   hashed,
   restore: each((state, { name, ...fields }) =>
-    Object.assign(hostedMachine(state, name), fields, { base: { position: fields.position, pieces: [] } }),
+    Object.assign(hostedMachine(state, name), fields, { base: { offset: fields.offset, pieces: [] } }),
   ),
 });
 

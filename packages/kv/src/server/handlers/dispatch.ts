@@ -150,24 +150,23 @@ export class RequestHandler {
   #awaitMachine(body: AwaitMachine, { timeoutMs, read }: RequestContext): Cancel | undefined {
     const { host, waits } = this.#ports;
     const { name, version } = body;
-    const current = (): number => host.store.machines.get(name)?.position ?? 0;
+    const current = (): number => host.store.machines.get(name)?.offset ?? 0;
     const isUnchanged = (): boolean =>
-      current() <= body.position && machineProblem(host.store, name, version) === undefined;
-    const response = (position: number): ResponseBody => {
-      if (isUnchanged()) return { kind: "machineState", position: body.position, result: undefined };
-      const answer = queryMachine(host, body, position, (error) => this.failed(error));
+      current() <= body.offset && machineProblem(host.store, name, version) === undefined;
+    const response = (offset: number): ResponseBody => {
+      if (isUnchanged()) return { kind: "machineState", offset: body.offset, result: undefined };
+      const answer = queryMachine(host, body, offset, (error) => this.failed(error));
       if (answer.kind !== "executed") return answer;
       return {
         kind: "machineState",
-        position: Math.max(position, host.runs.get(name)?.position ?? 0),
+        offset: Math.max(offset, host.runs.get(name)?.offset ?? 0),
         result: answer.result,
       };
     };
     const fail = (error: QuorateError): void => read(() => this.failed(error));
     const onEnd = (reason: WaitEnd): void => {
       if (reason === "leaderless") fail(leaderlessError());
-      else
-        this.#reads.add(() => whenCaughtUp(host, name, (position) => read(() => response(position))), fail);
+      else this.#reads.add(() => whenCaughtUp(host, name, (offset) => read(() => response(offset))), fail);
     };
     // Respond before the client times out, so that it can tell an idle machine from an unavailable one.
     if (isUnchanged()) return waits.forMachine(name, timeoutMs / 2, onEnd);
@@ -301,8 +300,7 @@ export class RequestHandler {
     const failed = (error: QuorateError): ResponseBody => this.failed(error);
     const now = (): void => {
       if (body.kind !== "queryMachine") read(() => readStore(host.store, body, failed));
-      else
-        whenCaughtUp(host, body.name, (position) => read(() => queryMachine(host, body, position, failed)));
+      else whenCaughtUp(host, body.name, (offset) => read(() => queryMachine(host, body, offset, failed)));
     };
     if (body.consistency === "local") now();
     else this.#reads.add(now, (error) => read(() => this.failed(error)));

@@ -153,26 +153,26 @@ function isLackedByMember({ configuration, peers }: NodeStatus, name: string, ve
   );
 }
 
-/** Calls `ready` with the machine's current position, once its code has run that far or cannot do so. */
+/** Calls `ready` with the machine's current offset, once its code has run that far or cannot do so. */
 export function whenCaughtUp(
   { store, runs }: MachineHost,
   name: string,
-  ready: (position: number) => void,
+  ready: (offset: number) => void,
 ): void {
-  const [position, run] = [store.machines.get(name)?.position ?? 0, runs.get(name)];
-  if (run === undefined || run.position >= position) ready(position);
-  else void run.caughtUp().then(() => ready(position));
+  const [offset, run] = [store.machines.get(name)?.offset ?? 0, runs.get(name)];
+  if (run === undefined || run.offset >= offset) ready(offset);
+  else void run.caughtUp().then(() => ready(offset));
 }
 
-/** Runs a query on a state that includes the commands up to `position`. */
+/** Runs a query on a state that includes the commands up to `offset`. */
 export function queryMachine(
   { store, runs }: MachineHost,
   { name, version, query, data }: Omit<MachineQuery, "kind" | "consistency">,
-  position: number,
+  offset: number,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody {
   const problem = machineProblem(store, name, version)?.message;
-  const result = problem === undefined ? runs.get(name)?.query(position, query, data) : undefined;
+  const result = problem === undefined ? runs.get(name)?.query(offset, query, data) : undefined;
   // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
   if (result?.kind === "refused")
     return failed(new QuorateError("OVERLOADED", result.message, { retryable: true }));

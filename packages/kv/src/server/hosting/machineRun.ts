@@ -2,7 +2,7 @@
  * Runs the code of one application-defined machine, in steps and behind the log.
  *
  * Applying an entry only stores its command. The machine runs the stored commands in order, and stands still while its
- * state is loaded, saved or hashed. Each image and digest is therefore of exactly one position, and only the machine's
+ * state is loaded, saved or hashed. Each image and digest is therefore of exactly one offset, and only the machine's
  * own requests wait for it.
  */
 import { type Cancel, errorText, type Steps } from "@quorate/base";
@@ -35,8 +35,8 @@ export interface RunPorts {
 /** The leader refuses commands while an image is overdue by this weight. */
 export const maxOverdueBytes: number = 32 * 1024 * 1024;
 /**
- * Small commands can build a large state. So that its size is known, a new machine takes an image at this position, and
- * then whenever the position has doubled, until an image has grown by less than `fastGrowth`.
+ * Small commands can build a large state. So that its size is known, a new machine takes an image at this offset, and
+ * then whenever the offset has doubled, until an image has grown by less than `fastGrowth`.
  */
 const firstImageBytes = 4_096;
 const fastGrowth = 1.5;
@@ -50,17 +50,17 @@ const laterCheckMs = 300_000;
 const applyName = "apply()";
 
 interface Waiter<Value = void> {
-  readonly position: number;
+  readonly offset: number;
   readonly done: (value: Value) => void;
 }
 
 interface Running {
   readonly instance: MachineInstance;
-  position: number;
+  offset: number;
   /** How many of the instance's unchecked queries are known to have changed nothing. */
   harmlessQueries: number;
-  /** The position of the last attempt to take an image. */
-  triedPosition: number;
+  /** The offset of the last attempt to take an image. */
+  triedOffset: number;
 }
 
 interface Found extends MachineDigest, Pick<MachineInstance, "uncheckedQueries"> {
@@ -78,11 +78,11 @@ export class MachineRun {
   #task: Steps | undefined;
   /** The work on a copy of the state, for which commands do not wait. */
   #copying: Steps | undefined;
-  /** Each of these lists is in the order of positions. */
+  /** Each of these lists is in the order of offsets. */
   readonly #requests: Waiter[] = [];
   readonly #images: Waiter[] = [];
   readonly #digests: (Waiter<MachineDigest | undefined> & { readonly check: number })[] = [];
-  /** The position after which a command was last interrupted. */
+  /** The offset after which a command was last interrupted. */
   #interruptedAt = -1;
   readonly #checkedNames = new Set<string>();
   #cancelCheck: Cancel | undefined;
@@ -99,9 +99,9 @@ export class MachineRun {
     return this.#ports.store.machines.get(this.#name) ?? this.#empty;
   }
 
-  /** The position of the running state, or -1 if there is none. */
-  get position(): number {
-    return this.#running?.position ?? -1;
+  /** The offset of the running state, or -1 if there is none. */
+  get offset(): number {
+    return this.#running?.offset ?? -1;
   }
 
   get saveFailure(): string | undefined {
@@ -134,19 +134,19 @@ export class MachineRun {
   /** Resolves when the machine has run all commands that are stored now, or cannot run them. */
   caughtUp(): Promise<void> {
     return new Promise((done) => {
-      this.#requests.push({ position: this.#machine.position, done });
+      this.#requests.push({ offset: this.#machine.offset, done });
       this.wake();
     });
   }
 
-  /** Does the machine's work in the caller's steps, until the machine is at `position` or cannot get there. */
-  *runTo(position: number): Steps {
-    while (this.position < position && this.#step()) yield;
+  /** Does the machine's work in the caller's steps, until the machine is at `offset` or cannot get there. */
+  *runTo(offset: number): Steps {
+    while (this.offset < offset && this.#step()) yield;
   }
 
-  /** Returns undefined unless the running state includes the commands up to `position`. */
-  query(position: number, name: string, argument: Uint8Array): MachineResult | QueryRefusal | undefined {
-    if (this.#running === undefined || this.position < position) return undefined;
+  /** Returns undefined unless the running state includes the commands up to `offset`. */
+  query(offset: number, name: string, argument: Uint8Array): MachineResult | QueryRefusal | undefined {
+    if (this.#running === undefined || this.offset < offset) return undefined;
     const { instance } = this.#running;
     const { uncheckedQueries } = instance;
     const result = instance.query(name, argument);
@@ -175,14 +175,14 @@ export class MachineRun {
 
   /** Computes the digest after the commands that are stored now. It is undefined if the machine does not get there. */
   digest(check: number, done: (digest: MachineDigest | undefined) => void): void {
-    this.#digests.push({ position: this.#machine.position, check, done });
+    this.#digests.push({ offset: this.#machine.offset, check, done });
     this.wake();
   }
 
   /** Resolves after an attempt to replace the commands that are stored now with an image. Applies no entry. */
   takeImage(): Promise<void> {
     return new Promise((done) => {
-      this.#images.push({ position: this.#machine.position, done });
+      this.#images.push({ offset: this.#machine.offset, done });
       for (let steps = 0; steps < immediateSteps && this.isTakingImage; steps += 1) this.#step();
       this.wake();
     });
@@ -197,20 +197,20 @@ export class MachineRun {
       if (this.#copying?.next().done) this.#copying = undefined;
     } catch (error) {
       // Try once more from the image, because a pause of the whole process can also exceed the time limit.
-      if (this.position <= this.#interruptedAt) this.#halt(errorText(error));
-      else this.#interruptedAt = this.position;
+      if (this.offset <= this.#interruptedAt) this.#halt(errorText(error));
+      else this.#interruptedAt = this.offset;
       this.#discard();
     }
-    release(this.#requests, this.position);
+    release(this.#requests, this.offset);
     return hasWork;
   }
 
   #nextTask(): Steps | undefined {
     const machine = this.#machine;
-    const from = commandsUpTo(machine, this.position);
+    const from = commandsUpTo(machine, this.offset);
     const isTooNew = ({ version }: StoredCommand): boolean => version > this.#code.version;
     const next = machine.commands[from];
-    if (this.position < machine.base.position || (next !== undefined && isTooNew(next))) this.#discard();
+    if (this.offset < machine.base.offset || (next !== undefined && isTooNew(next))) this.#discard();
     const running = this.#running;
     if (running === undefined) {
       if (machine.failure === undefined && machineProblem(this.#ports.store, this.#name, 1) === undefined)
@@ -218,46 +218,46 @@ export class MachineRun {
       for (const waiters of [this.#requests, this.#images, this.#digests]) release(waiters, Infinity);
       return undefined;
     }
-    release(this.#digests, running.position - 1);
+    release(this.#digests, running.offset - 1);
     const digest = this.#digests[0];
-    if (digest?.position === running.position) return this.#hash(running, digest.check);
+    if (digest?.offset === running.offset) return this.#hash(running, digest.check);
     if (this.#copying === undefined && this.#isImageDue(running)) return this.#save(running);
     if (next === undefined) return undefined;
-    const to = commandsUpTo(machine, digest?.position ?? machine.position);
+    const to = commandsUpTo(machine, digest?.offset ?? machine.offset);
     const commands = machine.commands.slice(from, Math.min(to, from + maxCommandsPerStep));
     const end = commands.findIndex(isTooNew);
     if (bytesIn(machine.base) <= smallImageBytes) this.#scheduleCheck(applyName);
     return runCommands(running, end < 0 ? commands : commands.slice(0, end));
   }
 
-  #isImageDue({ position, triedPosition }: Running): boolean {
-    if (position >= (this.#images[0]?.position ?? Infinity)) return true;
-    const last = Math.max(triedPosition, this.#machine.base.position);
-    if (this.#isGrowing && position >= Math.max(firstImageBytes, 2 * last)) return true;
-    return position - last >= this.intervalBytes;
+  #isImageDue({ offset, triedOffset }: Running): boolean {
+    if (offset >= (this.#images[0]?.offset ?? Infinity)) return true;
+    const last = Math.max(triedOffset, this.#machine.base.offset);
+    if (this.#isGrowing && offset >= Math.max(firstImageBytes, 2 * last)) return true;
+    return offset - last >= this.intervalBytes;
   }
 
-  *#load({ position, pieces }: Image): Steps {
+  *#load({ offset, pieces }: Image): Steps {
     const instance = yield* this.#code.start(pieces);
-    this.#running = { instance, position, harmlessQueries: 0, triedPosition: position };
+    this.#running = { instance, offset, harmlessQueries: 0, triedOffset: offset };
   }
 
-  *#hash({ instance, position }: Running, check: number): Steps {
+  *#hash({ instance, offset }: Running, check: number): Steps {
     const digest = yield* instance.digest(check);
-    while (this.#digests[0]?.position === position) this.#digests.shift()?.done(digest);
+    while (this.#digests[0]?.offset === offset) this.#digests.shift()?.done(digest);
   }
 
   /** The commands are replayed if a query may have changed the state, or if the previous image is small. */
   *#save(running: Running): Steps {
-    const { instance, position } = running;
+    const { instance, offset } = running;
     const isTrusted = (): boolean => instance.uncheckedQueries === running.harmlessQueries;
-    const pieces = isTrusted() && position > running.triedPosition ? yield* instance.save() : undefined;
+    const pieces = isTrusted() && offset > running.triedOffset ? yield* instance.save() : undefined;
     const { base, commands } = this.#machine;
     const isSmall = pieces !== undefined && bytesIn(base) <= smallImageBytes;
     // Queries also run between the steps.
     const wasQueried = !isTrusted();
-    const replayed = commands.slice(0, commandsUpTo(this.#machine, position));
-    if (!wasQueried) this.#saved(running, position, pieces);
+    const replayed = commands.slice(0, commandsUpTo(this.#machine, offset));
+    if (!wasQueried) this.#saved(running, offset, pieces);
     if (!wasQueried && !isSmall) return;
     const { uncheckedQueries } = instance;
     const digest = yield* instance.digest(0);
@@ -270,11 +270,11 @@ export class MachineRun {
    * another node.
    */
   *#replay(running: Running, base: Image, commands: readonly StoredCommand[], found: Found): Steps {
-    const copy = { instance: yield* this.#code.start(base.pieces), position: base.position };
+    const copy = { instance: yield* this.#code.start(base.pieces), offset: base.offset };
     yield* runCommands(copy, commands);
     const { results, state } = yield* copy.instance.digest(0);
     if (found.wasQueried)
-      this.#saved(running, copy.position, commands.length > 0 ? yield* copy.instance.save() : undefined);
+      this.#saved(running, copy.offset, commands.length > 0 ? yield* copy.instance.save() : undefined);
     if (results !== found.results || state !== found.state) {
       this.#code.reportChange(running.instance.uncheckedQueries > running.harmlessQueries);
       if (found.wasQueried) this.#discard();
@@ -282,14 +282,14 @@ export class MachineRun {
   }
 
   /** If the state could not be saved, the commands stay, and reproduce the state exactly. */
-  #saved(running: Running, position: number, pieces: Uint8Array[] | undefined): void {
-    running.triedPosition = position;
+  #saved(running: Running, offset: number, pieces: Uint8Array[] | undefined): void {
+    running.triedOffset = offset;
     const bytesBefore = bytesIn(this.#machine.base);
-    if (pieces !== undefined && replaceBase(this.#machine, { position, pieces }))
+    if (pieces !== undefined && replaceBase(this.#machine, { offset, pieces }))
       this.#isGrowing = bytesIn(this.#machine.base) >= fastGrowth * bytesBefore;
-    release(this.#images, position);
+    release(this.#images, offset);
     // A leader that could not save its state would have refused these commands. Halting makes it send an image.
-    const isAlone = position - this.#machine.base.position > 4 * (this.intervalBytes + maxOverdueBytes);
+    const isAlone = offset - this.#machine.base.offset > 4 * (this.intervalBytes + maxOverdueBytes);
     if (isAlone && this.saveFailure !== undefined) this.#halt(this.saveFailure);
   }
 
@@ -307,7 +307,7 @@ export class MachineRun {
 }
 
 function* runCommands(
-  state: Pick<Running, "instance" | "position">,
+  state: Pick<Running, "instance" | "offset">,
   commands: readonly StoredCommand[],
 ): Steps {
   for (let at = 0; at < commands.length; ) {
@@ -320,13 +320,13 @@ function* runCommands(
         const command = commands[at++] as StoredCommand;
         if (command.result !== undefined) Object.assign(command.result, result);
         command.result = undefined;
-        state.position = command.position;
+        state.offset = command.offset;
       }
     }
   }
 }
 
 function release(waiters: Waiter<undefined>[], upTo: number): void {
-  const count = waiters.findIndex(({ position }) => position > upTo);
+  const count = waiters.findIndex(({ offset }) => offset > upTo);
   for (const { done } of waiters.splice(0, count < 0 ? waiters.length : count)) done(undefined);
 }

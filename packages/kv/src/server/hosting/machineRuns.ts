@@ -68,15 +68,15 @@ export class MachineRuns {
     const decoded = commandKind === "machineImage" ? decodeProposal(data) : undefined;
     if (decoded?.kind !== "proposal" || decoded.proposal.command.kind !== "machineImage") return undefined;
     // The image replaces commands, whose results the sessions still need.
-    const { name, position } = decoded.proposal.command;
-    return this.get(name)?.runTo(position);
+    const { name, offset } = decoded.proposal.command;
+    return this.get(name)?.runTo(offset);
   }
 
   *#limitLag(): Steps {
     const { machines, thresholds } = this.#store;
-    for (const [name, { position, base }] of machines) {
-      const needed = position - maxLagIntervals * thresholds.imageIntervalBytes;
-      if (needed > base.position) yield* this.get(name)?.runTo(needed) ?? [];
+    for (const [name, { offset, base }] of machines) {
+      const needed = offset - maxLagIntervals * thresholds.imageIntervalBytes;
+      if (needed > base.offset) yield* this.get(name)?.runTo(needed) ?? [];
     }
   }
 }

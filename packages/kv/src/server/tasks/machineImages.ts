@@ -32,7 +32,7 @@ export class MachineImages {
   readonly #scope: TermScope;
   /** The earliest time of the next attempt for each machine. It is infinite while an image is being written. */
   readonly #notBeforeMs = new Map<string, number>();
-  /** The position of each machine since which a member has needed images. */
+  /** The offset of each machine since which a member has needed images. */
   readonly #neededSince = new Map<string, number>();
 
   constructor(ports: ImagePorts, scope: TermScope) {
@@ -49,26 +49,26 @@ export class MachineImages {
     const { host, clock, node } = this.#ports;
     const [machine, run] = [host.store.machines.get(name), host.runs.get(name)];
     if (need === "never") this.#neededSince.delete(name);
-    if (need === "never" || machine === undefined || run === undefined || run.position < 0) return;
-    const { position, logged } = machine;
-    if (!this.#neededSince.has(name)) this.#neededSince.set(name, position);
+    if (need === "never" || machine === undefined || run === undefined || run.offset < 0) return;
+    const { offset, logged } = machine;
+    if (!this.#neededSince.has(name)) this.#neededSince.set(name, offset);
     if (
-      position - logged.position <
+      offset - logged.offset <
       (need === "now" ? 1 : Math.max(host.store.thresholds.imageIntervalBytes, logged.bytes))
     )
       return;
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
     // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;
-    void this.#take(name, run, position);
+    void this.#take(name, run, offset);
   }
 
-  async #take(name: string, run: MachineRun, position: number): Promise<void> {
+  async #take(name: string, run: MachineRun, offset: number): Promise<void> {
     const { host, clock } = this.#ports;
     this.#notBeforeMs.set(name, Number.POSITIVE_INFINITY);
     await run.takeImage();
     const image = host.store.machines.get(name)?.base;
-    if (image !== undefined && image.position >= position) await this.#write(name, image);
+    if (image !== undefined && image.offset >= offset) await this.#write(name, image);
     else this.#notBeforeMs.set(name, clock.nowMs() + retryMs);
   }
 
@@ -76,14 +76,14 @@ export class MachineImages {
   async #write(name: string, image: Image): Promise<void> {
     const { host, node } = this.#ports;
     const { leaderTerm } = this.#scope;
-    const header = { leaderTerm, name, position: image.position, bytes: bytesIn(image) };
-    let offset = 0;
+    const header = { leaderTerm, name, offset: image.offset, bytes: bytesIn(image) };
+    let pieceOffset = 0;
     for (const data of piecesOf(image, host.store.thresholds.imagePieceBytes)) {
       if (this.#scope.ended || node.lowDisks().some(({ level }) => level === "exhausted")) break;
-      const command = { kind: "machineImage", ...header, offset, data } as const;
+      const command = { kind: "machineImage", ...header, pieceOffset, data } as const;
       // The next command retries a failed image.
       if ((await proposeOwn(this.#ports, command)) !== "applied") break;
-      offset += data.length;
+      pieceOffset += data.length;
     }
     this.#notBeforeMs.delete(name);
   }
@@ -100,11 +100,11 @@ export function imageRefusal(
 ): QuorateError | undefined {
   const [machine, run] = [store.machines.get(name), runs.get(name)];
   if (machine === undefined || run === undefined || version > machine.version) return undefined;
-  const isLate = (since: number): boolean => machine.position - since >= run.intervalBytes + maxOverdueBytes;
+  const isLate = (since: number): boolean => machine.offset - since >= run.intervalBytes + maxOverdueBytes;
   // The last commands may have repaired the state.
-  if (isLate(machine.base.position) && !run.isTakingImage) void run.takeImage();
-  const logged = Math.max(machine.logged.position, images?.neededSince(name) ?? Infinity);
-  if (!isLate(Math.min(machine.base.position, logged))) return undefined;
+  if (isLate(machine.base.offset) && !run.isTakingImage) void run.takeImage();
+  const logged = Math.max(machine.logged.offset, images?.neededSince(name) ?? Infinity);
+  if (!isLate(Math.min(machine.base.offset, logged))) return undefined;
   const failure = run.isTakingImage ? undefined : run.saveFailure;
   if (failure === undefined) {
     const message = `The machine "${name}" is waiting for its image to be saved or replicated.`;
