@@ -15,23 +15,23 @@ export interface RecipeMeter {
   track(gauge: string): () => void;
 }
 
-interface Entry extends RecipeMetrics {
+interface MutableMetrics extends RecipeMetrics {
   readonly events: Record<string, number>;
   readonly gauges: Record<string, number>;
 }
 
 export class RecipeMeters {
   /** Ordered from the least to the most recently updated. */
-  readonly #entries: Map<string, Entry> = new Map();
+  readonly #byRecipe: Map<string, MutableMetrics> = new Map();
 
   of(recipe: string, name: string): RecipeMeter {
     return {
-      count: (event, by = 1) => add(this.#entry(recipe, name).events, event, by),
+      count: (event, by = 1) => add(this.#metricsOf(recipe, name).events, event, by),
       set: (gauge, value) => {
-        this.#entry(recipe, name).gauges[gauge] = value;
+        this.#metricsOf(recipe, name).gauges[gauge] = value;
       },
       track: (gauge) => {
-        const { gauges } = this.#entry(recipe, name);
+        const { gauges } = this.#metricsOf(recipe, name);
         let added = 1;
         add(gauges, gauge, added);
         return () => {
@@ -43,16 +43,18 @@ export class RecipeMeters {
   }
 
   read(): readonly RecipeMetrics[] {
-    return [...this.#entries.keys()].sort().map((key) => structuredClone(this.#entries.get(key) as Entry));
+    return [...this.#byRecipe.keys()]
+      .sort()
+      .map((key) => structuredClone(this.#byRecipe.get(key) as MutableMetrics));
   }
 
-  #entry(recipe: string, name: string): Entry {
+  #metricsOf(recipe: string, name: string): MutableMetrics {
     const key = `${recipe}/${name}`;
-    const entry = this.#entries.get(key) ?? { recipe, name, events: {}, gauges: {} };
-    this.#entries.delete(key);
-    this.#entries.set(key, entry);
-    if (this.#entries.size > maxRecipes) this.#entries.delete(this.#entries.keys().next().value as string);
-    return entry;
+    const metrics = this.#byRecipe.get(key) ?? { recipe, name, events: {}, gauges: {} };
+    this.#byRecipe.delete(key);
+    this.#byRecipe.set(key, metrics);
+    if (this.#byRecipe.size > maxRecipes) this.#byRecipe.delete(this.#byRecipe.keys().next().value as string);
+    return metrics;
   }
 }
 

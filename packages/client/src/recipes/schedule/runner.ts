@@ -11,7 +11,7 @@ import {
 import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
 import { lastUntil } from "./cron.ts";
-import { Runs, type Term } from "./runs.ts";
+import { type RunnerContext, Runs } from "./runs.ts";
 import { readState, StateWriter } from "./stateWriter.ts";
 
 const maxConcurrentRuns = 16;
@@ -26,8 +26,8 @@ const reportBlockedAfterMs = 10_000;
  * Runs the schedule until the replica stops, or gives up or loses the lease. Before it settles, every attempt has ended
  * or was abandoned.
  */
-export async function runTerm(
-  base: Pick<Term, "ports" | "plan" | "task" | "lease" | "abandoned">,
+export async function runSchedule(
+  base: Pick<RunnerContext, "ports" | "plan" | "task" | "lease" | "abandoned">,
   recovered: () => void,
 ): Promise<void> {
   const { ports, plan, task, lease } = base;
@@ -46,7 +46,7 @@ export async function runTerm(
 }
 
 class Runner {
-  readonly #term: Term;
+  readonly #context: RunnerContext;
   readonly #runs: Runs;
   /** The keys below `requestPrefix`. They can be out of date, so the writer checks them again. */
   #requests: readonly KeyValue[] = [];
@@ -56,13 +56,13 @@ class Runner {
   /** The runs that have kept another run from starting. */
   #blocking = "";
 
-  constructor(term: Term) {
-    this.#term = term;
-    this.#runs = new Runs(term);
+  constructor(context: RunnerContext) {
+    this.#context = context;
+    this.#runs = new Runs(context);
   }
 
   async run(recovered: () => void): Promise<void> {
-    const { ports, plan, task, writer, interrupt, stop, changed } = this.#term;
+    const { ports, plan, task, writer, interrupt, stop, changed } = this.#context;
     await this.#readRequests();
     recovered();
     this.#followRequests().catch((error: unknown) => this.#runs.fail(error));
@@ -86,7 +86,7 @@ class Runner {
   }
 
   async #readRequests(): Promise<void> {
-    const { ports, plan, interrupt, changed } = this.#term;
+    const { ports, plan, interrupt, changed } = this.#context;
     const { signal } = interrupt;
     const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
     const { entries, revision } = await ports.requests.run(signal, list);
@@ -100,7 +100,7 @@ class Runner {
 
   /** Each schedule has its own watch, because the client may have no access to the keys of other schedules. */
   #followRequests(): Promise<void> {
-    const { ports, plan, task, interrupt } = this.#term;
+    const { ports, plan, task, interrupt } = this.#context;
     const { signal } = interrupt;
     let tries = 0;
     return task.repeat(async (recovered) => {
@@ -120,12 +120,12 @@ class Runner {
   }
 
   #isCancelled(id: string): boolean {
-    return this.#request(cancelKey(this.#term.plan.name, id)) !== undefined;
+    return this.#request(cancelKey(this.#context.plan.name, id)) !== undefined;
   }
 
   /** Starts or drops the next run, or waits until that may be possible. */
   #step(): Promise<unknown> {
-    const { ports, plan, writer } = this.#term;
+    const { ports, plan, writer } = this.#context;
     const { overlap } = plan;
     const nowMs = ports.clock.wallMs();
     const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
@@ -165,14 +165,14 @@ class Runner {
     return this.#sleep(recheckMs);
   }
 
-  /** Waits for the attempts that were running when the term began to end. */
+  /** Waits for the attempts that were running when the runner began to stop. */
   #drain(): Promise<unknown> {
-    this.#checkBlocked(true, this.#term.ports.clock.wallMs());
+    this.#checkBlocked(true, this.#context.ports.clock.wallMs());
     return this.#sleep(recheckMs);
   }
 
   #sleep(ms: number): Promise<unknown> {
-    return this.#term.changed.sleep(this.#term.ports.clock, ms);
+    return this.#context.changed.sleep(this.#context.ports.clock, ms);
   }
 
   /** A write is not applied if the requests have changed. */
@@ -188,7 +188,7 @@ class Runner {
   }
 
   #waitingTrigger(nowMs: number): { readonly id: string; readonly seenMs: number } | undefined {
-    const entry = this.#request(triggerKey(this.#term.plan.name));
+    const entry = this.#request(triggerKey(this.#context.plan.name));
     if (entry === undefined) return undefined;
     const id = manualRunId(entry.createRevision);
     if (id !== this.#trigger?.id) this.#trigger = { id, seenMs: nowMs, isHandled: false };
@@ -196,7 +196,7 @@ class Runner {
   }
 
   async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
-    const { writer } = this.#term;
+    const { writer } = this.#context;
     const { lastCrash } = writer.state;
     // After a crash, a new run waits like a resumed one.
     const progress =
@@ -214,7 +214,7 @@ class Runner {
    * cursor back could repeat occurrences, so an operator must make that decision.
    */
   #checkClock(nowMs: number): boolean {
-    const { task, writer } = this.#term;
+    const { task, writer } = this.#context;
     const { cursorMs } = writer.state;
     const isStalled = cursorMs - nowMs > maxClockSkewMs;
     if (!isStalled) task.clearProblem("stalled");
@@ -230,7 +230,7 @@ class Runner {
 
   /** Reports runs that keep later runs from starting, unless a timeout will end them. */
   #checkBlocked(isFull: boolean, nowMs: number): boolean {
-    const { plan, task, writer } = this.#term;
+    const { plan, task, writer } = this.#context;
     const { active, nextMs } = writer.state;
     const ids = active.flatMap(({ id, isRunning }) => (isRunning ? [id] : [])).join(", ");
     if (ids !== this.#blocking) {

@@ -1,4 +1,4 @@
-/** Takes the active runs of a schedule through their attempts, until each has a result or the runner's term ends. */
+/** Takes the active runs of a schedule through their attempts, until each has a result or the runner stops. */
 
 import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
 import { crashDelayMs, isLastChance, maxCrashes, maxRestartDelayMs } from "@quorate/protocol";
@@ -17,8 +17,8 @@ const maxResultBytes = 1_024;
 /** After this many failed attempts in a row, a runner moves the schedule even if it must wait for other attempts. */
 const maxFailuresInRow = 3;
 
-/** The time for which one replica holds the schedule's lease. */
-export interface Term {
+/** What the parts of a runner share while it holds the schedule's lease. */
+export interface RunnerContext {
   readonly ports: SchedulePorts;
   readonly plan: SchedulePlan;
   readonly task: SupervisedTask<ScheduleRun>;
@@ -35,16 +35,16 @@ export interface Term {
 }
 
 export class Runs {
-  /** The errors that have ended the term. */
+  /** The errors that have stopped the runner. */
   readonly errors: unknown[] = [];
-  readonly #term: Term;
+  readonly #context: RunnerContext;
   readonly #cancels: Map<string, AbortScope> = new Map();
   #attempting = 0;
   #failuresInRow = 0;
   #cancelsInRow = 0;
 
-  constructor(term: Term) {
-    this.#term = term;
+  constructor(context: RunnerContext) {
+    this.#context = context;
   }
 
   get size(): number {
@@ -57,7 +57,7 @@ export class Runs {
 
   /** Starts a run that was just stored, or resumes a run of an earlier runner. */
   launch(run: ActiveRun, how: "started" | "resumed", isCancelled: boolean): void {
-    const { task, changed } = this.#term;
+    const { task, changed } = this.#context;
     const cancel = new AbortScope();
     if (isCancelled) cancel.abort();
     this.#cancels.set(run.id, cancel);
@@ -74,11 +74,11 @@ export class Runs {
 
   fail(error: unknown): void {
     this.errors.push(error);
-    this.#term.interrupt.abort(error);
+    this.#context.interrupt.abort(error);
   }
 
   async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
-    const { ports, writer, stop } = this.#term;
+    const { ports, writer, stop } = this.#context;
     let run: ActiveRun | undefined = stored;
     if (stored.isRunning && !isResumed) run = await this.#attempt(stored, cancelled);
     else if (stored.isRunning) {
@@ -100,7 +100,7 @@ export class Runs {
   }
 
   async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<void> {
-    const { ports, plan, task, stop, writer } = this.#term;
+    const { ports, plan, task, stop, writer } = this.#context;
     using waiting = new AbortScope(stop.signal, cancelled);
     // The limit applies if another clock has set `retryMs`.
     const limitMs = Math.max(retryWaitMs(undefined, plan, run.failures), this.#crashDelayMs(run));
@@ -114,14 +114,14 @@ export class Runs {
   }
 
   #crashDelayMs({ id, crashes }: ActiveRun, maxMs?: number): number {
-    const { ports, plan } = this.#term;
+    const { ports, plan } = this.#context;
     return crashDelayMs(plan.name + id, crashes, plan.ttlMs ?? ports.sessionTtlMs, maxMs);
   }
 
   /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
   async #attempt(run: ActiveRun, cancelled: AbortSignal): Promise<ActiveRun | undefined> {
-    const { task, lease, writer, interrupt } = this.#term;
-    const { end, context, isHandedOver } = await this.#callJob(run, cancelled);
+    const { task, lease, writer, interrupt } = this.#context;
+    const { end, jobRun, isHandedOver } = await this.#callJob(run, cancelled);
     if (end.kind === "done") {
       this.#failuresInRow = 0;
       this.#cancelsInRow = 0;
@@ -130,22 +130,22 @@ export class Runs {
     if (end.kind === "failed") {
       // An error is expected after the deadline of the lease, which can pass before its signal aborts.
       lease.check();
-      task.reportFailure(end.error, context);
+      task.reportFailure(end.error, jobRun);
       return this.#failed(run, end.error);
     }
     lease.check();
     const stopped = { ...run, isRunning: false };
     if (isHandedOver) return stopped;
     if ("error" in end && task.crash === undefined) {
-      task.reportFailure(end.error, context);
+      task.reportFailure(end.error, jobRun);
       await writer.update(stopped);
       return stopped;
     }
-    return this.#interrupted(run, task.crash?.error ?? interrupt.signal.reason, cancelled, context);
+    return this.#interrupted(run, task.crash?.error ?? interrupt.signal.reason, cancelled, jobRun);
   }
 
   async #callJob(run: ActiveRun, cancelled: AbortSignal) {
-    const { plan, task, lease, writer, interrupt, abandoned } = this.#term;
+    const { plan, task, lease, writer, interrupt, abandoned } = this.#context;
     using unsettled = new AbortScope();
     using handover = new AbortScope(task.interrupted, lease.handoverSignal);
     let isHandedOver = false;
@@ -157,7 +157,7 @@ export class Runs {
     };
     if (handover.ended) recordHandover();
     const removeListener = onAbort(handover.signal, recordHandover);
-    let context: ScheduleRun | undefined;
+    let jobRun: ScheduleRun | undefined;
     let running: unknown;
     const { runTimeoutMs, job } = plan;
     this.#attempting += 1;
@@ -167,9 +167,9 @@ export class Runs {
       isLastChance: isLastChance(run.crashes),
     };
     const end = await runAttempt(task, options, (signal) => {
-      context = this.#runOf(run, signal, unsettled.signal);
-      context.check();
-      running = job(context);
+      jobRun = this.#runOf(run, signal, unsettled.signal);
+      jobRun.check();
+      running = job(jobRun);
       return running;
     });
     this.#attempting -= 1;
@@ -180,11 +180,11 @@ export class Runs {
         new QuorateError("ABORTED", `The runner gave up its lease, because run ${run.id} did not stop.`),
       );
     }
-    return { end, context, isHandedOver };
+    return { end, jobRun, isHandedOver };
   }
 
   async #failed(before: ActiveRun, error: unknown): Promise<ActiveRun | undefined> {
-    const { ports, plan, task, writer } = this.#term;
+    const { ports, plan, task, writer } = this.#context;
     const failed = { ...before, failures: before.failures + 1, isRunning: false };
     const run = {
       ...failed,
@@ -201,7 +201,7 @@ export class Runs {
 
   /** With the overlap policy `cancel`, a job that always hangs never fails, because each run cancels the one before. */
   async #cancelled(run: ActiveRun): Promise<void> {
-    const { plan, task, writer } = this.#term;
+    const { plan, task, writer } = this.#context;
     await writer.finish(run, { status: "cancelled" });
     if (plan.overlap !== "cancel" || ++this.#cancelsInRow < maxFailuresInRow) return;
     const message = `${this.#cancelsInRow} runs were cancelled, and none completed. The job may hang or be too slow.`;
@@ -211,7 +211,7 @@ export class Runs {
 
   /** Lets a standby take over, because the cause of a failure may be local to this replica. */
   async #moveAfterFailure({ id }: ActiveRun): Promise<void> {
-    const { ports, task, lease, stop } = this.#term;
+    const { ports, task, lease, stop } = this.#context;
     const { signal } = stop;
     this.#failuresInRow += 1;
     try {
@@ -230,9 +230,9 @@ export class Runs {
     before: ActiveRun,
     error: unknown,
     cancelled: AbortSignal,
-    context: ScheduleRun | undefined,
+    jobRun: ScheduleRun | undefined,
   ): Promise<ActiveRun | undefined> {
-    const { ports, task, writer } = this.#term;
+    const { ports, task, writer } = this.#context;
     if (cancelled.aborted) return { ...before, isRunning: false };
     const crashed = { ...before, crashes: before.crashes + 1, isRunning: false };
     const run = { ...crashed, retryMs: ports.clock.wallMs() + this.#crashDelayMs(crashed) };
@@ -242,12 +242,12 @@ export class Runs {
       ? writer.finish(run, { status: "failed", error: failureText(text) }, "crashed")
       : writer.update(run, "crashed"));
     task.meter.count("crashed");
-    task.reportFailure(error, context);
+    task.reportFailure(error, jobRun);
     return isFinal ? undefined : run;
   }
 
   #runOf({ id, scheduledMs, attempts }: ActiveRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
-    const { lease, writer } = this.#term;
+    const { lease, writer } = this.#context;
     const check = ({ aborted, reason }: AbortSignal): void => {
       lease.check();
       if (aborted)

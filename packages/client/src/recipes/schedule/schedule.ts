@@ -12,7 +12,7 @@ import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
 import { scheduleControl } from "./control.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
-import { runTerm } from "./runner.ts";
+import { runSchedule } from "./runner.ts";
 import { type SchedulePorts, schedulePorts } from "./shared.ts";
 
 export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
@@ -70,7 +70,7 @@ async function serve(
     // Check the health again, because the wait for the lease may have been long.
     if (health !== undefined && !(await health.passes(signal))) return;
     try {
-      await runTerm({ ports, plan, task, lease, abandoned }, recovered);
+      await runSchedule({ ports, plan, task, lease, abandoned }, recovered);
     } finally {
       if (abandoned.length > 0) {
         // Ending the lease fences the jobs. They still count as work under the lease, so `exitOnLossMs` applies.
