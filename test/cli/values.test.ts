@@ -1,6 +1,7 @@
 /** Runs the commands that take or print values in this process, against a real node. */
 import { Readable } from "node:stream";
 import type { Cluster, Value } from "@quorate/client";
+import type { ClientCluster } from "@quorate/client/internal";
 import { join } from "@quorate/node";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import * as connection from "../../packages/cli/src/commands/connection.ts";
@@ -136,7 +137,7 @@ describe("quorate put", () => {
     });
     using _connection = vi
       .spyOn(connection, "withCluster")
-      .mockImplementation((_, use) => use(cluster as Cluster));
+      .mockImplementation((_, use) => use(cluster as Cluster as ClientCluster));
     await run(runPut, ["race", "false"]);
     expect(await stored("race")).toBe("json false");
   });

@@ -13,7 +13,6 @@ import {
   type Random,
   randomHex,
 } from "@quorate/base";
-import type { Command, CommandResult, ReportedStatus, RequestBody, ResponseBody } from "@quorate/protocol";
 import { accessMethods } from "./access.ts";
 import { clusterMembers, clusterSessions, takeSnapshot, transferLeadership, upgrade } from "./admin.ts";
 import type { Cluster } from "./api/cluster.ts";
@@ -30,7 +29,8 @@ import { fetchClusterStatus, statusTimeoutMs } from "./metrics/fetchStatus.ts";
 import { healthOf } from "./metrics/health.ts";
 import { withNamespaces } from "./namespace.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
-import { queueRequests, requestsByMethod } from "./queueRequests.ts";
+import { queueRequests } from "./queueRequests.ts";
+import { type RawMethods, rawMethods } from "./raw.ts";
 import { createElection } from "./recipes/election.ts";
 import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts";
 import { createGroup } from "./recipes/group/group.ts";
@@ -43,11 +43,11 @@ import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import { createShards } from "./recipes/shards/shards.ts";
 import { connectionLimits as limits } from "./rpc/connection.ts";
 import { CallTracker } from "./rpc/context.ts";
-import { type RequestPorts, Retrier, runCall } from "./rpc/retry.ts";
+import { Retrier } from "./rpc/retry.ts";
 import { Router, type RouterPorts } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { SessionWriter } from "./session/sessionWriter.ts";
-import { sessionlessWriter, type Writer } from "./session/writer.ts";
+import { sessionlessWriter } from "./session/writer.ts";
 import { type EmbeddedNode, Supervisor } from "./supervision/supervisor.ts";
 
 export interface ClusterPorts {
@@ -84,28 +84,7 @@ export interface ClientCluster extends Cluster {
   stop(reason: string, hasFailed?: boolean): Promise<void>;
   /** Stops the jobs, as `close` does first. Returns undefined if there are none. */
   drain(options: StopOptions): Promise<unknown> | undefined;
-  /** Methods that send raw commands and requests to the leader, for protocol adapters such as the etcd API. */
-  readonly raw: {
-    execute(command: Command): Promise<CommandResult>;
-    /** The request must be safe to repeat. */
-    request(body: RequestBody): Promise<ResponseBody>;
-    /** Resolves with undefined if the node does not respond. Never rejects. */
-    status(endpoint: string): Promise<ReportedStatus | undefined>;
-  };
-}
-
-function rawMethods(ports: RequestPorts, router: Router, writer: Writer): ClientCluster["raw"] {
-  const policy = { target: "leader", resend: "always", hasEffect: false } as const;
-  return {
-    execute: async (command) =>
-      (await runCall(ports, {}, (context) => writer.execute(command, context))).result,
-    request: async (body) =>
-      (await runCall(ports, {}, (context) => ports.retrier.call(body, policy, context))).body,
-    async status(endpoint) {
-      const response = await router.fetchStatus(endpoint);
-      return response.kind === "answered" ? response.status : undefined;
-    },
-  };
+  readonly raw: RawMethods;
 }
 
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
@@ -256,8 +235,6 @@ type Recipes = Pick<
 
 /** Returns the recipe methods of a client. */
 function recipesOf(queues: QueueRequests, ports: RecipePorts): Recipes {
-  const queue = queueMethod(ports, queues);
-  requestsByMethod.set(queue, queues);
   return {
     schedule: scheduleMethod(ports),
     group: (name) => createGroup(ports, name),
@@ -268,7 +245,7 @@ function recipesOf(queues: QueueRequests, ports: RecipePorts): Recipes {
       checkOptions("cluster.lock", options[0]);
       return createLock(ports, name);
     },
-    queue,
+    queue: queueMethod(ports, queues),
     readWriteLock: (name, ...options: readonly unknown[]) => {
       checkOptions("cluster.readWriteLock", options[0]);
       return createReadWriteLock(ports, name);

@@ -41,7 +41,7 @@ export {
   resolveClientOptions,
   stopOptions,
 } from "./options.ts";
-export { listAlarms, listQueues } from "./queueRequests.ts";
+export { listAlarms, listQueues } from "./raw.ts";
 export { listGroups } from "./recipes/group/group.ts";
 export { listSchedules } from "./recipes/schedule/control.ts";
 export { connectionLimits } from "./rpc/connection.ts";

@@ -1,10 +1,7 @@
 /** Sends the commands and requests of queues. */
 
-import { QuorateError } from "@quorate/base";
-import { type Command, type CommandResult, maxListLimit, textOfByteString } from "@quorate/protocol";
-import type { Cluster } from "./api/cluster.ts";
-import type { RequestOptions } from "./api/types.ts";
-import { keyBytes } from "./encoding.ts";
+import { invalidArgument, QuorateError } from "@quorate/base";
+import { type Command, type CommandResult, textOfByteString } from "@quorate/protocol";
 import type { QueueRequests } from "./recipes/queue/context.ts";
 import { type CallContext, callOptions } from "./rpc/context.ts";
 import { type RequestPorts, runCall, unexpectedResponse } from "./rpc/retry.ts";
@@ -19,10 +16,15 @@ export function queueRequests(
   sessions: SessionWriter | undefined,
 ): QueueRequests {
   const { calls, retrier, requestTimeoutMs } = ports;
+  const requireSession = (): SessionWriter => {
+    if (sessions !== undefined) return sessions;
+    throw invalidArgument("Receiving a message requires a session. Remove the option session: false.");
+  };
+  /** Tries again if the request of an earlier call has timed out. `opened` rejects once `context` has ended. */
   const sessionId = async (context: CallContext): Promise<number> =>
-    (await sessions?.opened(context))?.id ?? sessionId(context);
+    (await requireSession().opened(context))?.id ?? sessionId(context);
   return {
-    hasSession: sessions !== undefined,
+    requireSession,
     async execute(command, expected, options) {
       const { result, earlierUnanswered, clusterId } = await runCall(ports, options, (context) =>
         writer.execute(command, context),
@@ -49,30 +51,4 @@ function fullError(command: Command, result: CommandResult): QuorateError | unde
     `The queue ${JSON.stringify(textOfByteString(command.name))} is full: it has ${result.messages} messages, and ` +
       `maxMessages is ${command.maxMessages}. Receive messages, purge dead letters, or raise maxMessages.`,
   );
-}
-
-/** The queue requests of each client, for the functions below. The key is the client's `queue` method. */
-export const requestsByMethod: WeakMap<Cluster["queue"], QueueRequests> = new WeakMap();
-
-function requestsOf({ queue }: Pick<Cluster, "queue">): QueueRequests {
-  const requests = requestsByMethod.get(queue);
-  if (requests !== undefined) return requests;
-  throw new QuorateError("INVALID_ARGUMENT", "This call needs a client, and not a namespace.");
-}
-
-/** Returns the names of the queues that have messages or workers or are paused. */
-export async function listQueues(
-  cluster: Pick<Cluster, "queue">,
-  options: RequestOptions & { readonly prefix?: string; readonly limit?: number | undefined } = {},
-): Promise<string[]> {
-  const { prefix = "", limit = 1_000, ...request } = options;
-  const query = { prefix: keyBytes(prefix, "prefix", 0), from: "", limit: Math.min(limit, maxListLimit) };
-  const { queues } = await requestsOf(cluster).request({ kind: "listQueues", ...query }, "queues", request);
-  return queues.map(({ name }) => textOfByteString(name));
-}
-
-/** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */
-export async function listAlarms(cluster: Pick<Cluster, "queue">, tries = 50): Promise<readonly string[]> {
-  const found = await requestsOf(cluster).request({ kind: "listAlarms" }, "alarms", {});
-  return found.isComplete || tries === 1 ? found.alarms : listAlarms(cluster, tries - 1);
 }

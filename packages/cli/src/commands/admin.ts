@@ -22,7 +22,7 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
     const status = await cluster.status();
     const unknown = (error: unknown) => [`The alarms could not be read. ${errorText(error)}`];
     const hasLeader = status.nodes.some(({ role }) => role === "leader");
-    return { status, alarms: hasLeader ? await listAlarms(cluster).catch(unknown) : null };
+    return { status, alarms: hasLeader ? await listAlarms(cluster.raw).catch(unknown) : null };
   });
   const lines = [
     ...statusLines(status),

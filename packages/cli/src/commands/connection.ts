@@ -3,8 +3,7 @@
  * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
 
-import type { Cluster } from "@quorate/client";
-import { endpointsIn, withClientVariables } from "@quorate/client/internal";
+import { type ClientCluster, endpointsIn, withClientVariables } from "@quorate/client/internal";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import { credentialFile, durationOption, textOption, tlsOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -41,10 +40,11 @@ export function connectionOptions(
  */
 export async function withCluster<Result>(
   options: ConnectionOptions,
-  use: (cluster: Cluster) => Promise<Result>,
+  use: (cluster: ClientCluster) => Promise<Result>,
   session: { readonly session: boolean; readonly sessionTtlMs?: number } = { session: false },
 ): Promise<Result> {
   const { connect } = await import("@quorate/client");
+  // `connect` returns the whole client, but declares only its public methods.
   const cluster = connect({
     endpoints: options.endpoints,
     // A command that runs under a lease can outlive this process.
@@ -52,7 +52,7 @@ export async function withCluster<Result>(
     ...session,
     requestTimeoutMs: options.timeoutMs,
     ...options.credentials,
-  });
+  }) as ClientCluster;
   try {
     return await use(cluster);
   } finally {

@@ -1,7 +1,7 @@
 /** `quorate queue` inspects and controls queues. */
 import { showTime } from "@quorate/base";
-import type { Cluster, MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
-import { listQueues } from "@quorate/client/internal";
+import type { MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
+import { type ClientCluster, listQueues } from "@quorate/client/internal";
 import { maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
@@ -78,12 +78,12 @@ async function readBody(given: string): Promise<Value> {
 }
 
 async function printStats(
-  cluster: Cluster,
+  cluster: ClientCluster,
   prefix: string,
   limit: number,
   options: ParsedOptions,
 ): Promise<void> {
-  const names = await listQueues(cluster, { prefix, limit });
+  const names = await listQueues(cluster.raw, prefix, limit);
   const queues: (QueueStats & { name: string })[] = [];
   for (const name of names) queues.push({ name, ...(await cluster.queue(name).stats()) });
   printRows(

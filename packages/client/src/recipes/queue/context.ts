@@ -23,11 +23,12 @@ export interface QueueRequests {
   ): Promise<Extract<CommandResult, { kind: Kind }> & { readonly clusterId: string }>;
   /** Sends a read or a long poll to the leader. `awaitMessages` is sent for the client's session. */
   request<Kind extends ResponseBody["kind"]>(
-    body: QueueRequest | { readonly kind: "listAlarms" },
+    body: QueueRequest,
     expected: Kind,
     options: RequestOptions,
   ): Promise<Extract<ResponseBody, { kind: Kind }>>;
-  readonly hasSession: boolean;
+  /** Throws `INVALID_ARGUMENT` if the client was created with `session: false`. */
+  requireSession(): void;
 }
 
 export interface QueueContext extends RecipePorts, Required<QueueOptions> {

@@ -87,7 +87,7 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
     tryReceive: async (options = {}) =>
       (await receive(1, false, checkOptions("queue.tryReceive", options)))[0],
     process(handler, options = {}) {
-      requireSession(queue);
+      requests.requireSession();
       return startWorker(queue, { receive, workers, closed: closed.signal }, handler, options);
     },
     async cancel(id, options = {}) {
@@ -150,15 +150,10 @@ function receiveOptions(
   } = options;
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("timeoutMs", Math.ceil(timeoutMs ?? 1), 1);
-  requireSession(queue);
+  queue.requests.requireSession();
   // Throw now if the timeout is too short for this clock, because the command would fail for other calls too.
   allowanceMs(visibilityTimeoutMs, queue.clock);
   return { signal, visibilityTimeoutMs, timeoutMs };
-}
-
-function requireSession({ requests }: QueueContext): void {
-  if (!requests.hasSession)
-    throw invalidArgument("Receiving a message requires a session. Remove the option session: false.");
 }
 
 async function send(

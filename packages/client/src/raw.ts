@@ -1,0 +1,52 @@
+/** The calls that the public API lacks, for protocol adapters such as the etcd API and for the command line. */
+
+import {
+  type Command,
+  type CommandResult,
+  maxListLimit,
+  type ReportedStatus,
+  type RequestBody,
+  textOfByteString,
+} from "@quorate/protocol";
+import { keyBytes } from "./encoding.ts";
+import { type RequestPorts, runCall, type SuccessBody, unexpectedResponse } from "./rpc/retry.ts";
+import type { Router } from "./rpc/router.ts";
+import type { Writer } from "./session/writer.ts";
+
+/** Methods that send raw commands and requests to the leader. */
+export interface RawMethods {
+  execute(command: Command): Promise<CommandResult>;
+  /** The request must be safe to repeat. */
+  request(body: RequestBody): Promise<SuccessBody>;
+  /** Resolves with undefined if the node does not respond. Never rejects. */
+  status(endpoint: string): Promise<ReportedStatus | undefined>;
+}
+
+export function rawMethods(ports: RequestPorts, router: Router, writer: Writer): RawMethods {
+  const policy = { target: "leader", resend: "always", hasEffect: false } as const;
+  return {
+    execute: async (command) =>
+      (await runCall(ports, {}, (context) => writer.execute(command, context))).result,
+    request: async (body) =>
+      (await runCall(ports, {}, (context) => ports.retrier.call(body, policy, context))).body,
+    async status(endpoint) {
+      const response = await router.fetchStatus(endpoint);
+      return response.kind === "answered" ? response.status : undefined;
+    },
+  };
+}
+
+/** Returns the names of the queues that have messages or workers or are paused. */
+export async function listQueues(raw: RawMethods, prefix: string, limit: number): Promise<string[]> {
+  const query = { prefix: keyBytes(prefix, "prefix", 0), from: "", limit: Math.min(limit, maxListLimit) };
+  const body = await raw.request({ kind: "listQueues", ...query });
+  if (body.kind !== "queues") throw unexpectedResponse("a read", body, "none");
+  return body.queues.map(({ name }) => textOfByteString(name));
+}
+
+/** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */
+export async function listAlarms(raw: RawMethods, tries = 50): Promise<readonly string[]> {
+  const body = await raw.request({ kind: "listAlarms" });
+  if (body.kind !== "alarms") throw unexpectedResponse("a read", body, "none");
+  return body.isComplete || tries === 1 ? body.alarms : listAlarms(raw, tries - 1);
+}
