@@ -23,6 +23,7 @@ import { keyValueStore } from "./kv/store.ts";
 import { Watches } from "./kv/watch.ts";
 import { FencedCalls } from "./lease/fencedCalls.ts";
 import { leaseStore } from "./lease/store.ts";
+import { WorkTracker } from "./lease/workTracker.ts";
 import { machineClient } from "./machine.ts";
 import { MetricsCollector } from "./metrics/collector.ts";
 import { fetchClusterStatus, statusTimeoutMs } from "./metrics/fetchStatus.ts";
@@ -107,7 +108,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     // Stop the work first, because the next holder starts as soon as a lease is released.
     const stopping = supervisor.close(reason, {}, hasFailed);
     if (stopping !== undefined && !hasFailed) await stopping;
-    const settling = workTracker.stop(clock);
+    const settling = workTracker.stop();
     if (settling !== undefined) await settling;
     const undoing = hasFailed ? undefined : closeHooks.run();
     if (undoing !== undefined) await undoing;
@@ -120,9 +121,10 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     release();
   }
 
-  const collector = new MetricsCollector({ retrier, router, sessions });
+  const workTracker = new WorkTracker(clock);
+  const collector = new MetricsCollector({ retrier, router, sessions, workTracker });
   const requestPorts = { calls, retrier, requestTimeoutMs };
-  const { leases: counts, workTracker, meters } = collector;
+  const { leases: counts, meters } = collector;
   const members = clusterMembers(requestPorts);
   const supervisor = new Supervisor({ ...ports, hold, meters, probe: members.list });
   const fenced = new FencedCalls(clock, requestTimeoutMs);

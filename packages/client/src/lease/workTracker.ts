@@ -1,0 +1,89 @@
+/**
+ * Tracks the work that runs under the leases of one client. A closing client must not pass a lease on while its work
+ * runs, because the next holder's work would overlap with that work.
+ */
+
+import { type Clock, invariant, Wakeup, withTimeout } from "@quorate/base";
+import type { Lease } from "../api/lease.ts";
+import type { OverdueWork } from "../api/metrics.ts";
+import { HeldLease } from "./lease.ts";
+
+/** How long a closing client waits for work after the signal of its lease has aborted. */
+const settleTimeoutMs = 500;
+
+export class WorkTracker {
+  readonly #idle: Wakeup = new Wakeup();
+  readonly #clock: Clock;
+  /**
+   * Maps the lease of each running work function to the time when the lease was lost. The time is undefined if no loss
+   * has been detected.
+   */
+  readonly #running: Map<Lease, number | undefined> = new Map();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Starts tracking work. Call the returned function when the work has settled. */
+  track(lease: Lease): () => void {
+    this.#running.set(lease, undefined);
+    // Use `onEnd`, because a listener on `signal` would make every release create an error and dispatch an event.
+    heldLeaseOf(lease).onEnd(() => {
+      if (this.#running.has(lease)) this.#running.set(lease, this.#clock.bootMs());
+    });
+    return () => {
+      this.#running.delete(lease);
+      if (this.#running.size === 0) this.#idle.wake();
+    };
+  }
+
+  withSignal(lease: Lease, signal: AbortSignal): Lease {
+    heldLeaseOf(lease).stopSignal = signal;
+    return lease;
+  }
+
+  abandon(lease: Lease): void {
+    heldLeaseOf(lease).abandon();
+  }
+
+  /**
+   * Aborts the signals of all running work without releasing its leases, and waits briefly for the work. Returns
+   * undefined if there is nothing to wait for.
+   */
+  stop(): Promise<unknown> | undefined {
+    const held = [...this.#running.keys()].map(currentOf).filter(({ isOver }) => !isOver);
+    for (const lease of held) lease.ended("released");
+    return held.length === 0 ? undefined : withTimeout(this.#clock, settleTimeoutMs, this.#idle.wait());
+  }
+
+  /** Lets the sessions of running work expire, because closing them would start the next holder at once. */
+  giveUpSessions(): void {
+    for (const lease of [...this.#running.keys()].map(currentOf)) {
+      const { session } = lease.params;
+      const isKept = !lease.isOver || lease.loss?.reason === "closed";
+      if (isKept && !session.hasEnded && !session.hasInfiniteTtl) session.giveUp();
+    }
+  }
+
+  /**
+   * Work that is still running after its lease was lost. Another holder may be doing the same work (kubernetes#82960).
+   * A lease counts as lost once it is past its deadline, even if its signal has not aborted yet. A released lease does
+   * not count as lost.
+   */
+  get overdue(): readonly OverdueWork[] {
+    const nowMs = this.#clock.bootMs();
+    return [...this.#running]
+      .filter(([lease]) => lease.remainingMs() === 0 && lease.status !== "released")
+      .map(([{ name, term }, lostMs]) => ({ name, term, overdueMs: nowMs - (lostMs ?? nowMs) }));
+  }
+}
+
+function currentOf(lease: Lease): HeldLease {
+  return heldLeaseOf(lease.downgraded ?? lease);
+}
+
+/** Recipes know only the public type of a lease. */
+function heldLeaseOf(lease: Lease): HeldLease {
+  invariant(lease instanceof HeldLease, "work runs under a lease that the client has acquired");
+  return lease;
+}
