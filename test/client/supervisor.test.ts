@@ -118,7 +118,7 @@ it("interrupts work after 5 s, gives up 2 s later, and leaves no timer or hold",
 it("neither holds the process for a passive task nor waits for it, and starts no work after closing", async () => {
   const { supervisor, state } = setUp();
   supervisor.start({ ...job, isPassive: true }, never);
-  expect([state.holds, supervisor.close("Closed.", { timeoutMs: 0 }), state.timers]).toEqual([
+  expect([state.holds, supervisor.drain("Closed.", { timeoutMs: 0 }), state.timers]).toEqual([
     0,
     undefined,
     0,

@@ -49,7 +49,8 @@ import { Router, type RouterPorts } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter } from "./session/writer.ts";
-import { type EmbeddedNode, Supervisor } from "./supervision/supervisor.ts";
+import type { EmbeddedNode } from "./supervision/ports.ts";
+import { Supervisor } from "./supervision/supervisor.ts";
 
 export interface ClusterPorts {
   readonly network: Network;
@@ -106,7 +107,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     const release = hold();
     if (hasFailed) sessions?.nodeStopped();
     // Stop the work first, because the next holder starts as soon as a lease is released.
-    const stopping = supervisor.close(reason, {}, hasFailed);
+    const stopping = supervisor.drain(reason, {}, hasFailed);
     if (stopping !== undefined && !hasFailed) await stopping;
     const settling = workTracker.stop();
     if (settling !== undefined) await settling;
@@ -117,7 +118,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     workTracker.giveUpSessions();
     await writer.close();
     router.close();
-    supervisor.closed.abort();
+    supervisor.markClosed();
     release();
   }
 
@@ -155,7 +156,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     transferLeadership: async (transferOptions = {}) =>
       transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
     stop: (reason, hasFailed = false) => (closing ??= end(reason, hasFailed)),
-    drain: (stop) => supervisor.close(closedReason, stop),
+    drain: (stop) => supervisor.drain(closedReason, stop),
     close: (given) => closeClient(cluster, given),
     [Symbol.asyncDispose]: () => cluster.close(),
   };

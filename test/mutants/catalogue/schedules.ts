@@ -78,7 +78,7 @@ export const schedules: readonly Mutant[] = [
     id: "unreported-failure",
     name: "a failed attempt does not show in the client's health",
     source: "work progresses or is reported",
-    file: "packages/client/src/supervision/supervisor.ts",
+    file: "packages/client/src/supervision/task.ts",
     find: "return isRecent ? this.#failure?.text : undefined;",
     replace: "return isRecent ? undefined : this.#failure?.text;",
     killedBy: "test/client/recipes/userCode.gate.test.ts",

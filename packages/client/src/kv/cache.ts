@@ -20,7 +20,8 @@ import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes, refusingConversion } from "../encoding.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
-import type { SupervisedTask, Supervisor, TaskOptions } from "../supervision/supervisor.ts";
+import type { Supervisor } from "../supervision/supervisor.ts";
+import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */

@@ -7,7 +7,7 @@ import { HealthMonitor } from "../healthCheck.ts";
 import { abortOnReturn } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { AttemptLog } from "../supervision/attemptLog.ts";
-import type { SupervisedTask, TaskOptions } from "../supervision/supervisor.ts";
+import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
 import { type LeasedEnd, runLeasedAttempt } from "./leasedAttempt.ts";
 import type { RecipePorts } from "./recipe.ts";
 

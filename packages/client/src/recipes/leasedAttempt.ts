@@ -6,7 +6,7 @@ import type { JobOptions, Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
 import { runAttempt } from "../supervision/attempt.ts";
 import type { AttemptLog, Verdict } from "../supervision/attemptLog.ts";
-import type { SupervisedTask } from "../supervision/supervisor.ts";
+import type { SupervisedTask } from "../supervision/task.ts";
 import type { RecipePorts } from "./recipe.ts";
 import { runHeld, type WorkOutcome } from "./runWithLease.ts";
 

@@ -12,7 +12,7 @@ import {
   yieldTurn,
 } from "@quorate/base";
 import type { HealthMonitor } from "../healthCheck.ts";
-import type { SupervisedTask } from "./supervisor.ts";
+import type { SupervisedTask } from "./task.ts";
 
 export const defaultStopTimeoutMs = 10_000;
 /** A signal to a process group can kill the command of the work before the handler of that signal calls `close()`. */

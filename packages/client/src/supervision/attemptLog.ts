@@ -16,7 +16,9 @@ import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions } from "../api/recipes.ts";
 import { failureText, retryWaitMs } from "./attempt.ts";
-import { recordWaitMs, type SupervisedTask, type Supervisor, type SupervisorPorts } from "./supervisor.ts";
+import type { SupervisorPorts } from "./ports.ts";
+import type { Supervisor } from "./supervisor.ts";
+import { recordWaitMs, type SupervisedTask } from "./task.ts";
 
 export type Verdict =
   /**

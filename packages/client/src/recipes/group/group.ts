@@ -32,7 +32,7 @@ import { HealthMonitor } from "../../healthCheck.ts";
 import { abortOnReturn } from "../../iterators.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions } from "../../options.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import { isCountedLoss } from "../leasedAttempt.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
 import { follow, waitFor } from "./presence.ts";

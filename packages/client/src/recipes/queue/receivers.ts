@@ -11,7 +11,7 @@ import {
   type ReceivedMessage,
 } from "@quorate/protocol";
 import { allowanceMs } from "../../session/deadline.ts";
-import { voterPollMs } from "../../supervision/supervisor.ts";
+import { voterPollMs } from "../../supervision/task.ts";
 import { retrying } from "../recipe.ts";
 import type { QueueContext } from "./context.ts";
 import { Delivery } from "./delivery.ts";

@@ -24,7 +24,7 @@ import type { RequestOptions } from "../../api/types.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
 import { failureText, retryWaitMs, runScopedAttempt } from "../../supervision/attempt.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import type { QueueContext } from "./context.ts";
 import type { Delivery } from "./delivery.ts";
 import type { ReceiveCall } from "./receivers.ts";

@@ -8,7 +8,7 @@ import type { Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
 import type { RunResult, StateWriter } from "./stateWriter.ts";

@@ -7,7 +7,7 @@ import type { Cluster } from "../../api/cluster.ts";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { Schedule, ScheduleJob, ScheduleOptions, ScheduleRun } from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
 import { scheduleControl } from "./control.ts";

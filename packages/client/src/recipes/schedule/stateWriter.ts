@@ -24,7 +24,7 @@ import type { ActiveRun, RunProgress, RunRecord, ScheduleRun } from "../../api/s
 import type { RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import { type NextAfter, parseCron } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";

@@ -9,7 +9,7 @@ import { encodeValue } from "../../encoding.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, maxShardsPerWorker } from "../../options.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { AssignmentStore, assignmentIn, runnersOf, type StoredAssignment } from "./assignment.ts";
 import { ShardWorker, type WorkerOptions } from "./worker.ts";

@@ -12,7 +12,7 @@ import type { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
 import { AttemptLog } from "../../supervision/attemptLog.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
-import type { SupervisedTask } from "../../supervision/supervisor.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import { runLeasedAttempt } from "../leasedAttempt.ts";
 import { retryWhileHeld } from "../once.ts";
 import type { RecipePorts } from "../recipe.ts";
