@@ -143,6 +143,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/fencing/term.ts",
       "packages/client/src/session/deadline.ts",
       "packages/client/src/lease/options.ts",
+      "packages/client/src/shutdownTimeouts.ts",
       "packages/client/src/supervision/",
       "packages/client/src/tracing.ts",
     ],

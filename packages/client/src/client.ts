@@ -49,6 +49,8 @@ import { Router, type RouterPorts } from "./rpc/router.ts";
 import { SessionLossReporter } from "./session/lossReporter.ts";
 import { SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter } from "./session/writer.ts";
+import { Shutdown } from "./shutdown.ts";
+import { sessionCloseTimeoutMs } from "./shutdownTimeouts.ts";
 import type { EmbeddedNode } from "./supervision/ports.ts";
 import { Supervisor } from "./supervision/supervisor.ts";
 
@@ -75,8 +77,6 @@ export interface ClusterOptions extends ResolvedClientOptions {
 
 const maxCalls = 16_384;
 const maxWaitingWrites = 8_192;
-/** How long `close` waits for unresponsive nodes. */
-const closeTimeoutMs = 1_000;
 
 export interface ClientCluster extends Cluster {
   /**
@@ -101,27 +101,6 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const writer = sessions ?? sessionlessWriter(retrier);
   const watches = new Watches({ router, clock, logger, hold, requestTimeoutMs });
   const closeHooks = new CloseHooks(clock);
-  let closing: Promise<void> | undefined;
-
-  async function end(reason: string, hasFailed: boolean): Promise<void> {
-    const release = hold();
-    if (hasFailed) sessions?.nodeStopped();
-    // Stop the work first, because the next holder starts as soon as a lease is released.
-    const stopping = supervisor.drain(reason, {}, hasFailed);
-    if (stopping !== undefined && !hasFailed) await stopping;
-    const settling = workTracker.stop();
-    if (settling !== undefined) await settling;
-    const undoing = hasFailed ? undefined : closeHooks.run();
-    if (undoing !== undefined) await undoing;
-    calls.close(reason, hasFailed);
-    watches.close(reason, hasFailed);
-    workTracker.giveUpSessions();
-    await writer.close();
-    router.close();
-    supervisor.markClosed();
-    release();
-  }
-
   const workTracker = new WorkTracker(clock);
   const collector = new MetricsCollector({ retrier, router, sessions, workTracker });
   const requestPorts = { calls, retrier, requestTimeoutMs };
@@ -140,6 +119,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     sessionTtlMs,
     ...recipePorts,
   });
+  const shutdown = new Shutdown({ ...shared, workTracker, closeHooks, watches, sessions, writer });
   const cluster: ClientCluster = {
     ...withNamespaces(shared, { kv, lease, ...recipes }),
     members,
@@ -155,20 +135,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     upgrade: async (given = {}) => upgrade(requestPorts, checkOptions("cluster.upgrade", given)),
     transferLeadership: async (transferOptions = {}) =>
       transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
-    stop: (reason, hasFailed = false) => (closing ??= end(reason, hasFailed)),
-    drain: (stop) => supervisor.drain(closedReason, stop),
-    close: (given) => closeClient(cluster, given),
+    stop: (reason, hasFailed = false) => shutdown.stop(reason, hasFailed),
+    drain: (stop) => shutdown.drain(stop),
+    close: (given) => shutdown.close(given),
     [Symbol.asyncDispose]: () => cluster.close(),
   };
   return cluster;
-}
-
-const closedReason = "The client was closed.";
-
-async function closeClient(cluster: ClientCluster, given: StopOptions | undefined): Promise<void> {
-  // If `close` is used as a signal handler, its argument is the name of the signal.
-  void cluster.drain(checkOptions("cluster.close", typeof given === "string" ? {} : (given ?? {})));
-  await cluster.stop(closedReason);
 }
 
 function clientIdFor({ session, failureDetector }: ClusterOptions, random: Random): string | undefined {
@@ -186,7 +158,7 @@ function createSessionWriter(
   const detectorIds = () => (failureDetector === "ttl" ? {} : { lifeline: lifeline?.(logger), clientId });
   return new SessionWriter(
     { ...ports, detectorIds },
-    { ttlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
+    { ttlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs: sessionCloseTimeoutMs },
     losses,
   );
 }

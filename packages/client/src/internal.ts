@@ -50,4 +50,4 @@ export { Retrier } from "./rpc/retry.ts";
 export { Router, type RouterPorts } from "./rpc/router.ts";
 export { lifelineName, lifelinePath, lifelineServer, processLifeline } from "./session/lifeline.ts";
 export { onClose, processWide } from "./shared.ts";
-export { abandonAfterMs, defaultCloseTimeoutMs } from "./supervision/task.ts";
+export { abandonAfterMs, defaultCloseTimeoutMs, nextBatchMs, signalSkewMs } from "./shutdownTimeouts.ts";

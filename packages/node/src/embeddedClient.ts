@@ -1,6 +1,7 @@
 /**
  * The client of an application that embeds a node. If that application stops or crashes, a voter goes with it, so its
- * jobs and its `close()` take the quorum into account.
+ * jobs and its `close()` take the quorum into account. It adds phases 2 and 3 to the shutdown of a client, which
+ * packages/client/README.md shows.
  */
 
 import {
@@ -21,6 +22,8 @@ import {
   type ClusterPorts,
   createCluster,
   defaultCloseTimeoutMs,
+  nextBatchMs,
+  signalSkewMs,
 } from "@quorate/client/internal";
 import type { JobState, ReportedStatus } from "@quorate/protocol";
 import type { MemberId, NodeStatus } from "@quorate/raft";
@@ -49,10 +52,6 @@ interface OtherMembers {
 
 const statusTimeoutMs = 1_000;
 const drainPollMs = 50;
-/** Replicas that are stopped together get their signals within this time. */
-const signalSkewMs = 1_000;
-/** PM2 stops two replicas, and signals the third only when one has exited. The other one waits this long for that. */
-const nextBatchMs = 5_000;
 
 export class EmbeddedClient {
   readonly cluster: ClientCluster;

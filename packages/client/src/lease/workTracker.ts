@@ -6,10 +6,8 @@
 import { type Clock, invariant, Wakeup, withTimeout } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { OverdueWork } from "../api/metrics.ts";
+import { settleTimeoutMs } from "../shutdownTimeouts.ts";
 import { HeldLease } from "./lease.ts";
-
-/** How long a closing client waits for work after the signal of its lease has aborted. */
-const settleTimeoutMs = 500;
 
 export class WorkTracker {
   readonly #idle: Wakeup = new Wakeup();

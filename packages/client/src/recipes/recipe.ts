@@ -14,6 +14,7 @@ import {
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../encoding.ts";
+import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { WorkPorts } from "./runWithLease.ts";
@@ -44,8 +45,6 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly logger: Logger;
   readonly random: Random;
 }
-
-const undoTimeoutMs = 1_000;
 
 /**
  * Hooks that run when a client or a queue starts to close. A recipe uses them to undo its pending writes while the

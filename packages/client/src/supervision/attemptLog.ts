@@ -15,10 +15,11 @@ import {
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions } from "../api/recipes.ts";
+import { recordWaitMs } from "../shutdownTimeouts.ts";
 import { failureText, retryWaitMs } from "./attempt.ts";
 import type { SupervisorPorts } from "./ports.ts";
 import type { Supervisor } from "./supervisor.ts";
-import { recordWaitMs, type SupervisedTask } from "./task.ts";
+import type { SupervisedTask } from "./task.ts";
 
 export type Verdict =
   /**

@@ -17,6 +17,7 @@ import {
 } from "@quorate/base";
 import { maxIncidentalCrashes, voterWaitMs } from "@quorate/protocol";
 import type { HealthMonitor } from "../healthCheck.ts";
+import { abandonAfterMs, defaultCloseTimeoutMs, recordWaitMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeter } from "./meters.ts";
 import type { SupervisorPorts } from "./ports.ts";
 
@@ -30,12 +31,6 @@ export const remindAfterMs = 60_000;
 export const voterPollMs = 250;
 /** A stop that follows an uncaught exception within this time is not graceful. */
 const crashWindowMs = 30_000;
-/** By default, `close()` lets running attempts finish for this long before it aborts their signals. */
-export const defaultCloseTimeoutMs = 5_000;
-/** How long closing waits for work whose signal has aborted. Both waits and a node's shutdown fit into 10 s. */
-export const abandonAfterMs = 2_000;
-/** How long the end of an attempt waits for its record, even if the client seems cut off. */
-export const recordWaitMs = 1_000;
 
 const restartBackoff: Backoff = { firstMs: 200, capMs: 2_000 };
 /** Like retryable errors, these are expected during an outage or a takeover. */

@@ -23,6 +23,7 @@ import type { StopOptions } from "../../api/recipes.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { checkOptions } from "../../options.ts";
+import { releaseAfterMs } from "../../shutdownTimeouts.ts";
 import { failureText, retryWaitMs, runScopedAttempt } from "../../supervision/attempt.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import type { QueueContext } from "./context.ts";
@@ -39,8 +40,6 @@ const maxExtensionGapMs = 30_000;
  * another. Each further one does.
  */
 const maxAbandoned = 100;
-/** An interrupted handler loses its message after this time, which leaves a closing client time to release it. */
-const releaseAfterMs = 1_000;
 
 export type Receive<Body> = (
   max: number,
