@@ -19,8 +19,8 @@ async function changedBy(specifier: string): Promise<string[]> {
       for (const [name, root] of Object.entries(roots)) visit(name, root, name === "globalThis" ? 2 : 0);
       return found;
     };
-    // Node.js replaces the getter of some globals on their first use.
-    for (const key of Object.getOwnPropertyNames(globalThis)) globalThis[key];
+    // Node.js replaces some getters on their first use.
+    for (const root of Object.values(roots)) for (const key of Object.getOwnPropertyNames(root)) root[key];
     const before = read();
     await import("${specifier}");
     const changed = [...read()].filter(([path, value]) => typeof value === "function" && before.get(path) !== value);

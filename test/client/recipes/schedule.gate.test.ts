@@ -278,7 +278,7 @@ describe("a schedule", () => {
       expect(a.metrics().blockedRecipes).toEqual([]);
     }));
 
-  it("warns once if a fast clock has moved its position into the future", () =>
+  it("warns once if a fast clock has moved its cursor into the future", () =>
     inWorld(async (world, a) => {
       using warn = vi.spyOn(process, "emitWarning").mockImplementation(nothing);
       a.schedule("job", everySecond, nothing);

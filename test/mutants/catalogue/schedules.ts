@@ -6,7 +6,7 @@ const search = unsearched("the recipe's test runs its own seeds");
 export const schedules: readonly Mutant[] = [
   {
     id: "schedule-trusts-clock",
-    name: "a new runner continues from its own clock instead of the stored position",
+    name: "a new runner continues from its own clock instead of the stored cursor",
     source: "each occurrence is completed once",
     file: "packages/client/src/recipes/schedule/stateWriter.ts",
     find: "Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1)",

@@ -105,7 +105,7 @@ const stateOf = (kind: Standing) =>
 const observationOf = (kind: Kind) =>
   fc.record({ kind: oneOf(kind), ...observations[kind] }) as fc.Arbitrary<Observation>;
 
-/** The diagram in ARCHITECTURE.md, without the arrows to `stopping` and `closed`. */
+/** The diagram in packages/raft/README.md, without the arrows to `stopping` and `closed`. */
 const arrows: Partial<Record<Standing, Partial<Record<Kind, Standing[]>>>> = {
   bootstrapping: { surveyed: ["joining"], contacted: ["joining"], initialized: ["starting"] },
   joining: { listed: ["client", "added"], initialized: ["starting"] },

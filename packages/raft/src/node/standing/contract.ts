@@ -1,4 +1,4 @@
-/** The states, inputs and outputs of the state machine in `transition.ts`. ARCHITECTURE.md has its diagram. */
+/** The states, inputs and outputs of the state machine in `transition.ts`. The package's README has its diagram. */
 
 import type { Notice, QuorateError } from "@quorate/base";
 import type { Index, MemberId } from "../../core/index.ts";

@@ -74,8 +74,7 @@ export class Machines implements Feature<"machines"> {
     const code = await loadMachines([chain], silentLogger, clock);
     for (const { name, running } of cluster.hosts) {
       const own = running?.store?.host.store;
-      if (!own || own.machines.get(chain.name)?.position !== store.machines.get(chain.name)?.position)
-        continue;
+      if (!own || own.machines.get(chain.name)?.offset !== store.machines.get(chain.name)?.offset) continue;
       const copy = createMachineHost(own.supportedVersion, code);
       const restoration = copy.machine.restore();
       for (const chunk of writeContent(viewOf(own))) restoration.add(chunk);
