@@ -1,9 +1,8 @@
 /** Runs the simulator's linearizability checker on a history, and reduces a failure to a short counterexample. */
-
-import type { IllegalVerdict } from "@quorate/sim-cluster/linearizability";
 import {
   type CheckOptions,
   checkLinearizability,
+  type IllegalVerdict,
   type Model,
   type Operation as ModelOperation,
   noResponse,

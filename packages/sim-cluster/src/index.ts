@@ -3,7 +3,6 @@
  * Importing this package changes no global.
  */
 
-export { invariants, minSeedsForProbes, requiredProbes, requiredProbesFor } from "./catalogue.ts";
 export { connectClient } from "./cluster/client.ts";
 export type { NodeFactory, SimulatedCluster } from "./cluster/cluster.ts";
 export type { SimulatedHost } from "./cluster/host.ts";
@@ -39,7 +38,9 @@ export {
   settingsOf,
   withoutKinds,
 } from "./faults/profile.ts";
-export type { History, InvariantName, Violation } from "./invariants/history.ts";
+export type { History, Violation } from "./invariants/history.ts";
+export type { InvariantName } from "./invariants/names.ts";
+export { invariants } from "./invariants/names.ts";
 export type {
   AnyDefinitionUnderTest,
   AnyMachineUnderTest,
@@ -59,6 +60,7 @@ export {
 } from "./options.ts";
 export { haveLeader } from "./phases/liveness/pending.ts";
 export { RunRecorder } from "./recorder.ts";
+export { minSeedsForProbes, requiredProbes, requiredProbesFor } from "./requiredProbes.ts";
 export { faultSchema, partialLink, readSchedule, writeSchedule } from "./schedule/json.ts";
 export {
   type Layer,

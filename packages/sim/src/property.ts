@@ -2,11 +2,14 @@
  * Property testing: `checkService` for applications, `checkSafety` for custom state machines, and an arbitrary for
  * schedules. This is the only entry point that requires fast-check.
  */
+
 export type { AppliedCommand, MachineStart, MachineUnderTest } from "@quorate/sim-cluster";
 export { type ScheduleConstraints, schedules } from "./checkSafety/arbitraries.ts";
-export type { SafetyOptions } from "./checkSafety/checkSafety.ts";
-export { checkSafety, type SafetyReport } from "./checkSafety/checkSafety.ts";
-export { CounterexampleError } from "./checkSafety/counterexample.ts";
+export { checkSafety, type SafetyOptions, type SafetyReport } from "./checkSafety/checkSafety.ts";
 export { checkService, type ServiceReport } from "./checkService/checkService.ts";
 export type { ServiceFaultKind } from "./checkService/faults.ts";
 export type { LoadContext, ReplicaContext, ServiceOptions } from "./checkService/options.ts";
+
+// Errors
+
+export { CounterexampleError } from "./checkSafety/counterexample.ts";

@@ -2,6 +2,7 @@
  * The global history against which invariants are checked. It records everything that nodes send, write, commit and
  * apply. The history is kept when a node crashes. The first violation ends the run.
  */
+
 import {
   type Configuration,
   type ConfigurationAt,
@@ -18,72 +19,10 @@ import {
 import { hashBytes, hashName, hashNumber } from "../environment/hash.ts";
 import type { Scheduler } from "../environment/scheduler.ts";
 import type { Trace } from "../environment/trace.ts";
+import type { InvariantName } from "./names.ts";
 
 /** Injected damage to a directory, which can justify a node's refusal to start. */
 export type Damage = "none" | "rot" | "wiped" | "rolledBack";
-
-/** See `invariants` for descriptions. */
-export type InvariantName =
-  | "election safety"
-  | "one vote per term"
-  | "persisted before sent"
-  | "terms only rise"
-  | "commit index only rises"
-  | "leader appends only"
-  | "log matching"
-  | "commit rule"
-  | "membership"
-  | "commit agreement"
-  | "leader completeness"
-  | "state machine safety"
-  | "index order"
-  | "follower commit bound"
-  | "linearizable reads"
-  | "recovering members do not vote"
-  | "identity"
-  | "one cluster"
-  | "tokens never restart"
-  | "no false eviction"
-  | "durability"
-  | "exactly once"
-  | "complete watches"
-  | "replica equality"
-  | "lease exclusion"
-  | "lease terms rise"
-  | "lease deadline"
-  | "fencing"
-  | "range reads"
-  | "key expiry"
-  | "etcd leases"
-  | "queue delivery"
-  | "access control"
-  | "call order"
-  | "hosted machines"
-  | "snapshot equivalence"
-  | "no false refusal"
-  | "no unexpected stop"
-  | (typeof livenessNames)[number]
-  | "liveness"
-  | "determinism"
-  | "machine invariant"
-  | "always"
-  | "eventually"
-  | "callback succeeds"
-  | "linearizability";
-
-/** The liveness properties, which the simulator checks after it has healed some or all nodes. */
-export const livenessNames = [
-  "stable leader",
-  "membership settles",
-  "convergence",
-  "service",
-  "quiescence",
-  "lease failover",
-  "scale-down",
-  "hung disk",
-  "lost quorum reported",
-  "slow links",
-] as const;
 
 export interface Violation {
   readonly invariant: InvariantName;

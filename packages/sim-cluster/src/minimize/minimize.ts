@@ -9,7 +9,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { requireFunction } from "@quorate/base";
 import { abortSignal, callback, number, optionSet, parseOptions } from "@quorate/base/options";
-import type { InvariantName, Violation } from "../invariants/history.ts";
+import type { Violation } from "../invariants/history.ts";
+import type { InvariantName } from "../invariants/names.ts";
 import { requireSchedule } from "../schedule/json.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import { simulate } from "../simulate.ts";

@@ -9,7 +9,7 @@
 import type { BatchOperation, Slot, SlotContents } from "@quorate/raft";
 import { emptySlots, slotBytes, slotsOf, withSlots } from "@quorate/storage/internal";
 import type { DeterministicRandom } from "../random.ts";
-import { type FolderCopy, SimulatedFolder } from "./folder.ts";
+import { type FolderCopy, SimulatedFolder } from "./snapshotFiles.ts";
 
 export type Batch = readonly BatchOperation[];
 

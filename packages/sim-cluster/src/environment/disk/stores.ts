@@ -11,7 +11,7 @@ import type { DeterministicRandom } from "../random.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Trace } from "../trace.ts";
 import type { SimulatedDirectory } from "./directory.ts";
-import type { SimulatedFolder } from "./folder.ts";
+import type { SimulatedFolder } from "./snapshotFiles.ts";
 
 /** The current behaviour of a disk. The fault injector (`Nemesis`) changes it during a run. */
 export interface DiskProfile {

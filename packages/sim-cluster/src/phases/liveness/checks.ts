@@ -1,6 +1,6 @@
 /** The checks that all phases share. Each returns false if the run has a violation, or has used an excuse to end. */
 import type { SimulatedHost } from "../../cluster/host.ts";
-import type { InvariantName } from "../../invariants/history.ts";
+import type { InvariantName } from "../../invariants/names.ts";
 import { runFor, type Simulation } from "../../setup.ts";
 import { Deadline } from "./deadline.ts";
 import { isExcused } from "./excuses.ts";

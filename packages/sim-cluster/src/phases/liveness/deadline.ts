@@ -3,7 +3,7 @@
  * stuck, and not one that is slow. Scripted tests check how fast a cluster recovers.
  */
 import { type Member, newestConfiguration } from "@quorate/raft";
-import type { InvariantName } from "../../invariants/history.ts";
+import type { InvariantName } from "../../invariants/names.ts";
 import { runFor, type Simulation } from "../../setup.ts";
 import { isExcused } from "./excuses.ts";
 import { type HealthySet, namesOf } from "./healthySet.ts";

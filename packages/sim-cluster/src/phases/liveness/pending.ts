@@ -2,7 +2,7 @@
 import { isJoint, isVoter, newestConfiguration, type RaftState } from "@quorate/raft";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { belongs, isDismissed } from "../../cluster/membership.ts";
-import type { InvariantName } from "../../invariants/history.ts";
+import type { InvariantName } from "../../invariants/names.ts";
 import type { Simulation } from "../../setup.ts";
 import { isExcused } from "./excuses.ts";
 import { type HealthySet, isRunning, mayLead } from "./healthySet.ts";

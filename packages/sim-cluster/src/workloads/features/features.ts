@@ -9,7 +9,7 @@ import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import { clientsHost } from "../../environment/network/network.ts";
 import { createRandom, pickWeighted } from "../../environment/random.ts";
 import { errorMessage } from "../../environment/trace.ts";
-import type { InvariantName } from "../../invariants/history.ts";
+import type { InvariantName } from "../../invariants/names.ts";
 import { actionWeights, type FeatureOperation, type WorkloadName } from "../operation.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 import { type OperationStream, outcomeOf } from "../workload.ts";
