@@ -3,31 +3,28 @@
  * faults, and checks the safety invariants after every event. One seed determines the whole run.
  */
 
-export type {
-  Fault,
-  FaultKind,
-  InvariantName,
-  ReplayOptions,
-  Schedule,
-  ScriptedFault,
-  SimulationOptions,
-  Violation,
-  WorldOptions,
-} from "@quorate/sim-cluster";
 export {
   assertNoViolation,
+  type Fault,
+  type FaultKind,
   healthyProfile,
+  type InvariantName,
   type MinimizeOptions,
   minimize,
   type Profile,
   type ProfileName,
+  type ReplayOptions,
   RunRecorder,
   readSchedule,
   renderPage,
+  type Schedule,
+  type ScriptedFault,
+  type SimulationOptions,
   type SimulationResult,
+  type Violation,
+  type WorldOptions,
   writeSchedule,
 } from "@quorate/sim-cluster";
-export type { Verdict } from "@quorate/sim-cluster/linearizability";
 export {
   assertLinearizable,
   type CheckOptions,
@@ -44,6 +41,7 @@ export {
   type RegisterOutput,
   type RegisterState,
   registerModel,
+  type Verdict,
 } from "@quorate/sim-cluster/linearizability";
 export { firstViolation, simulate } from "./checkSafety/simulate.ts";
 export type { HttpHost } from "./nodejs/net/httpHost.ts";

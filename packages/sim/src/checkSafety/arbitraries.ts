@@ -15,8 +15,8 @@ import {
   type Schema,
   satisfying,
 } from "@quorate/base/options";
-import type { ClientOperation, ScheduledOperation } from "@quorate/sim-cluster";
 import {
+  type ClientOperation,
   deploymentKinds,
   type FaultKind,
   faultWeights,
@@ -28,6 +28,7 @@ import {
   type Profile,
   type RandomFault,
   type Schedule,
+  type ScheduledOperation,
   scheduleVersion,
   withoutKinds,
 } from "@quorate/sim-cluster";

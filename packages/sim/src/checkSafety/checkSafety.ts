@@ -23,17 +23,19 @@ import {
   withDefault,
 } from "@quorate/base/options";
 import type { StateMachine } from "@quorate/node/raftMachine";
-import type {
-  AnyMachineUnderTest,
-  DefinitionUnderTest,
-  FaultKind,
-  MachineStart,
-  MachineUnderTest,
-  Schedule,
-  SimulationResult,
-  Violation,
+import {
+  type AnyMachineUnderTest,
+  cutAfter,
+  type DefinitionUnderTest,
+  type FaultKind,
+  type MachineStart,
+  type MachineUnderTest,
+  minimize,
+  type Schedule,
+  type SimulationResult,
+  seed,
+  type Violation,
 } from "@quorate/sim-cluster";
-import { cutAfter, minimize, seed } from "@quorate/sim-cluster";
 import fc, { type Arbitrary, type RunDetails } from "fast-check";
 import {
   arbitrary,

@@ -1,6 +1,12 @@
 import { brandErrorClass, QuorateError } from "@quorate/base";
-import type { Violation, WorkloadEvent } from "@quorate/sim-cluster";
-import { describeFault, healthyLink, type Schedule, sizeOf } from "@quorate/sim-cluster";
+import {
+  describeFault,
+  healthyLink,
+  type Schedule,
+  sizeOf,
+  type Violation,
+  type WorkloadEvent,
+} from "@quorate/sim-cluster";
 import { counted } from "../story/story.ts";
 import { formatCommand, formatValue } from "./instances.ts";
 

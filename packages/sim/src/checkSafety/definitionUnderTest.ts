@@ -4,8 +4,11 @@ import { callback, parseValue } from "@quorate/base/options";
 import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
 import { MachineRunner } from "@quorate/node/internal";
 import type { Entry } from "@quorate/raft";
-import type { AnyDefinitionUnderTest, AnyMachineUnderTest } from "@quorate/sim-cluster";
-import { requireSynchronous } from "@quorate/sim-cluster";
+import {
+  type AnyDefinitionUnderTest,
+  type AnyMachineUnderTest,
+  requireSynchronous,
+} from "@quorate/sim-cluster";
 
 /** Wraps a `DefinitionUnderTest` in a `MachineUnderTest`. Returns `subject` unchanged if it is not a definition. */
 export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {

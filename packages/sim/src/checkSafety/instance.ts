@@ -16,14 +16,14 @@ import {
   type SnapshotContext,
   type StateMachine,
 } from "@quorate/node/raftMachine";
-import type {
-  Files,
-  InvariantName,
-  MachineStorage,
-  SimulatedProcess,
-  WritingMethod,
+import {
+  errorMessage,
+  type Files,
+  type InvariantName,
+  type MachineStorage,
+  type SimulatedProcess,
+  type WritingMethod,
 } from "@quorate/sim-cluster";
-import { errorMessage } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { inRealTime } from "../nodejs/runtime/context.ts";
 import { type Call, MachineCalls } from "./calls.ts";

@@ -6,8 +6,7 @@
 import { inspect } from "node:util";
 import { invalidArgument } from "@quorate/base";
 import type { CommandEntry } from "@quorate/node/raftMachine";
-import type { AnyMachineUnderTest, History, World } from "@quorate/sim-cluster";
-import { hashBytes } from "@quorate/sim-cluster";
+import { type AnyMachineUnderTest, type History, hashBytes, type World } from "@quorate/sim-cluster";
 import { withoutPrototypes } from "@quorate/sim-cluster/linearizability";
 import { Run } from "../nodejs/runtime/run.ts";
 

@@ -2,23 +2,21 @@
 import { invalidArgument } from "@quorate/base";
 import { MachineAdapter } from "@quorate/node/raftMachine";
 import type { RaftOptions } from "@quorate/raft";
-import type {
-  AnyMachineUnderTest,
-  NodeFactory,
-  ReplayOptions,
-  Schedule,
-  SimulationOptions,
-  Violation,
-} from "@quorate/sim-cluster";
 import {
+  type AnyMachineUnderTest,
+  type NodeFactory,
   openStage,
+  type ReplayOptions,
   resolveProfile,
   resolveSettings,
   runPhases,
+  type Schedule,
+  type SimulationOptions,
   type SimulationResult,
   settingsOf,
   simulate as simulateCluster,
   startBare,
+  type Violation,
 } from "@quorate/sim-cluster";
 import { socketReplacements } from "../nodejs/net/socketReplacements.ts";
 import { virtualizeGlobals } from "../nodejs/runtime/globals.ts";

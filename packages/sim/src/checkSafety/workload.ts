@@ -4,17 +4,15 @@
  * (an option of the state machine under test). Each acknowledgement is checked against the applied entry.
  */
 import { QuorateError } from "@quorate/base";
-import type {
-  AnyMachineUnderTest,
-  ClientOperation,
-  History,
-  SimulatedCluster,
-  SimulatedHost,
-} from "@quorate/sim-cluster";
 import {
+  type AnyMachineUnderTest,
   abortAfter,
+  type ClientOperation,
   emptyStats,
+  type History,
   readAt,
+  type SimulatedCluster,
+  type SimulatedHost,
   type Workload,
   type WorkloadEvent,
   type WorkloadStats,

@@ -13,8 +13,7 @@ import {
 } from "@quorate/client/internal";
 import type { JoinOptions, NodeCluster } from "@quorate/node";
 import { joinOptions, withEnvironment } from "@quorate/node/internal/environment";
-import type { SimulatedHost } from "@quorate/sim-cluster";
-import { addressOf, connectClient } from "@quorate/sim-cluster";
+import { addressOf, connectClient, type SimulatedHost } from "@quorate/sim-cluster";
 import type { Runtime } from "../nodejs/runtime/runtime.ts";
 import type { VirtualWorld } from "../virtualCluster/virtualWorld.ts";
 

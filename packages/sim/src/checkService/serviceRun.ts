@@ -1,8 +1,7 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
 import { isThenable, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import type { RunRecorder, Stage } from "@quorate/sim-cluster";
-import { holds } from "@quorate/sim-cluster";
+import { holds, type RunRecorder, type Stage } from "@quorate/sim-cluster";
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { isAssertion, type Point, Run } from "../nodejs/runtime/run.ts";
 import { duration } from "../story/story.ts";

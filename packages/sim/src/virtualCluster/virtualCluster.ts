@@ -27,7 +27,6 @@ import {
 } from "@quorate/base/options";
 import type { AnyMachineDefinition } from "@quorate/client";
 import { type ClientOptions, resolveClientOptions, resolveMachine } from "@quorate/client/internal";
-import type { Violation } from "@quorate/sim-cluster";
 import {
   haveLeader,
   healthyLink,
@@ -46,6 +45,7 @@ import {
   type Stage,
   seed,
   settingsOf,
+  type Violation,
   violationError,
   withoutKinds,
 } from "@quorate/sim-cluster";

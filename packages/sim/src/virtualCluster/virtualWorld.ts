@@ -21,13 +21,6 @@ import {
 import type { Cluster } from "@quorate/client";
 import { type ClientOptions, resolveClientOptions } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/node";
-import type {
-  LinkProfile,
-  SimulatedCluster,
-  SimulatedHost,
-  SimulatedProcess,
-  Stage,
-} from "@quorate/sim-cluster";
 import {
   connectClient,
   deploymentKinds,
@@ -36,8 +29,13 @@ import {
   faultLabel,
   faultSchema,
   holds,
+  type LinkProfile,
   positive,
   type ScriptedFault,
+  type SimulatedCluster,
+  type SimulatedHost,
+  type SimulatedProcess,
+  type Stage,
   timedKinds,
 } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
