@@ -11,8 +11,8 @@ import {
 } from "../../harness/simulated/scenarios.ts";
 import * as sim from "../../harness/simulated/simulator.ts";
 
-async function loadedCluster(seed: number) {
-  const simulation = await healthyCluster({ seed, nodes: 3, layer: "raft" });
+async function loadedCluster(seed: number, settings: Partial<sim.Profile> = {}) {
+  const simulation = await healthyCluster({ seed, nodes: 3, layer: "raft", ...settings });
   await operateFor(simulation, 500);
   return { simulation, victim: followerOf(simulation) };
 }
@@ -85,8 +85,10 @@ describe("a log that silently lost batches", () => {
   it.each([0, 0.3, 0.6, 0.9])(
     "keeps its node from voting until it has recovered them, cut at %d of the log",
     async (share) => {
-      const { simulation, victim } = await loadedCluster(23);
+      // A snapshot would still have the lost entries.
+      const { simulation, victim } = await loadedCluster(23, { noSnapshotShare: 1 });
       const { cluster, history } = simulation;
+      await operateFor(simulation, 10_000);
       const count = victim.directory.batchCount;
       cluster.rot(victim, Math.floor(count * share), count);
       cluster.start(victim);
