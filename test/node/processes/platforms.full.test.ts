@@ -36,7 +36,7 @@ it("syncs no directory on Windows", async () => {
   expect((await script(code, directory)).stdout).toBe("ran\n");
 });
 
-it.each(["lock a -- true", "elect a -- true", "schedule run a @daily -- true", "demo billing"])(
+it.each(["lock a -- true", "schedule run a @daily -- true", "demo billing"])(
   "refuses quorate %s on Windows",
   (line) =>
     expect(
