@@ -125,7 +125,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "hung disk": "a healthy spare replaces a voter whose disk hangs",
   "lost quorum reported":
     "if a majority of the voters lost their data and a member survives, those voters stop with DATA_LOST",
-  "slow links": "a large value is written and read over slow links, without an election",
+  "slow links": "a large value is written and read over slow links, without an election or a reconnection",
   liveness:
     "after all faults are healed, all work ends, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",

@@ -4,8 +4,12 @@ import { decodeBatch, decodeProposal } from "@quorate/protocol";
 import { readRequests } from "@quorate/transport/links";
 import type { History } from "../invariants/history.ts";
 
-/** Wraps a `Network`, so that `sent` is called before each frame is sent. */
-export function observeSends(network: Network, sent: (frame: Uint8Array) => void): Network {
+/** Wraps a `Network`. Calls `sent` before each frame is sent, and `closing` before the client closes a channel. */
+export function observeSends(
+  network: Network,
+  sent: (frame: Uint8Array) => void,
+  closing?: Channel["close"],
+): Network {
   const seen = (channel: Channel): Channel => ({
     get bufferedBytes() {
       return channel.bufferedBytes;
@@ -15,7 +19,10 @@ export function observeSends(network: Network, sent: (frame: Uint8Array) => void
       sent(frame);
       channel.send(frame);
     },
-    close: (code, reason) => channel.close(code, reason),
+    close(code, reason) {
+      closing?.(code, reason);
+      channel.close(code, reason);
+    },
   });
   return {
     async dial(address, hello, options) {
