@@ -49,7 +49,7 @@ export type {
   MachineStart,
   MachineUnderTest,
 } from "./machineUnderTest.ts";
-export { firstViolation, type MinimizeOptions, minimize } from "./minimize/minimize.ts";
+export { type MinimizeOptions, minimize } from "./minimize/minimize.ts";
 export { cutAfter } from "./minimize/shrink.ts";
 export {
   positive,

@@ -65,6 +65,11 @@ export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "la
   readonly schedule: Schedule;
 }
 
+/** The options of a run, whether it comes from a seed or replays `schedule`. */
+export interface Settings extends SimulationOptions {
+  readonly schedule?: Schedule;
+}
+
 export function positive(max: number): Schema<number> {
   const isValid = (value: unknown): boolean => typeof value === "number" && value > 0 && value <= max;
   return satisfying(`greater than 0 and at most ${max}`, isValid);

@@ -9,7 +9,12 @@
 import { invalidArgument, invariant, QuorateError, showValue } from "@quorate/base";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
-import { type ReplayOptions, requireSimulationOptions, type SimulationOptions } from "./options.ts";
+import {
+  type ReplayOptions,
+  requireSimulationOptions,
+  type Settings,
+  type SimulationOptions,
+} from "./options.ts";
 import { checkConvergence } from "./phases/liveness/convergence.ts";
 import { checkLiveness } from "./phases/liveness/liveness.ts";
 import { checkLoss } from "./phases/liveness/loss.ts";
@@ -43,16 +48,12 @@ export interface SimulationResult {
 export async function simulate(options: SimulationOptions | ReplayOptions): Promise<SimulationResult> {
   const settings = resolveSettings(options);
   invariant(settings.machine === undefined, "only simulate() of @quorate/sim runs a custom state machine");
-  return runPhases(openSimulation(settings), settings, "schedule" in options ? options.schedule : undefined);
+  return runPhases(openSimulation(settings), settings);
 }
 
-export async function runPhases(
-  simulation: Simulation,
-  settings: SimulationOptions,
-  given: Schedule | undefined,
-): Promise<SimulationResult> {
+export async function runPhases(simulation: Simulation, settings: Settings): Promise<SimulationResult> {
   const { cluster, history, profile } = simulation;
-  const { durationMs, operations } = await runSafetyPhase(simulation, settings, given);
+  const { durationMs, operations } = await runSafetyPhase(simulation, settings);
   const checksLiveness = settings.checksLiveness ?? true;
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
@@ -92,7 +93,7 @@ export function violationError(
 const shownLines = 20;
 
 /** Validates the options of `simulate`, and takes the missing settings of a replay from its schedule. */
-export function resolveSettings(options: SimulationOptions | ReplayOptions): SimulationOptions {
+export function resolveSettings(options: SimulationOptions | ReplayOptions): Settings {
   requireSimulationOptions(options);
   if (!("schedule" in options)) {
     if (options.machine !== undefined) throw withoutCommands();
@@ -106,7 +107,7 @@ export function resolveSettings(options: SimulationOptions | ReplayOptions): Sim
       "The schedule contains commands for a custom state machine. Pass { schedule, machine }.",
     );
   }
-  return { ...rest, seed, nodes, layer, profile, durationMs, checksLiveness };
+  return { ...rest, schedule, seed, nodes, layer, profile, durationMs, checksLiveness };
 }
 
 /** Returns the error for a custom state machine that has no commands. Such a run would test nothing. */

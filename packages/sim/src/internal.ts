@@ -4,7 +4,6 @@
  */
 export {
   faultKinds,
-  firstViolation,
   invariants,
   type Layer,
   minimize,

@@ -20,9 +20,9 @@ export async function reportFailure(failure: SeedFailure, settings: SimOptions):
 }
 
 async function minimizeFailure(failure: SeedFailure): Promise<Schedule> {
-  const { firstViolation, minimize, readSchedule, sizeOf } = await import("@quorate/sim/internal");
+  const { minimize, readSchedule, sizeOf } = await import("@quorate/sim/internal");
   const schedule = readSchedule(failure.schedule);
-  const small = await minimize(schedule, firstViolation, {
+  const small = await minimize(schedule, undefined, {
     onStep: (step, runs) => {
       if (process.stderr.isTTY) {
         process.stderr.write(`\r\u001b[Kminimizing: ${sizeOf(step)} events after ${runs} runs`);

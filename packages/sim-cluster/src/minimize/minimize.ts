@@ -65,7 +65,7 @@ export interface Minimized {
  */
 export async function minimize(
   schedule: Schedule,
-  fails: Fails = (candidate) => firstViolation(candidate),
+  fails: Fails = async (candidate) => (await simulate({ schedule: candidate, keptLines: 1 })).violations[0],
   options: MinimizeOptions = {},
 ): Promise<Minimized | undefined> {
   requireSchedule(schedule);
@@ -76,11 +76,6 @@ export async function minimize(
   const search = new Search(schedule, violation, fails, options);
   await search.run();
   return search.result();
-}
-
-/** Runs a schedule and returns its first violation. */
-export async function firstViolation(schedule: Schedule): Promise<Violation | undefined> {
-  return (await simulate({ schedule, keptLines: 1 })).violations[0];
 }
 
 const rounds = 4;

@@ -2,7 +2,7 @@
 
 import { createRandom } from "../environment/random.ts";
 import { generateFault } from "../faults/generate.ts";
-import type { SimulationOptions } from "../options.ts";
+import type { Settings } from "../options.ts";
 import type { Schedule } from "../schedule/schedule.ts";
 import { runFor, type Simulation } from "../setup.ts";
 import type { ScheduledOperation } from "../workloads/operation.ts";
@@ -11,10 +11,10 @@ import type { OperationStream } from "../workloads/workload.ts";
 /** Starts the nodes, and runs the phase. Returns what a schedule needs, besides the faults, to replay it. */
 export async function runSafetyPhase(
   simulation: Simulation,
-  settings: SimulationOptions,
-  given: Schedule | undefined,
+  settings: Settings,
 ): Promise<{ readonly durationMs: number; readonly operations: readonly ScheduledOperation[] }> {
   const { cluster, profile, world } = simulation;
+  const given = settings.schedule;
   cluster.startAll();
   if (!profile.faultsDuringBootstrap && given === undefined) {
     await runFor(simulation, 20_000, () => cluster.leader() !== undefined);

@@ -4,11 +4,10 @@ import { decodeBatch, decodeProposal } from "@quorate/protocol";
 import { readRequests } from "@quorate/transport/links";
 import type { History } from "../invariants/history.ts";
 
-/** Wraps a `Network`. Calls `sent` before each frame is sent, and `closing` before the client closes a channel. */
-export function observeSends(
+/** Wraps a `Network`. Each observer is called before the method of a channel that has its name. */
+export function observeChannels(
   network: Network,
-  sent: (frame: Uint8Array) => void,
-  closing?: Channel["close"],
+  observers: Partial<Pick<Channel, "send" | "close">>,
 ): Network {
   const seen = (channel: Channel): Channel => ({
     get bufferedBytes() {
@@ -16,11 +15,11 @@ export function observeSends(
     },
     open: (handlers) => channel.open(handlers),
     send(frame) {
-      sent(frame);
+      observers.send?.(frame);
       channel.send(frame);
     },
     close(code, reason) {
-      closing?.(code, reason);
+      observers.close?.(code, reason);
       channel.close(code, reason);
     },
   });

@@ -43,7 +43,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const simulation = { ...stage, workload: new CommandWorkload(cluster, machine, instances) };
   const restoreGlobals = virtualizeGlobals(socketReplacements, false);
   try {
-    return await runPhases(simulation, settings, "schedule" in options ? options.schedule : undefined);
+    return await runPhases(simulation, settings);
   } finally {
     for (const dispose of instances.disposals) world.hold(dispose);
     for (const host of cluster.hosts) world.hold(() => host.machineStorage.wipe());

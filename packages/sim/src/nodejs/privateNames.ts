@@ -32,7 +32,7 @@ const resourceTypes: readonly (readonly [RegExp, ResourceKind])[] = [
   [/^Timeout$/, "timer"],
   [/^Immediate$/, "immediate"],
   [/^FS/, "file"],
-  [/^(TCP|UDP|PIPE|GETADDR|GETNAME|QUERY|HTTP|SOCKET)/, "network"],
+  [/^(TCP|UDP|PIPE|GETADDR|GETNAME|QUERY|HTTP)/, "network"],
   [/^(PROCESS|WORKER)/, "process"],
   [/REQUEST$/, "cryptoJob"],
   // The other types of Node.js itself are in capitals.
@@ -79,8 +79,17 @@ export function zlibHandleOf(stream: object): ZlibHandle {
 
 // node:net
 
+/** The options of `connect` or `listen` that the simulator reads. */
+export interface Target {
+  readonly host?: string;
+  readonly port?: number | string;
+  readonly path?: string;
+  readonly socket?: Socket;
+  readonly timeout?: number;
+}
+
 /** Converts the arguments of `connect` or `listen` to options and a callback. */
-export function normalizeArguments(given: readonly unknown[]): readonly [object, (() => void) | null] {
+export function normalizeArguments(given: readonly unknown[]): readonly [Target, (() => void) | null] {
   // `net.connect` passes its arguments on to `socket.connect` as one array, which is already converted.
   return Reflect.get(net, "_normalizeArgs")(Array.isArray(given[0]) ? given[0] : given);
 }

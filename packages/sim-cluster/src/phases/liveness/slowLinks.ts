@@ -6,7 +6,7 @@ import { connectClient } from "../../cluster/client.ts";
 import { clientsHost } from "../../environment/network/network.ts";
 import { errorMessage } from "../../environment/trace.ts";
 import { runFor, type Simulation } from "../../setup.ts";
-import { observeSends } from "../../workloads/sentFrames.ts";
+import { observeChannels } from "../../workloads/sentFrames.ts";
 import { checkIdle } from "./checks.ts";
 import { Deadline } from "./deadline.ts";
 import { allNodes } from "./healthySet.ts";
@@ -22,14 +22,14 @@ export async function checkSlowLinks(simulation: Simulation): Promise<void> {
   if (!(await checkIdle(simulation, allNodes(simulation)))) return;
   const { withinMs } = new Deadline(simulation, allNodes(simulation));
   // The next connection would succeed, because a client waits longer after it has given one up.
-  const closing: Channel["close"] = (code, reason) => {
+  const close: Channel["close"] = (code, reason) => {
     if (code === "TIMED_OUT")
       history.fail("slow links", `the client gave up a working connection: ${reason}`);
   };
   const { kv } = connectClient(world, world.process("slow"), {
     ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), requestTimeoutMs: withinMs }),
     host: clientsHost,
-    wrap: (network) => observeSends(network, () => {}, closing),
+    wrap: (network) => observeChannels(network, { close }),
   });
   const leaders = history.leaders.size;
   let problem: string | undefined = `a put and a get took more than ${withinMs} ms`;

@@ -21,7 +21,7 @@ import { Features } from "../features/features.ts";
 import { LeaseClients } from "../lease/clients.ts";
 import { type ClientOperation, isLeaseOperation, type WorkloadName } from "../operation.ts";
 import { ReferenceStore } from "../referenceStore.ts";
-import { type BatchAttempts, observeSends, probeBatches } from "../sentFrames.ts";
+import { type BatchAttempts, observeChannels, probeBatches } from "../sentFrames.ts";
 import {
   emptyStats,
   type OperationStream,
@@ -257,7 +257,7 @@ export class StoreWorkload implements Workload {
     const cluster = connectClient(world, process, {
       host: clientsHost,
       witnesses: this.clientsMade % 2 === 0 ? ["n1"] : [],
-      wrap: (network) => observeSends(network, sent),
+      wrap: (network) => observeChannels(network, { send: sent }),
       endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
       requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
       sessionTtlMs,

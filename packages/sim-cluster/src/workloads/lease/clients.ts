@@ -13,7 +13,7 @@ import type { DeterministicRandom } from "../../environment/random.ts";
 import { depart } from "../departure.ts";
 import { LeaseCandidate } from "../leaseCandidate.ts";
 import { cutDirections, type LeaseOperation } from "../operation.ts";
-import { observeSends } from "../sentFrames.ts";
+import { observeChannels } from "../sentFrames.ts";
 import type { LeaseLiveness } from "../workload.ts";
 import { LeaseOracle, leaseNames } from "./oracle.ts";
 
@@ -182,7 +182,7 @@ export class LeaseClients implements LeaseLiveness {
     const sessionTtlMs = this.random.pick(sessionTtlsMs);
     if (failureDetector === "connection") this.oracle.mayOverlap.add(name);
     const cluster = connectClient(world, process, {
-      wrap: (network) => observeSends(network, sent),
+      wrap: (network) => observeChannels(network, { send: sent }),
       endpoints: this.random.shuffled(hosts).map((host) => host.address),
       requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
       sessionTtlMs,

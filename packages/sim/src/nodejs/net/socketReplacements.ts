@@ -17,11 +17,11 @@ import {
   replacedMethods,
   revive,
   sendThrough,
+  type Target,
 } from "../privateNames.ts";
 import { realProcess } from "../real.ts";
 import { type Context, inRealTime } from "../runtime/context.ts";
 import {
-  type Arguments,
   type Invocation,
   inProcess,
   type Replacement,
@@ -44,19 +44,6 @@ const tls = realProcess.getBuiltinModule("node:tls");
 /** Each process has its own copies of the global agents. */
 const agents = new WeakMap<Context, Map<unknown, Agent>>();
 
-interface Target {
-  readonly host?: string;
-  readonly port?: number | string;
-  readonly path?: string;
-  readonly socket?: Socket;
-  readonly timeout?: number;
-}
-
-/** Reads the arguments of `connect` or `listen`, which have many forms. */
-function targetOf(given: Arguments): readonly [Target, (() => void) | null] {
-  return normalizeArguments(given);
-}
-
 /** Returns undefined if the connection is real. A process is then refused, as for other real I/O. */
 function networkFor(context: Context, { host, path, port }: Target): VirtualNetwork | undefined {
   const network = path ? undefined : networks.get(context.run);
@@ -67,10 +54,10 @@ function networkFor(context: Context, { host, path, port }: Target): VirtualNetw
 const connect: Replacement = (call, ...given) => {
   const { context, self } = call;
   const socket = self as Socket;
-  const [target, onConnect] = targetOf(given);
+  const [target, onConnect] = normalizeArguments(given);
   const network = networkFor(context, target);
   if (network === undefined) {
-    realIo("SOCKET")(call);
+    realIo("network")(call);
     // `setIdleTimeout` has only stored a timeout that was set before the socket had a handle.
     return socket.timeout ? socket.setTimeout(socket.timeout) : socket;
   }
@@ -91,7 +78,7 @@ const setIdleTimeout: Replacement = ({ real, self }, timeout, onTimeout) => {
 
 /** Returns a plain virtual socket that looks like a `TLSSocket`, so a host needs no certificate. */
 const connectSecurely: Replacement = ({ context, real }, ...given) => {
-  const [first, onConnect] = targetOf(given);
+  const [first, onConnect] = normalizeArguments(given);
   // Unlike `net.connect`, `tls.connect` takes options after a port and a host.
   const target: Target = { ...first, ...given.findLast((each) => typeof each === "object") };
   if (target.socket ? !virtualSockets.has(target.socket) : !networkFor(context, target)) return real();
@@ -108,10 +95,10 @@ const connectSecurely: Replacement = ({ context, real }, ...given) => {
 
 const listen = inProcess((runtime, call, ...given) => {
   const server = call.self as Server;
-  const [{ host, path, port }, onListening] = targetOf(given);
+  const [{ host, path, port }, onListening] = normalizeArguments(given);
   const network = networks.get(runtime.run);
   const number = Number(port ?? 0);
-  if (network === undefined || path) return realIo("SOCKET")(call);
+  if (network === undefined || path) return realIo("network")(call);
   // Node.js throws the right error for an invalid call.
   if (server.listening || !(number >= 0 && number < 65_536)) return call.real();
   if (onListening) server.once("listening", onListening);
@@ -165,7 +152,7 @@ const fetch: Replacement = (call, input, init) => {
   const port = url.port || (url.protocol === "https:" ? 443 : 80);
   if (networkFor(context, { host: url.hostname, port })) return virtualFetch(isRequest ? input : url, init);
   // For a process, this fails the run. For a hook or a host, it stops virtual time.
-  context.usedResource("SOCKET", {});
+  context.usedResource("network", {});
   // The connections and timers of the built-in function are shared with the code outside the run.
   return context.hasRealTimers ? inRealTime(call.real) : new Promise(() => {});
 };
@@ -212,10 +199,10 @@ export const socketReplacements: Replacements = [
   [[http.Agent.prototype], { [replacedMethods.addRequest]: addRequest }],
   [[http.ServerResponse.prototype], { [replacedMethods.storeHeader]: storeHeader }],
   [[globalThis], { fetch }],
-  [[dgram.Socket.prototype], { bind: realIo("UDP"), send: realIo("UDP") }],
+  [[dgram.Socket.prototype], { bind: realIo("network"), send: realIo("network") }],
   [
     [dns, dns.promises].flatMap((each) => [each, each.Resolver.prototype]),
-    Object.fromEntries(queries.map((name) => [name, realIo("QUERY")])),
+    Object.fromEntries(queries.map((name) => [name, realIo("network")])),
   ],
   [[dns], { lookup }],
   [[dns.promises], { lookup: lookupAsPromise }],

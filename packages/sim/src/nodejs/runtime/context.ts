@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { type Cancel, type Clock, timers } from "@quorate/base";
 import { callerFiles, callSite } from "../../story/callSites.ts";
-import { callsBack, internalFiles, type ResourceKind, resourceKindOf } from "../privateNames.ts";
+import { callsBack, internalFiles, type ResourceKind } from "../privateNames.ts";
 import type { Run } from "./run.ts";
 
 /** The owner of some code. `Runtime` is that of a process, and `ExternalCall` that of a hook or a remote object. */
@@ -30,8 +30,8 @@ export interface Context {
   delaysTick?(schedule: () => void): boolean;
   /** Returns the error with which an unhandled rejection fails the run. Default: the reason itself. */
   explainRejection?(reason: unknown): unknown;
-  /** Called when the code starts real I/O or a real timer. `type` is a resource type of `node:async_hooks`. */
-  usedResource(type: string, resource: object): void;
+  /** Called when the code starts real I/O or a real timer. `type` is its name in `node:async_hooks`. */
+  usedResource(kind: ResourceKind, resource: object, type?: string): void;
 }
 
 export const contexts: AsyncLocalStorage<Context | undefined> = new AsyncLocalStorage();
@@ -57,8 +57,12 @@ export const ioRemedy: string =
   "modules before the run. With an entry file, replace the module that does it through modules.";
 
 /** Fails the run if the resource would call back in real time. */
-export function refuseResource({ name, run }: Context, type: string, resource: object): void {
-  const kind = resourceKindOf(type);
+export function refuseResource(
+  { name, run }: Context,
+  kind: ResourceKind,
+  resource: object,
+  type?: string,
+): void {
   const what = ioSubjects[kind];
   if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
   else if (kind === "cryptoJob") {
@@ -103,7 +107,7 @@ export function testContext(run: Run, clock: Clock): Context {
       }
     },
     wait: () => () => {},
-    usedResource: (type, resource) => refuseResource(context, type, resource),
+    usedResource: (kind, resource, type) => refuseResource(context, kind, resource, type),
   };
   return context;
 }

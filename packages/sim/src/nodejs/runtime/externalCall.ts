@@ -3,7 +3,7 @@
 import { type Cancel, type Clock, invalidArgument, QuorateError, timers } from "@quorate/base";
 import { callerFiles, callSite, originOf } from "../../story/callSites.ts";
 import { duration } from "../../story/story.ts";
-import { hasEnded, resourceKindOf } from "../privateNames.ts";
+import { hasEnded, type ResourceKind } from "../privateNames.ts";
 import { type Context, contexts, inRealTime } from "./context.ts";
 import type { Run } from "./run.ts";
 
@@ -78,9 +78,8 @@ export class ExternalCall implements Context {
     this.#update();
   }
 
-  usedResource(type: string, resource: object): void {
-    if (resourceKindOf(type) === "timer" && !this.run.isOver)
-      this.run.realTimers.push(resource as NodeJS.Timeout);
+  usedResource(kind: ResourceKind, resource: object): void {
+    if (kind === "timer" && !this.run.isOver) this.run.realTimers.push(resource as NodeJS.Timeout);
     this.#isReal = true;
     this.#update();
   }
@@ -121,8 +120,8 @@ export function runOutside<T>(caller: Context, fn: () => T | Promise<T>): Promis
     get effective() {
       return isPending || run.world.isIdle || run.isHeld ? undefined : caller.effective;
     },
-    usedResource(type, resource) {
-      if (resourceKindOf(type) !== "timer" || !isPending) return;
+    usedResource(kind, resource) {
+      if (kind !== "timer" || !isPending) return;
       const origins = callerFiles(context.usedResource).map(originOf);
       // A library's timers, such as those of a connection pool, may outlast the call.
       if (origins.find((origin) => origin === "application" || origin === "library") === "application")

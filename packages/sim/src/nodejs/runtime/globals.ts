@@ -20,7 +20,6 @@ type BuiltIn = (...given: unknown[]) => unknown;
 
 /** Without a call of this function, `import { setTimeout } from "node:timers"` would keep the original. */
 const { syncBuiltinESMExports } = realProcess.getBuiltinModule("node:module");
-const realPromise: PromiseConstructor = realGlobal.Promise;
 /** The key under which a wrapper has the function that it wraps. */
 const wrapped = Symbol.for("quorate.sim.wrapped");
 const ownWrappers = new WeakSet<BuiltIn>();
@@ -167,9 +166,10 @@ function wrapPromises(builtIn: PromiseConstructor): void {
 /** Reports the real I/O and the real timers that get past the replaced functions, such as those of a saved original. */
 const resourceHook = createHook({
   init(_id, type, _trigger, resource) {
+    const kind = resourceKindOf(type);
     // An `AsyncResource` that JavaScript creates only carries a context, and does no I/O.
-    if (resourceKindOf(type) === "noIo" || resource instanceof AsyncResource) return;
-    contexts.getStore()?.usedResource(type, resource);
+    if (kind === "noIo" || resource instanceof AsyncResource) return;
+    contexts.getStore()?.usedResource(kind, resource, type);
   },
 });
 
@@ -194,7 +194,7 @@ export function virtualizeGlobals(sockets: Replacements, hasProcesses: boolean =
   if (hasProcesses && !arePromisesWrapped) {
     arePromisesWrapped = true;
     // In Jest, built-in modules return the promises of another realm.
-    for (const builtIn of new Set([Promise, realPromise])) wrapPromises(builtIn);
+    for (const builtIn of new Set([Promise, realGlobal.Promise])) wrapPromises(builtIn);
   }
   return () => {
     if (--runs > 0) return;

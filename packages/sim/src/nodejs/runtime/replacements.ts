@@ -249,9 +249,9 @@ const processMethods: Readonly<Record<string, Replacement>> = {
  * Keeps a process from real I/O. `node:async_hooks` can only report I/O that has begun, and does not see an open socket
  * or a running worker send.
  */
-export function realIo(type: string): Replacement {
+export function realIo(kind: "network" | "process"): Replacement {
   return ({ context, real, self }) => {
-    context.usedResource(type, Object(self));
+    context.usedResource(kind, Object(self));
     if (context instanceof Runtime) throw context.run.failure?.error ?? exited;
     return real();
   };
@@ -269,8 +269,8 @@ export function processAndIo(): Replacements {
     [[process.stdout, process.stderr], { write: printing }],
     // Loggers such as pino print through the file descriptors.
     [[fs], { write: (call, fd) => (fd === 1 || fd === 2 ? printing(call) : call.real()) }],
-    [[Socket.prototype], { write: realIo("SOCKET") }],
-    [[ChildProcess.prototype], { [replacedMethods.spawn]: realIo("PROCESS") }],
-    [[Worker.prototype], { postMessage: realIo("WORKER") }],
+    [[Socket.prototype], { write: realIo("network") }],
+    [[ChildProcess.prototype], { [replacedMethods.spawn]: realIo("process") }],
+    [[Worker.prototype], { postMessage: realIo("process") }],
   ];
 }

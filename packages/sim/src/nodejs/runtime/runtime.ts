@@ -10,6 +10,7 @@ import type { Lease } from "@quorate/client";
 import type { SimulatedProcess } from "@quorate/sim-cluster";
 import { type CallSite, callSite, placeOf } from "../../story/callSites.ts";
 import { brief, duration, type Step } from "../../story/story.ts";
+import type { ResourceKind } from "../privateNames.ts";
 import { type Context, contexts, inRealTime, ioRemedy, refuseResource } from "./context.ts";
 import type { Point, Run } from "./run.ts";
 
@@ -167,8 +168,8 @@ export class Runtime implements Context {
     while (this.#waits > 0);
   }
 
-  usedResource(type: string, resource: object): void {
-    refuseResource(this, type, resource);
+  usedResource(kind: ResourceKind, resource: object, type?: string): void {
+    refuseResource(this, kind, resource, type);
   }
 
   /** Lets the search inject a fault. The process may be paused or dead afterwards. */
