@@ -54,6 +54,10 @@ it.each<[RegExp, ServiceOptions<string[]>]>([
   [/load has not ended/, { load: () => new Promise(() => {}) }],
   [/In the load/, { load: () => assert.fail("In the load.") }],
   [/No request of the load succeeded/, { replica: () => fetch("http://bank.example/"), always: {} }],
+  [
+    /Every replica died again and again/,
+    { replica: () => setTimeout(() => process.exit(1), 500), durationMs: 6_000 },
+  ],
 ])("fails with %s", (message, options) =>
   expect(checkService({ ...shop, ...options })).rejects.toThrow(message),
 );

@@ -126,6 +126,28 @@ it("shows what a process had accepted before it died", async () => {
   expect(story).toMatch(new RegExp(`accept\\((${lost.join("|")})\\).*no SIGTERM handler`, "s"));
 });
 
+it.each<[string, () => unknown]>([
+  ["exits with code 0", () => process.on("SIGTERM", () => process.exit(0))],
+  ["dies at once", () => {}],
+])("shows why a process %s in a deploy that began with another", async (end, prepare) => {
+  const story = await storyOf(async () => {}, {
+    replica({ remote, state }) {
+      prepare();
+      state.next += 1;
+      setInterval(
+        () =>
+          remote(state)
+            .ping()
+            .catch(() => {}),
+        700,
+      );
+    },
+    always: { "one replica does not restart": ({ next }) => next < 6 },
+    faults: ["deploy"],
+  });
+  expect(story).toMatch(new RegExp(`(\\w) {2}gets SIGTERM\\n.* \\1 {2}${end}`, "s"));
+});
+
 it("shows both owners if a role changes hands", async () => {
   const story = await storyOf((store, _, name) => store.renew(name, Date.now()), {
     eventually: { "the owner stays": ({ next }) => next < 2 },
