@@ -14,7 +14,7 @@ import fc from "fast-check";
 import pRetry from "p-retry";
 import { defineMachine } from "quorate";
 import { debounceTime, firstValueFrom, interval } from "rxjs";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { inProcess, inWorld } from "./inWorld.ts";
 
 const saved = { setTimeout, now: Date.now };
@@ -97,6 +97,25 @@ it("leaves the code beside and after a run alone", async () => {
   const beside = sleep(20).then(() => Math.abs(Date.now() - performance.timeOrigin - performance.now()));
   expect(await inProcess((_, world) => world.outside(() => beside))).toBeLessThan(60_000);
   expect(globals()).toEqual(before);
+});
+
+it("stops a crashed process also if a library has replaced the global Promise", async () => {
+  let settle = (): void => {};
+  let hasContinued = false;
+  const settled = new Promise<void>((resolve) => (settle = resolve));
+  vi.stubGlobal("Promise", class extends Promise<unknown> {});
+  onTestFinished(() => void vi.unstubAllGlobals());
+  await inWorld(async (world) => {
+    world.process("a", async () => {
+      await settled;
+      hasContinued = true;
+    });
+    await sleep(500);
+    world.crash("a");
+    settle();
+    await sleep(500);
+  });
+  expect(hasContinued).toBe(false);
 });
 
 describe("no silent pass", () => {

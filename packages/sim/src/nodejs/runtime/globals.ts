@@ -20,6 +20,8 @@ type BuiltIn = (...given: unknown[]) => unknown;
 
 /** Without a call of this function, `import { setTimeout } from "node:timers"` would keep the original. */
 const { syncBuiltinESMExports } = realProcess.getBuiltinModule("node:module");
+/** Saved now, because a library may replace the global, and `async` functions would still use the original. */
+const realPromise: PromiseConstructor = realGlobal.Promise;
 /** The key under which a wrapper has the function that it wraps. */
 const wrapped = Symbol.for("quorate.sim.wrapped");
 const ownWrappers = new WeakSet<BuiltIn>();
@@ -194,7 +196,7 @@ export function virtualizeGlobals(sockets: Replacements, hasProcesses: boolean =
   if (hasProcesses && !arePromisesWrapped) {
     arePromisesWrapped = true;
     // In Jest, built-in modules return the promises of another realm.
-    for (const builtIn of new Set([Promise, realGlobal.Promise])) wrapPromises(builtIn);
+    for (const builtIn of new Set([Promise, realPromise])) wrapPromises(builtIn);
   }
   return () => {
     if (--runs > 0) return;
