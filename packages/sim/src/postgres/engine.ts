@@ -8,8 +8,8 @@ import { isFlushed, message, sync } from "./wire.ts";
 export interface EngineRequest {
   readonly messages: readonly Buffer[];
   readonly statements: readonly Statement[];
-  /** Recreates the unnamed statement of an earlier request, which the engine's own queries destroy. It may be empty. */
-  readonly preparation: readonly Buffer[];
+  /** The requests that the engine sends first, and whose replies it drops. */
+  readonly preparations: readonly (readonly Buffer[])[];
 }
 
 /** A connection as an engine sees it. */
@@ -35,6 +35,8 @@ export interface Engine {
   refusal(statement: Statement, peer: Peer): string | undefined;
   /** Returns false if the peer must wait for its turn. */
   admits(peer: Peer): boolean;
+  /** Called before a peer writes outside a transaction. Returns true if others can work until it commits. */
+  overlapsWrite(peer: Peer): boolean;
   send(peer: Peer, work: EngineRequest): Promise<void>;
   /** Fails the work of a peer that waits for a lock. */
   interrupt?(peer: Peer, error: Buffer): Promise<void>;
@@ -53,7 +55,7 @@ export function failing({ messages }: EngineRequest): EngineRequest {
   return {
     messages: isFlushed(messages) ? abort.with(-1, message("H")) : abort,
     statements: [],
-    preparation: [],
+    preparations: [],
   };
 }
 

@@ -86,6 +86,7 @@ export class PgliteEngine implements Engine {
   #settings = "";
   #wallMs = Date.now();
   #runs = 0;
+  #lastWriter: Peer | undefined;
   #hasPreventedOverlap = false;
 
   static async start(): Promise<Engine> {
@@ -122,14 +123,21 @@ export class PgliteEngine implements Engine {
     return false;
   }
 
-  async send(peer: Peer, { messages, preparation, statements }: EngineRequest): Promise<void> {
+  overlapsWrite(peer: Peer): boolean {
+    // Only a search is expected to find the races between the writers.
+    this.#hasPreventedOverlap ||= peer.run.isSearch && (this.#lastWriter ?? peer) !== peer;
+    this.#lastWriter = peer;
+    return false;
+  }
+
+  async send(peer: Peer, { messages, preparations, statements }: EngineRequest): Promise<void> {
     this.#wallMs = wallMsOf(peer.run);
     const session = this.#sessions.get(peer) ?? (await this.#open(peer));
     await this.#apply(session);
     const earlier = this.#endTurn();
     const turn = { peer, statements: [...earlier, ...statements] };
     this.#turn = turn;
-    if (preparation.length > 0) await this.#exchange(preparation, this.#wallMs);
+    for (const preparation of preparations) await this.#exchange(preparation, this.#wallMs);
     const reply = await this.#exchange(
       messages.map((each) => withPrefix(each, `${peer.id}:`)),
       this.#wallMs,
@@ -161,6 +169,7 @@ export class PgliteEngine implements Engine {
   async reset(): Promise<void> {
     for (const peer of this.#sessions.keys()) await this.disconnect(peer);
     this.#settings = "";
+    this.#lastWriter = undefined;
     await this.#query("DISCARD ALL");
     await this.#query(`RESET ROLE; ${dropEverything}; ${dropRoles}`);
     if (++this.#runs % runsPerVacuum === 0) await this.#query("VACUUM");
@@ -169,8 +178,8 @@ export class PgliteEngine implements Engine {
   async retire(hasPassed: boolean): Promise<boolean> {
     if (hasPassed && this.#hasPreventedOverlap)
       process.emitWarning(
-        "Transactions of the service would have overlapped, but PGlite ran them one at a time. The test therefore " +
-          `could not find lost updates or deadlocks. ${remedy}`,
+        "PGlite ran the transactions and statements of the service one at a time. The test therefore could not look " +
+          `for lost updates, deadlocks, or races within one statement, such as a job that is claimed twice. ${remedy}`,
         { code: "QUORATE_SERIAL_TRANSACTIONS" },
       );
     this.#hasPreventedOverlap = false;

@@ -8,7 +8,7 @@ import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
 import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed, wallMsOf } from "./engine.ts";
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
 import type { Statement } from "./sql.ts";
-import { setClock, substituteClocks } from "./substitutes.ts";
+import { hasNowLiteral, hasRealDate, setClock, substituteClocks, substituteNow } from "./substitutes.ts";
 import { errorIn, errorMessage, isFlushed, message, preparedBy, type Reply, sync, withSql } from "./wire.ts";
 
 interface ServerSession {
@@ -38,10 +38,6 @@ const undoSavepoint = "ROLLBACK TO quorate; RELEASE quorate";
 /** These statements cannot be undone, or behave differently after a savepoint. */
 const irreversible =
   /^(commit|end|rollback|abort|savepoint|release|set transaction|prepare|call|copy|fetch)\b|\bconcurrently\b/;
-/** The literals that the server converts with its real clock. `substitutes.ts` can replace only functions. */
-const realClock =
-  /'now(\(\))?'|'(today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(today|tomorrow|yesterday)'/i;
-
 /** Returns the SQL that takes an attempt back, or undefined if there is none. */
 function undoOf({ session: { peer }, work: { messages, statements } }: Attempt): string | undefined {
   if (isFlushed(messages) || statements.some(({ code }) => irreversible.test(code))) return undefined;
@@ -56,6 +52,22 @@ function mayRace({ reply, wait }: Attempt): boolean {
 
 function pidOf({ session }: Attempt): number {
   return session.backend.pid;
+}
+
+function takesQueries({ status }: Peer): boolean {
+  return status === "idle" || status === "transaction";
+}
+
+/** Replaces the functions and the literals in `work` that would read the clock of the server. */
+async function withVirtualTime(session: ServerSession, work: EngineRequest): Promise<EngineRequest> {
+  const { backend, peer, transactionMs } = session;
+  let now = new Date(transactionMs).toISOString();
+  // A type without a time zone takes the local time of the session, which only the server knows.
+  if (takesQueries(peer) && work.statements.some(({ text }) => hasNowLiteral(text)))
+    now = String(await backend.query(`SELECT '${now}'::timestamptz`));
+  const substitute = (request: readonly Buffer[]): Buffer[] =>
+    request.map((each) => substituteNow(withSql(each, substituteClocks), now));
+  return { ...work, messages: substitute(work.messages), preparations: work.preparations.map(substitute) };
 }
 
 export class ServerEngine implements Engine {
@@ -86,7 +98,7 @@ export class ServerEngine implements Engine {
       )
     )
       return "It would change the server outside the database of the run. Leave it out in the test.";
-    if (realClock.test(text) || /\b(timeofday|age) ?\(([^,()]|\([^()]*\))*\)/.test(code))
+    if (hasRealDate(text) || /\b(timeofday|age) ?\(([^,()]|\([^()]*\))*\)/.test(code))
       return "It reads the real clock of the server. Compute the value from now().";
     return undefined;
   }
@@ -95,12 +107,19 @@ export class ServerEngine implements Engine {
     return true;
   }
 
-  async send(peer: Peer, work: EngineRequest): Promise<void> {
+  overlapsWrite(): boolean {
+    return true;
+  }
+
+  async send(peer: Peer, given: EngineRequest): Promise<void> {
     const session = this.#sessions.get(peer) ?? (await this.#open(peer));
     const arrivalMs = wallMsOf(peer.run);
     if (peer.status === "idle") session.transactionMs = arrivalMs;
-    session.isListening ||= work.statements.some(({ code }) => /\blisten\b/.test(code));
-    session.hasCreatedTable ||= work.statements.some(({ code }) => /\bcreate (unlogged )?table\b/.test(code));
+    session.isListening ||= given.statements.some(({ code }) => /\blisten\b/.test(code));
+    session.hasCreatedTable ||= given.statements.some(({ code }) =>
+      /\bcreate (unlogged )?table\b/.test(code),
+    );
+    const work = await withVirtualTime(session, given);
     this.#attempts.push({ session, arrivalMs, work, reply: undefined, undo: undefined, wait: undefined });
     await this.#proceed();
   }
@@ -181,12 +200,10 @@ export class ServerEngine implements Engine {
     // A savepoint costs time, so it is set only if another statement already waits.
     attempt.undo = this.#attempts.some(mayRace) ? undoOf(attempt) : undefined;
     const savepoint = attempt.undo === undoSavepoint ? "; SAVEPOINT quorate" : "";
-    const takesQueries = peer.status === "idle" || peer.status === "transaction";
     attempt.reply = backend.send(
-      takesQueries ? [message("Q", setClock(session.transactionMs, arrivalMs) + savepoint)] : [],
-      ...[work.preparation, work.messages].map((request) =>
-        request.map((each) => withSql(each, substituteClocks)),
-      ),
+      takesQueries(peer) ? [message("Q", setClock(session.transactionMs, arrivalMs) + savepoint)] : [],
+      ...work.preparations,
+      work.messages,
     );
     // Most statements finish at once, which saves asking the server about their locks.
     await settlesWithin(backend.answered(), 2);

@@ -3,6 +3,7 @@ import { type Cancel, invalidArgument, unreachable } from "@quorate/base";
 import type { Endpoint } from "../nodejs/net/endpoint.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { brief } from "../story/story.ts";
+import { commit, type Uncommitted, withoutCommit } from "./commits.ts";
 import { type Engine, type EngineRequest, failing, type Peer } from "./engine.ts";
 import type { Statement } from "./sql.ts";
 import { hideSubstitutes, substituteChance } from "./substitutes.ts";
@@ -33,7 +34,14 @@ interface Current {
   error?: Buffer;
   /** The session has added a Sync, whose answer the client must not get. */
   readonly hidesReady: boolean;
+  /** Set if the session must commit the work later. */
+  readonly uncommitted?: Uncommitted | undefined;
+  /** Set if the work is such a commit. Turns its reply into that of the whole request. */
+  readonly complete?: (reply: readonly Buffer[]) => readonly Buffer[];
 }
+
+/** How long a statement stays uncommitted. Requests that leave together arrive within about this time. */
+const commitDelayMs = [1, 9] as const;
 
 const statuses = { I: "idle", T: "transaction", E: "failed" } as const;
 const rolledBack = message("C", "ROLLBACK");
@@ -117,32 +125,51 @@ export class Session implements Peer {
     if (this.#current === current) this.#limit("statement_timeout", "lock_timeout");
   }
 
-  /** Fails the current statement, if there is one. */
+  /** Fails the current statement, if there is one. It is too late for one that only waits for its commit. */
   interrupt(error: Buffer): void {
-    if (this.#current === undefined) return;
-    this.#current.error ??= error;
-    this.#endSleep(this.#current);
+    const current = this.#current;
+    if (current === undefined || (current.complete && current.phase !== "sent")) return;
+    current.error ??= error;
+    this.#endSleep(current);
   }
 
-  finish(reply: readonly Buffer[], error: Buffer | undefined = this.#current?.error): void {
-    const last = reply.at(-1);
-    const hasFailed = this.#isSkipping || reply.some((each) => typeOf(each) === "E");
-    const shown = this.#current?.hidesReady ? reply.slice(0, -1) : reply;
-    this.#current = undefined;
-    this.#isSkipping = hasFailed && typeOf(shown.at(-1)) !== "Z";
+  finish(answered: readonly Buffer[], error: Buffer | undefined = this.#current?.error): void {
+    const { complete, hidesReady, uncommitted } = this.#current ?? {};
+    const own = answered.map((each) => (typeOf(each) === "E" && error) || hideSubstitutes(each));
+    const last = own.at(-1);
     this.status =
       typeOf(last) === "Z" ? statuses[typeOf(last?.subarray(5)) as keyof typeof statuses] : "partial";
-    this.hasCommitted = !hasFailed && !reply.some((each) => each.equals(rolledBack));
-    if (this.status === "idle") this.#timeouts.endTransaction(this.hasCommitted);
-    this.#limit(this.status === "idle" ? "idle_session_timeout" : "idle_in_transaction_session_timeout");
-    if (shown.length > 0)
-      this.#setup.client.write(
-        Buffer.concat(shown.map((each) => (typeOf(each) === "E" && error) || hideSubstitutes(each))),
-      );
+    // After an error, PostgreSQL skips the client's own COMMIT, and leaves the transaction block open.
+    const mustEnd = this.status === "transaction" || (this.status === "failed" && !uncommitted?.isExplicit);
+    if (uncommitted && mustEnd) this.#commitLater(uncommitted, own.slice(0, -1));
+    else this.#answer(complete?.(own) ?? own, hidesReady === true);
   }
 
   notify(notification: Buffer): void {
     this.#setup.client.write(notification);
+  }
+
+  /** Holds the reply back until the commit. */
+  #commitLater({ isExplicit }: Uncommitted, held: readonly Buffer[]): void {
+    const complete = (reply: readonly Buffer[]): readonly Buffer[] => [
+      ...held,
+      ...reply.filter((each) => isExplicit || typeOf(each) !== "C"),
+    ];
+    const current: Current = { phase: "sleeping", work: commit, hidesReady: false, complete };
+    this.#current = current;
+    this.#limit();
+    this.#after(this.run.random("commit").between(...commitDelayMs), () => this.#endSleep(current));
+  }
+
+  #answer(reply: readonly Buffer[], hidesReady: boolean): void {
+    const hasFailed = this.#isSkipping || reply.some((each) => typeOf(each) === "E");
+    const shown = hidesReady ? reply.slice(0, -1) : reply;
+    this.#current = undefined;
+    this.#isSkipping = hasFailed && typeOf(shown.at(-1)) !== "Z";
+    this.hasCommitted = !hasFailed && !reply.some((each) => each.equals(rolledBack));
+    if (this.status === "idle") this.#timeouts.endTransaction(this.hasCommitted);
+    this.#limit(this.status === "idle" ? "idle_session_timeout" : "idle_in_transaction_session_timeout");
+    if (shown.length > 0) this.#setup.client.write(Buffer.concat(shown));
   }
 
   #begin(engine: Engine, task: Task): Promise<void> | void {
@@ -198,9 +225,12 @@ export class Session implements Peer {
     const work = {
       messages: this.#isSkipping ? [sync] : (hidesReady ? messages.with(-1, sync) : messages).map(substitute),
       statements,
-      preparation: isLost ? [substitute(prepared.parse), sync] : [],
+      preparations: isLost ? [[substitute(prepared.parse), sync]] : [],
     };
-    const current: Current = { phase: sleepMs > 0 ? "sleeping" : "ready", work, hidesReady };
+    const split = this.isService && this.status === "idle" ? withoutCommit(work) : undefined;
+    const uncommitted = split && engine.overlapsWrite(this) ? split : undefined;
+    const phase = sleepMs > 0 ? "sleeping" : "ready";
+    const current: Current = { phase, work: uncommitted?.work ?? work, hidesReady, uncommitted };
     this.#current = current;
     if (sleepMs === 0) return;
     this.#limit("statement_timeout");

@@ -12,15 +12,15 @@ type Groups = Readonly<Record<string, string | undefined>>;
 export type Rewrite = (text: string) => string;
 
 /** Returns a function that replaces `pattern` in code, including the bodies of functions and `DO` blocks. */
-export function rewriting(pattern: string, replace: (groups: Groups) => string): Rewrite {
+export function rewriting(pattern: string, replace: (groups: Groups, isInBody: boolean) => string): Rewrite {
   const anywhere = new RegExp(pattern, "i");
   const tokens = new RegExp(`(?<found>${pattern})|${opaque}`, "gi");
-  const rewrite: Rewrite = (text) =>
+  const rewrite = (text: string, isInBody: boolean): string =>
     replaceTokens(text, tokens, (token, groups, at) => {
-      if (groups.found !== undefined) return replace(groups);
-      return replaceBody(text, groups, at, rewrite) ?? token;
+      if (groups.found !== undefined) return replace(groups, isInBody);
+      return replaceBody(text, groups, at, (body) => rewrite(body, true)) ?? token;
     });
-  return (text) => (anywhere.test(text) ? rewrite(text) : text);
+  return (text) => (anywhere.test(text) ? rewrite(text, false) : text);
 }
 
 function replaceTokens(

@@ -3,7 +3,7 @@
  * `CURRENT_TIMESTAMP` is a keyword, and because a service may change its `search_path`.
  */
 import { type Rewrite, rewriting } from "./sql.ts";
-import { Fields, message, typeOf } from "./wire.ts";
+import { Fields, fieldsOf, message, typeOf, withParameter, withSql } from "./wire.ts";
 
 /** The parameters, the result type and the body of each function. */
 type Functions = Readonly<Record<string, readonly [string, string, string]>>;
@@ -70,6 +70,41 @@ export const substituteClocks: Rewrite = rewriting(
   ({ name, keyword, open = "()" }) => `quorate.${name ?? keyword + open}`,
 );
 
+const timeType = String.raw`\b(?:date|time|timetz|timestamp|timestamptz)\b`;
+/**
+ * The strings that PostgreSQL converts to the time at which it parses them (§8.5.1.4). A bare `'now'` may be a word,
+ * so it needs a type. If it is cast through `text`, the conversion happens at each use.
+ */
+const nowLiteral = [
+  String.raw`(?<late>'now'(?=\s*::\s*text\s*\)?\s*::\s*${timeType}))`,
+  String.raw`(?<typed>(?:${timeType}|\bzone)\s*)'now(?:\(\))?'`,
+  String.raw`'now\(\)'`,
+  String.raw`'now'(?:(?=\s*::\s*${timeType})|(?<=${timeType}[^,;']{0,60}\bdefault\s*'now'))`,
+].join("|");
+const nowLiterals = new RegExp(nowLiteral, "gi");
+const realDate =
+  /'now'|'(today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(today|tomorrow|yesterday)'/i;
+
+export function hasNowLiteral(text: string): boolean {
+  return text.search(nowLiterals) >= 0;
+}
+
+/** True if `text` has a literal that reads the clock of a server, and that `substituteNow` leaves. */
+export function hasRealDate(text: string): boolean {
+  return realDate.test(text) && realDate.test(text.replace(nowLiterals, ""));
+}
+
+/** Replaces `'now()'` and its relatives in a message with the constant `now`. Only a server needs this. */
+export function substituteNow(bytes: Buffer, now: string): Buffer {
+  if (!/now['(]/i.test(bytes.toString("latin1"))) return bytes;
+  const rewrite = rewriting(nowLiteral, ({ late, typed }, isInBody) => {
+    if (typed !== undefined) return `${typed}'${now}'`;
+    // The body of a function is parsed when it is called.
+    return late !== undefined || isInBody ? "quorate.now()" : `'${now}'`;
+  });
+  return withParameter(withSql(bytes, rewrite), "now()", now);
+}
+
 const substituted = new RegExp(
   String.raw`\bquorate\.(?:(${namesOf({ ...volatile, ...clocks })})(?=\()|"(${namesOf(keywords)})"(?:\(\))?)`,
   "g",
@@ -78,11 +113,10 @@ const substituted = new RegExp(
 /** Restores the original names in a row, because an ORM changes a column if its default seems to be wrong. */
 export function hideSubstitutes(bytes: Buffer): Buffer {
   if (typeOf(bytes) !== "D" || !bytes.includes("quorate.")) return bytes;
-  const fields = new Fields(bytes).values("latin1").flatMap((value) => {
-    const original = value?.replace(substituted, (_, name, keyword) => name ?? keyword.toUpperCase());
-    return original === undefined ? [-1] : [original.length, Buffer.from(original, "latin1")];
-  });
-  return message("D", bytes.subarray(5, 7), ...fields);
+  const values = new Fields(bytes)
+    .values("latin1")
+    .map((value) => value?.replace(substituted, (_, name, keyword) => name ?? keyword.toUpperCase()) ?? null);
+  return message("D", ...fieldsOf(values));
 }
 
 function definitions(functions: Functions, volatility: string): string[] {

@@ -89,6 +89,27 @@ export function withSql(bytes: Buffer, rewrite: Rewrite): Buffer {
     : bytes;
 }
 
+/** Replaces each parameter of a Bind message that equals `from`. Returns any other message unchanged. */
+export function withParameter(bytes: Buffer, from: string, to: string): Buffer {
+  if (typeOf(bytes) !== "B" || !bytes.includes(from)) return bytes;
+  const fields = new Fields(bytes);
+  const [portal, name, formats] = [fields.string(), fields.string(), fields.list(() => fields.take(2))];
+  const values = fields.values("latin1").map((value) => (value === from ? to : value));
+  return message("B", portal, name, countOf(formats), ...formats, ...fieldsOf(values), fields.take());
+}
+
+function countOf({ length }: readonly unknown[]): Buffer {
+  return Buffer.of(length >> 8, length);
+}
+
+/** The inverse of `Fields.values("latin1")`. */
+export function fieldsOf(values: readonly (string | null)[]): readonly (number | Buffer)[] {
+  const fields = values.flatMap((value) =>
+    value === null ? [-1] : [value.length, Buffer.from(value, "latin1")],
+  );
+  return [countOf(values), ...fields];
+}
+
 /** Splits a stream into messages. */
 export class Framer {
   #rest: Buffer = Buffer.alloc(0);
