@@ -16,15 +16,17 @@ import {
   type ServiceOptions,
   withEmbeddedNodes,
 } from "./options.ts";
+import {
+  identityOf,
+  maxUncaughtErrors,
+  messageOf,
+  type ServiceReport,
+  type UncaughtErrorReport,
+  warnOfSerialRequests,
+  warnOfSkippedSites,
+  warnOfUncaughtErrors,
+} from "./report.ts";
 import { ServiceRun, type Unmet } from "./serviceRun.ts";
-
-/** Statistics of a successful check. */
-export interface ServiceReport {
-  readonly runs: number;
-  /** The number of faults that occurred in these runs. */
-  readonly faults: number;
-  readonly virtualMs: number;
-}
 
 /** The first run is long enough for a schedule that is due every minute. */
 const surveyMs = 70_000;
@@ -43,6 +45,9 @@ const causes =
  * Runs replicas of a service in a virtual cluster, and searches for faults that violate a condition. A replica that
  * exits is restarted.
  *
+ * Resolves with what the search has seen and skipped. It also emits a process warning for each uncaught error that
+ * killed a replica, if more than a quarter of the call sites got no fault, and if no two requests of `load` overlapped.
+ *
  * Rejects with `INVARIANT_VIOLATED` if a condition fails, or with the error of a failed assertion. The message tells
  * the story of the smallest failing run, and the error's `replay` property repeats that run. Rejects with
  * `INVALID_ARGUMENT` if an option is invalid, if the replicas do nothing, or if one seed gives two different runs.
@@ -53,10 +58,12 @@ export async function checkService<State = undefined>(
   const resolved = await resolveServiceOptions(options);
   const { replay, service } = resolved;
   const search = new Search(resolved);
+  let report: ServiceReport;
   try {
     const found = await (replay === undefined ? search.find() : search.replay(replay));
     if (found !== undefined)
       throw await search.explain(replay === undefined ? await search.shrink(found) : found);
+    report = await search.report();
   } catch (error) {
     // If the server is gone, the first error says more.
     await Promise.allSettled([retireDatabases(false)]);
@@ -64,7 +71,10 @@ export async function checkService<State = undefined>(
   }
   await retireDatabases(true);
   if (replay === undefined && service?.unusedModules) throw invalidArgument(service.unusedModules);
-  return search.report;
+  warnOfUncaughtErrors(report);
+  warnOfSkippedSites(report);
+  if (replay === undefined && resolved.load && search.hasOverlap === false) warnOfSerialRequests();
+  return report;
 }
 
 /** Yields scenarios that are simpler than `scenario`, the simplest first. */
@@ -92,7 +102,12 @@ function failsLate({ stage }: ServiceRun): boolean {
 }
 
 class Search {
-  readonly report = { runs: 0, faults: 0, virtualMs: 0 };
+  /** Whether two requests from the test have overlapped. It is undefined until a run has had two. */
+  hasOverlap: boolean | undefined;
+  readonly #totals = { runs: 0, faults: 0, virtualMs: 0 };
+  /** For each distinct uncaught error, the simplest scenario with it, and how many deaths came before it there. */
+  readonly #deaths = new Map<string, { message: string; count: number; scenario: Scenario; rank: number }>();
+  #planner: FaultPlanner | undefined;
   #options: ResolvedServiceOptions;
   readonly #unmet: Unmet = new Map();
 
@@ -120,9 +135,10 @@ class Search {
     const baselineOptions = this.#options;
     const { replicas, requestTimeoutMs, ttlMs } = baseline;
     const planner = new FaultPlanner(
-      { ...this.#options, durationMs, replicas, requestTimeoutMs, ttlMs },
+      { ...this.#options, durationMs, replicas, requestTimeoutMs, survey: survey.visits, ttlMs },
       baseline,
     );
+    this.#planner = planner;
     // The meaning of a draw depends on the runs before it, so the search shrinks scenarios instead of draws.
     for (const drawn of fc.sample(draws(maxFaults), { seed, numRuns: runs })) {
       const result = this.#count(await this.#search(planner.plan(drawn)));
@@ -130,10 +146,10 @@ class Search {
       planner.learn(result);
     }
     // A fault may have left something in a fake, such as a lock, that kept all later runs from working.
-    if (this.report.faults > 0 && this.#options === baselineOptions) await this.#requireRepeatable(baseline);
+    if (this.#totals.faults > 0 && this.#options === baselineOptions) await this.#requireRepeatable(baseline);
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
     if (names === "") return undefined;
-    const remedy = "The test does not reach what it should check. Add load, or raise durationMs or runs.";
+    const remedy = `The test does not reach what it should check. ${remedyOf(survey, "Add load, or raise durationMs or runs.")}`;
     const story = baseline.run.story.summary().join("\n");
     throw new QuorateError(
       "INVARIANT_VIOLATED",
@@ -142,10 +158,23 @@ class Search {
   }
 
   async replay(text: string): Promise<ServiceRun | undefined> {
-    const result = this.#count(await this.#run(parseScenario(text)));
+    const result = this.#count(this.#observe(await this.#run(parseScenario(text))));
     if (result.failure !== undefined) return result;
     if (result.injected.size === result.scenario.faults.length) return undefined;
     throw invalidArgument("The code no longer reaches a fault of the replay. Remove replay to search again.");
+  }
+
+  /** Returns the result of a check that has passed. */
+  async report(): Promise<ServiceReport> {
+    const uncaughtErrors: UncaughtErrorReport[] = [];
+    for (const [identity, { count, message, scenario }] of this.#deaths) {
+      const stopTracing = traceSites();
+      const { deaths } = await this.#run(scenario).finally(stopTracing);
+      const { place = "" } = deaths.find(({ uncaught }) => identityOf(uncaught) === identity)?.uncaught ?? {};
+      uncaughtErrors.push({ message, place, count, replay: formatScenario(scenario) });
+    }
+    const coverage = this.#planner?.coverage ?? { callSites: 0, callSitesWithoutFault: [] };
+    return { ...this.#totals, uncaughtErrors, ...coverage };
   }
 
   /** Most of a run that fails `eventually` is the wait, so shrinking tries a shorter one and checks the result. */
@@ -190,16 +219,16 @@ class Search {
 
   /** Replays the failure with a recorder, and returns its error. */
   async explain(found: ServiceRun): Promise<unknown> {
-    const { replay: given, seed, timeline } = this.#options;
-    const scenario = { ...found.scenario, faults: [...found.injected.values()] };
+    const { replay: given, seed, service, timeline } = this.#options;
+    const scenario = found.replayed;
     const replay = formatScenario(scenario);
     const recorder = new RunRecorder({ messages: false });
-    const stopTracing = networks.get(found.run)?.isUsed ? traceSites() : undefined;
+    const stopTracing = service !== undefined || networks.get(found.run)?.isUsed ? traceSites() : undefined;
     const again = await this.#run(scenario, { recorder }, this.#unmet).finally(stopTracing);
     const isRepeatable = again.failure === found.failure;
     const { run, stage } = isRepeatable ? again : found;
     const error = failureOf(stage, run, {
-      origin: given === undefined ? `seed ${seed}, run ${this.report.runs}` : "replayed",
+      origin: given === undefined ? `seed ${seed}, run ${this.#totals.runs}` : "replayed",
       replay: `add the option replay: "${replay}"`,
       recorder,
       timeline: isRepeatable && timeline,
@@ -213,11 +242,25 @@ class Search {
     return isRepeatable ? error : withStory(error, `The failure did not repeat. ${causes}`);
   }
 
-  #search(scenario: Scenario): Promise<ServiceRun> {
+  async #search(scenario: Scenario): Promise<ServiceRun> {
     const { runs, signal } = this.#options;
     if (signal?.aborted)
-      throw new QuorateError("ABORTED", `The search was aborted after ${this.report.runs} of ${runs} runs.`);
-    return this.#run(scenario, {}, this.#unmet);
+      throw new QuorateError("ABORTED", `The search was aborted after ${this.#totals.runs} of ${runs} runs.`);
+    return this.#observe(await this.#run(scenario, {}, this.#unmet));
+  }
+
+  #observe(result: ServiceRun): ServiceRun {
+    for (const isOverlap of result.requestOverlaps) this.hasOverlap ||= isOverlap;
+    for (const [rank, { scenario, uncaught }] of result.deaths.entries()) {
+      const identity = identityOf(uncaught);
+      const death = this.#deaths.get(identity) ?? { message: "", count: 0, scenario, rank: Infinity };
+      death.count += 1;
+      // With `failOnUncaughtError`, a replay ends at its first death.
+      if ((rank - death.rank || scenario.faults.length - death.scenario.faults.length) < 0)
+        Object.assign(death, { message: messageOf(uncaught), scenario, rank });
+      if (this.#deaths.size < maxUncaughtErrors) this.#deaths.set(identity, death);
+    }
+    return result;
   }
 
   /** A run that turns out to need a cluster starts again, so that its first call does not wait for an election. */
@@ -236,9 +279,9 @@ class Search {
   }
 
   #count(result: ServiceRun): ServiceRun {
-    this.report.runs += 1;
-    this.report.faults += result.injected.size;
-    this.report.virtualMs += result.stage.world.scheduler.nowMs;
+    this.#totals.runs += 1;
+    this.#totals.faults += result.injected.size;
+    this.#totals.virtualMs += result.stage.world.scheduler.nowMs;
     return result;
   }
 
@@ -257,8 +300,18 @@ class Search {
   }
 }
 
+/** More load does not help a service whose calls fail without any fault, so such an error replaces `otherwise`. */
+function remedyOf({ run }: ServiceRun, otherwise: string): string {
+  const step = run.story
+    .told()
+    .findLast(({ outcome, subkind }) => outcome === "failed" || subkind === "failure");
+  if (step === undefined) return otherwise;
+  return `Look for the cause of this error, which needs no fault: ${step.process} ${step.text}${step.site && ` at ${step.site}`}.`;
+}
+
 /** Stands in for a `sometimes` condition. */
-function requireWork({ replicas, run, scenario }: ServiceRun): void {
+function requireWork(survey: ServiceRun): void {
+  const { replicas, run, scenario } = survey;
   const steps = run.story.told();
   const [idleJob] = [...run.jobs].find(([, calls]) => calls === 0) ?? [];
   const keepsDying = (name: string): boolean =>
@@ -273,9 +326,12 @@ function requireWork({ replicas, run, scenario }: ServiceRun): void {
   if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok"))
     problem ??= "No call of a replica succeeded";
   if (problem === undefined) return;
-  const remedy = networks.get(run)?.hasLoad
-    ? "Look for errors in the story."
-    : "Add load, or set startsAt to a minute before the job is due.";
+  const remedy = remedyOf(
+    survey,
+    networks.get(run)?.hasLoad
+      ? "Look for errors in the story."
+      : "Add load, or set startsAt to a minute before the job is due.",
+  );
   const message =
     `${problem} in ${duration(scenario.durationMs)} without faults. ${remedy} ` +
     "If this is intended, state in a sometimes condition what must happen.";

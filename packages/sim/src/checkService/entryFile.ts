@@ -33,6 +33,8 @@ interface EntryRun extends Pick<ClusterAccess, "world" | "onClient"> {
   readonly state: unknown;
   /** If false, the output of the replicas is dropped. */
   readonly prints: boolean;
+  /** Called when a replica fails to start although no fault has occurred. */
+  onFailedStart(): void;
 }
 
 /** Other variables would make a run depend on the computer, or hand the service a proxy or real credentials. */
@@ -41,6 +43,8 @@ const inherited = ["PATH", "HOME", "TMPDIR", "TEMP", "SystemRoot", "TZ"];
 const firstPid = 5_000_000;
 /** A process that fails this soon has failed to start. */
 const startUpMs = 5_000;
+/** A replica that exits while another holds the lock of a migration needs about one start for each second of that. */
+const maxFailedStarts = 30;
 const keptOutputLength = 2_000;
 
 const describe = ({ machines, ...rest }: NodeSettings): string =>
@@ -96,7 +100,7 @@ export class EntryFile {
   program(current: EntryRun): Program {
     const { run, state, world } = current;
     this.#sources.mapStacks([Error, realGlobal.Error]);
-    const failedStarts = new Set<string>();
+    const failedStarts = new Map<string, number>();
     let pid = firstPid;
     return ({ name, remote }) => {
       const runtime = currentContext() as Runtime;
@@ -108,7 +112,7 @@ export class EntryFile {
           remote,
           state,
         });
-        const print = this.#watch(runtime, failedStarts, current.prints);
+        const print = this.#watch(runtime, failedStarts, current);
         const identity = { entry: this.#path, env, pid: ++pid, print };
         const builtIns = new BuiltIns(runtime, {
           ...identity,
@@ -206,11 +210,14 @@ export class EntryFile {
   }
 
   /**
-   * Fails the run if the process cannot start without faults. It has a second attempt, because replicas may collide in
-   * a migration. Returns the function that takes its output.
+   * Fails the run if the process cannot start without faults. Replicas may collide in a migration, so two attempts
+   * decide only if all replicas have failed both. Returns the function that takes the output of the process.
    */
-  #watch(runtime: Runtime, failedStarts: Set<string>, prints: boolean): Identity["print"] {
+  #watch(runtime: Runtime, failedStarts: Map<string, number>, current: EntryRun): Identity["print"] {
     const { name, run } = runtime;
+    const { onFailedStart, prints } = current;
+    const attempt = (failedStarts.get(name) ?? 0) + 1;
+    failedStarts.set(name, attempt - 1);
     const { scheduler } = run.world;
     const untilMs = scheduler.nowMs + startUpMs;
     const isStarting = (): boolean => !run.failure && run.story.faults === 0 && scheduler.nowMs <= untilMs;
@@ -218,7 +225,8 @@ export class EntryFile {
     runtime.process.onExit(() => {
       const { code, error } = runtime.exit;
       if (!code || !isStarting()) return;
-      if (!failedStarts.has(name)) return void failedStarts.add(name);
+      failedStarts.set(name, attempt);
+      if (attempt < maxFailedStarts && Math.min(...failedStarts.values()) < 2) return onFailedStart();
       const reason = error === undefined ? `${name} exits with code ${code}.` : errorText(error);
       this.#startUpOutput = output;
       run.fail(withStory(isError(error) ? error : invalidArgument(reason), `${name} cannot start.`));

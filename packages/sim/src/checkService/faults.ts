@@ -1,11 +1,13 @@
 /**
  * Chooses the faults of `checkService`. The window of a bug is often one round trip in a run of many seconds, so most
  * faults are aimed at a point in the application's code. Each call site is tried
- * equally often, so that a line that runs once at start-up is tested as well as a hot loop.
+ * equally often, so that a line that runs once at start-up is tested as well as a hot loop. However, such lines get at
+ * most half of the faults, because a service can have hundreds of migrations.
  */
 import { invalidArgument } from "@quorate/base";
 import fc, { type Arbitrary } from "fast-check";
 import type { Point } from "../nodejs/runtime/run.ts";
+import { abridged } from "../story/story.ts";
 
 export const serviceFaultKinds = [
   "crash",
@@ -58,6 +60,18 @@ export function methodKey({ kind, name, phase }: Point): string {
 
 export function siteKey(point: Point): string {
   return `${methodKey(point)} ${point.site.path}`;
+}
+
+export function nameOf({ kind, name }: Point): string {
+  return kind === "inbound" || kind === "outbound" ? name : `${name}()`;
+}
+
+/** The name of an SQL statement has only its verb and its table, and its shape has the rest. */
+function describeSite(point: Point): string {
+  const { kind, site } = point;
+  const call = kind === "outbound" && site.path !== "" ? abridged(site.path, 80) : nameOf(point);
+  const place = kind === "outbound" ? site.place : site.path;
+  return `${call}${place && ` at ${place}`}`;
 }
 
 export function formatScenario({ durationMs, faults, hasCluster, seed }: Scenario): string {
@@ -150,8 +164,18 @@ function pick<T>(list: readonly T[], share: number): T | undefined {
   return list[Math.floor(share * list.length)];
 }
 
+/** A call or a timer in the application's code. It has one point before it, and one after it. */
+interface Site {
+  readonly description: string;
+  /** True if each replica gets there at most once without faults, as with a migration. */
+  readonly runsOnce: boolean;
+  hasFault: boolean;
+}
+
 interface Aim {
   readonly target: string;
+  /** Undefined if the target is a replica. */
+  readonly site?: Site;
   readonly count: number;
   readonly kind: ServiceFaultKind;
   readonly isLong: boolean;
@@ -169,6 +193,8 @@ export interface PlannerOptions {
   readonly ttlMs: number;
   readonly requestTimeoutMs: number;
   readonly replicas: readonly string[];
+  /** The visits of the longest run without faults. */
+  readonly survey: ReadonlyMap<string, Visits>;
 }
 
 /** What a run has shown about the service. */
@@ -181,7 +207,10 @@ interface Observed {
 export class FaultPlanner {
   readonly #options: PlannerOptions;
   readonly #aims: Aim[] = [];
-  readonly #known = new Set<string>();
+  /** The site of each point that has aims. */
+  readonly #sites = new Map<string, Site>();
+  /** How many more faults were aimed at the sites that run once than at the others. */
+  #onceLead = 0;
   #hasCluster = false;
   #hasPeerTraffic = false;
 
@@ -194,20 +223,38 @@ export class FaultPlanner {
 
   /** Adds the points that a run has reached. */
   learn({ effective, run, visits }: Observed, isBaseline: boolean = false): void {
+    const { maxFaults, replicas, survey } = this.#options;
     this.#hasCluster ||= effective.hasCluster;
     this.#hasPeerTraffic ||= run.hasPeerTraffic;
     for (const [target, { afterFaults, count, point }] of visits) {
       const isSynchronous = point.kind === "call" && !visits.has(siteKey({ ...point, phase: "after" }));
-      if (this.#known.has(target) || isSynchronous || afterFaults >= this.#options.maxFaults) continue;
-      this.#known.add(target);
+      if (this.#sites.has(target) || isSynchronous || afterFaults >= maxFaults) continue;
+      const twin = siteKey({ ...point, phase: point.phase === "before" ? "after" : "before" });
+      const runsOnce = isBaseline && (survey.get(target)?.count ?? count) <= replicas.length;
+      const site = this.#sites.get(twin) ?? { description: describeSite(point), runsOnce, hasFault: false };
+      this.#sites.set(target, site);
       const prefix = isBaseline
         ? undefined
         : { ...effective, faults: effective.faults.slice(0, afterFaults) };
-      this.#addAims(variants[`${point.phase} ${point.kind}`], { target, count, prefix });
+      this.#addAims(variants[`${point.phase} ${point.kind}`], { target, site, count, prefix });
+    }
+    for (const { target } of effective.faults) {
+      const site = this.#sites.get(target);
+      if (site !== undefined) site.hasFault = true;
     }
   }
 
-  #addAims(list: readonly Variant[], place: Pick<Aim, "target" | "count" | "prefix">): void {
+  /** Counts the sites at which a fault of the chosen kinds is possible, and describes those that have had none. */
+  get coverage(): { readonly callSites: number; readonly callSitesWithoutFault: readonly string[] } {
+    const sites = new Set(
+      this.#aims.flatMap(({ kind, site }) => (site && this.#canAffect(kind) ? site : [])),
+    );
+    const skipped = [...sites].filter(({ hasFault }) => !hasFault);
+    skipped.sort((one, other) => Number(one.runsOnce) - Number(other.runsOnce));
+    return { callSites: sites.size, callSitesWithoutFault: skipped.map(({ description }) => description) };
+  }
+
+  #addAims(list: readonly Variant[], place: Pick<Aim, "target" | "site" | "count" | "prefix">): void {
     for (const variant of list) {
       const [kind, length] = variant.split(" ") as [ServiceFaultKind, string];
       const price =
@@ -248,6 +295,7 @@ export class FaultPlanner {
       const forMs = this.#lengthMs(kind, draw, aim.isLong);
       faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
       aim.cost += aim.price;
+      if (aim.site !== undefined) this.#onceLead += aim.site.runsOnce ? 1 : -1;
       if (aim.prefix !== undefined)
         return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
     }
@@ -257,9 +305,11 @@ export class FaultPlanner {
   }
 
   #leastTried(draw: Draw, isFirst: boolean): Aim | undefined {
-    const aims = this.#aims.filter(
+    let aims = this.#aims.filter(
       ({ kind, prefix }) => this.#canAffect(kind) && (isFirst || prefix === undefined),
     );
+    if (this.#onceLead > 0 && aims.some(({ site }) => site?.runsOnce === false))
+      aims = aims.filter(({ site }) => !site?.runsOnce);
     const least = Math.min(...aims.map(({ cost }) => cost));
     return pick(
       aims.filter(({ cost }) => cost === least),

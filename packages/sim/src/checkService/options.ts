@@ -54,16 +54,23 @@ export interface ServiceOptions<State>
   /**
    * The file that starts the service, as a `file:` URL or a path. Each start of a replica evaluates it and all its
    * imports afresh. `connect()` and `join()` in them reach the simulated cluster. Set either `entry` or `replica`.
+   *
+   * @experimental It depends on internals of Node.js, so a new release of Node.js may break it, and it may change in
+   * any release of this package.
    */
   readonly entry?: string | URL;
   /**
    * The environment variables of `entry`, or a function of the replica's name that returns them. They are added to a
    * few defaults, such as `PORT=3000` and `NODE_ENV=production`, and not to the test's own variables.
+   *
+   * @experimental See `entry`.
    */
   readonly env?: Variables | ((name: string) => Variables);
   /**
    * Returns replacements for modules of `entry`, and is called at each start. A key is the name in an import, or a path
    * from the entry file. A value is the module's exports.
+   *
+   * @experimental See `entry`.
    */
   readonly modules?: (
     context: Pick<ReplicaContext<State>, "name" | "remote" | "state">,
@@ -86,6 +93,11 @@ export interface ServiceOptions<State>
    * takes `cluster`, is checked at the end of each run.
    */
   readonly sometimes?: Readonly<Record<string, Hook<State, boolean>>>;
+  /**
+   * If true, an uncaught error that kills a replica fails the check. Otherwise, the replica is restarted, and the error
+   * is in the result and in a warning. Default: false.
+   */
+  readonly failOnUncaughtError?: boolean;
   /** Called before the replicas start. */
   readonly setup?: Hook<State, unknown>;
   /** Called when the faults have ended, so that the replicas can stop creating work. */
@@ -157,6 +169,7 @@ const serviceOptions: OptionSet<ServiceOptions<unknown>, Defaulted> = optionSet(
   always: conditions(),
   eventually: conditions(),
   sometimes: conditions(),
+  failOnUncaughtError: boolean,
   setup: callback,
   endLoad: callback,
   teardown: callback,

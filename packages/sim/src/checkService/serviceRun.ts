@@ -3,14 +3,15 @@ import { isThenable, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { holds, type RunRecorder, type Stage } from "@quorate/sim-cluster";
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
-import { isAssertion, type Point, Run } from "../nodejs/runtime/run.ts";
+import { isAssertion, type Point, Run, type UncaughtError } from "../nodejs/runtime/run.ts";
 import { duration } from "../story/story.ts";
 import { describeRemoteFault } from "../virtualCluster/remote.ts";
 import { openVirtualStage, play } from "../virtualCluster/virtualCluster.ts";
 import type { VirtualWorld } from "../virtualCluster/virtualWorld.ts";
-import { methodKey, type Scenario, type ServiceFault, siteKey, type Visits } from "./faults.ts";
+import { methodKey, nameOf, type Scenario, type ServiceFault, siteKey, type Visits } from "./faults.ts";
 import { addHosts, startLoad, untilListening } from "./load.ts";
 import type { ResolvedServiceOptions } from "./options.ts";
+import { messageOf } from "./report.ts";
 
 /** How long a replica that has exited stays down. */
 const restartMs = 1_000;
@@ -30,10 +31,6 @@ function falseIfAssertion(error: unknown): false {
   throw error;
 }
 
-function nameOf({ kind, name }: Point): string {
-  return kind === "inbound" || kind === "outbound" ? name : `${name}()`;
-}
-
 export class ServiceRun {
   readonly scenario: Scenario;
   readonly stage: Stage;
@@ -47,6 +44,8 @@ export class ServiceRun {
   ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
   readonly injected: Map<ServiceFault, ServiceFault> = new Map();
+  /** The uncaught errors that have killed a replica, each with a scenario that has only the faults before it. */
+  readonly deaths: { readonly uncaught: UncaughtError; readonly scenario: Scenario }[] = [];
   /** True if the run was abandoned, because its scenario has no cluster and the code called Quorate. */
   lacksCluster = false;
   /** The conditions whose last result was undefined. */
@@ -104,6 +103,17 @@ export class ServiceRun {
   /** The scenario without the faults that did not occur. */
   get effective(): Scenario {
     return { ...this.scenario, faults: [...this.injected.keys()] };
+  }
+
+  /** The scenario in the form that a replay uses. */
+  get replayed(): Scenario {
+    return { ...this.scenario, faults: [...this.injected.values()] };
+  }
+
+  /** For each request from the test that follows another, whether it began before that one ended. */
+  get requestOverlaps(): readonly boolean[] {
+    const requests = this.run.story.steps.filter(({ subkind }) => subkind === "inbound");
+    return requests.slice(1).map(({ startMs }, at) => startMs < Number(requests[at]?.endMs));
   }
 
   async play(): Promise<this> {
@@ -230,7 +240,7 @@ export class ServiceRun {
   }
 
   #startReplicas(state: unknown): void {
-    const { client, embedded, replica, service } = this.#options;
+    const { client, embedded, failOnUncaughtError, replica, service } = this.#options;
     const { run, scenario } = this;
     const world = this.#world;
     this.#startMs = world.nowMs;
@@ -238,6 +248,13 @@ export class ServiceRun {
     run.onGrant = (leftMs) => {
       // The holder of an election gives up after two thirds of the TTL.
       if (leftMs < maxTtlMs) this.ttlMs = Math.max(this.ttlMs, 1.5 * leftMs);
+    };
+    run.onFatalError = (uncaught) => {
+      this.deaths.push({ uncaught, scenario: this.replayed });
+      if (!failOnUncaughtError) return;
+      const cause = `${uncaught.process} died of ${messageOf(uncaught)}${uncaught.place && ` at ${uncaught.place}`}.`;
+      const error = new QuorateError("INVARIANT_VIOLATED", cause, { cause: uncaught.error });
+      this.stage.history.fail("always", "no replica dies of an uncaught error", error);
     };
     world.processes.onExit = (name) => {
       world.clock.after(this.#downForMs.get(name) ?? restartMs, () => world.processes.start(name));
@@ -248,6 +265,7 @@ export class ServiceRun {
       state,
       world,
       prints: this.#prints,
+      onFailedStart: () => this.#extendBy(restartMs),
       onClient: ({ requestTimeoutMs, sessionTtlMs }) => {
         this.requestTimeoutMs = Math.max(this.requestTimeoutMs, Math.min(requestTimeoutMs, maxTtlMs));
         this.ttlMs = Math.max(this.ttlMs, Math.min(sessionTtlMs, maxTtlMs));

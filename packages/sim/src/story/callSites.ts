@@ -1,4 +1,5 @@
 /** Finds the application's code in the call stack. */
+import { executionAsyncResource } from "node:async_hooks";
 import { fileURLToPath } from "node:url";
 
 export interface CallSite {
@@ -6,11 +7,15 @@ export interface CallSite {
   readonly place: string;
   /** `place` and its callers, which distinguish the uses of a shared function. */
   readonly path: string;
+  /** The package that the application has called, if the call has come through one. */
+  readonly library?: string | undefined;
 }
 
 type Callee = (...given: never[]) => unknown;
 
 const maxFrames = 16;
+/** Reaches the application's line through the layers of a framework. */
+const maxDeepFrames = 100;
 const framesInPath = 3;
 /** The folder that contains this package: `packages` in a checkout, and `node_modules/@quorate` otherwise. */
 const packagesDir = normalized(new URL("../../../", import.meta.url).href);
@@ -71,17 +76,30 @@ export function callerFiles(callee: Callee, count: number = maxFrames): readonly
 
 /** Returns the site of the current call. Source maps apply only to formatted stacks, so each site is formatted once. */
 export function callSite(limit: number = maxFrames): CallSite {
-  let key = "";
+  let [key, libraryFile] = ["", ""];
   for (const frame of framesAbove(callSite, limit)) {
     const file = frame.getFileName() ?? "";
-    if (originOf(file) === "application") key += `${file}:${frame.getPosition()} `;
+    const origin = originOf(file);
+    if (origin === "application") key += `${file}:${frame.getPosition()} `;
+    else if (origin === "library" && key === "") libraryFile = file;
   }
+  key += libraryFile;
   let site = sites.get(key);
   if (site !== undefined) return site;
   const places = placesIn(stackAbove(callSite, limit, Error.prepareStackTrace));
-  site = { place: places[0] ?? "", path: [...new Set(places)].slice(0, framesInPath).join(" < ") };
+  const [, library] = /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(normalized(libraryFile)) ?? [];
+  site = { place: places[0] ?? "", path: [...new Set(places)].slice(0, framesInPath).join(" < "), library };
   sites.set(key, site);
   return site;
+}
+
+/** The site that led to each asynchronous resource. See `traceSites`. */
+export const asyncSites: WeakMap<object, CallSite> = new WeakMap();
+
+/** Returns the site of the current call, or else the one that led to the current callback. */
+export function currentSite(): CallSite {
+  const site = callSite(maxDeepFrames);
+  return site.place === "" ? (asyncSites.get(executionAsyncResource()) ?? site) : site;
 }
 
 /** Returns the application's places in a formatted stack, the innermost first. */

@@ -278,7 +278,14 @@ export class Remotes {
         return result;
       };
       const site = callSite();
-      return { send: () => this.#send(request, site), runLocally };
+      const refuse = (result: unknown): void =>
+        void test.run.refuse(
+          `${caller.name} did not await ${name}(), which returns ${brief(result)}, on an instance of remote(Class)`,
+          "Such a call cannot return data at once. Await it. If a library makes the call, replace that library " +
+            "with a fake through the option modules.",
+          site,
+        );
+      return { send: () => this.#send(request, site), runLocally, refuse };
     });
     const instance = contexts.run(test, create);
     adopt(instance);

@@ -1,15 +1,13 @@
 /** The modules of one start of a process. ES modules are linked first and evaluated afterwards (ECMA-262 §16.2.1.5). */
 
 import { readFileSync } from "node:fs";
-import { dirname } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { nativeRequire } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
-import { type Compiled, isTypeScript } from "./compiler.ts";
+import { viewOfAddon } from "./addons.ts";
+import { isTypeScript } from "./compiler.ts";
+import { type Dependency, forward, Module, type Namespace } from "./module.ts";
 import { type Condition, cached, type Sources } from "./sources.ts";
-
-/** What `import * as` yields. Oxc turns each use of an import into a read of a property of it. */
-type Namespace = Record<PropertyKey, unknown>;
 
 /** What the modules of one process get from outside. */
 export interface RegistryHost {
@@ -22,45 +20,6 @@ export interface RegistryHost {
   fail(error: unknown): void;
 }
 
-/** One `import` or `export … from` statement. */
-interface Dependency {
-  readonly module: Module;
-  readonly names: readonly string[];
-  isReexported: boolean;
-}
-
-/** Also serves as the `module` variable of CommonJS. */
-class Module {
-  readonly id: string;
-  readonly filename: string;
-  readonly path: string;
-  readonly parent: Module | null;
-  readonly paths: string[] = [];
-  readonly children: Module[] = [];
-  exports: unknown = {};
-  loaded = false;
-  require: unknown;
-  kind: Compiled["kind"] | "provided" = "commonjs";
-  readonly namespace: Namespace = Object.create(null, { [Symbol.toStringTag]: { value: "Module" } });
-  readonly dependencies: Dependency[] = [];
-  /** Set until the evaluation begins. */
-  body: (() => unknown) | undefined;
-  /** Set while the module or a dependency waits at its top level. */
-  pending: Promise<void> | undefined;
-  failure: { readonly error: unknown } | undefined;
-
-  constructor(filename: string, parent: Module | null) {
-    this.id = parent === null ? "." : filename;
-    this.filename = filename;
-    this.path = dirname(filename);
-    this.parent = parent;
-  }
-
-  get isEs(): boolean {
-    return this.kind === "module" || this.kind === "asyncModule";
-  }
-}
-
 export class Registry {
   readonly #host: RegistryHost;
   /** This is `require.cache`. */
@@ -68,6 +27,11 @@ export class Registry {
   /** A copy, so that a loader that the service registers does not reach the test. */
   readonly #extensions = { ...nativeRequire.extensions };
   readonly #provided = new Map<string, Module>();
+  /**
+   * The first step of the last module with a top-level `await`. Until that has settled, the second step would be queued
+   * behind the modules that should follow it.
+   */
+  #asyncLink: Promise<unknown> | undefined;
 
   constructor(host: RegistryHost) {
     this.#host = host;
@@ -75,7 +39,10 @@ export class Registry {
 
   /** Evaluates the entry file. */
   async start(): Promise<void> {
-    await this.#evaluate(this.#link(this.#host.entry, null));
+    const module = this.#link(this.#host.entry, null);
+    // Node.js evaluates an ES module in a microtask, so its promise callbacks come before those of `nextTick`.
+    if (module.isEs) await this.#asyncLink;
+    await module.evaluate();
   }
 
   /** Implements `import()`. */
@@ -83,8 +50,9 @@ export class Registry {
     // The importing module must finish first.
     await undefined;
     const module = this.#find(String(specifier), parent, this.#conditionOf(parent));
-    await this.#evaluate(module);
-    exposeExports(module);
+    await this.#asyncLink;
+    await module.evaluate();
+    module.exposeExports();
     return this.#viewOf(module, parent);
   }
 
@@ -98,10 +66,11 @@ export class Registry {
     const { entry, sources } = this.#host;
     const require = (specifier: string): unknown => {
       const module = this.#find(specifier, parent, "require");
-      if (this.#evaluate(module) !== undefined) {
+      if (module.isEs && module.isAsync) {
         const message = `require() cannot load ${module.filename}, because it uses top-level await. Use import().`;
         throw Object.assign(new Error(message), { code: "ERR_REQUIRE_ASYNC_MODULE" });
       }
+      void module.evaluate();
       const { exports, namespace } = module;
       // The rest applies to an ES module, and follows "Loading ECMAScript modules using require()" of the Node.js
       // manual.
@@ -148,7 +117,7 @@ export class Registry {
     try {
       if (path.endsWith(".json")) module.exports = readJson(path);
       // A native addon can be loaded only once, so all processes share it.
-      else if (path.endsWith(".node")) module.exports = inRealTime(() => nativeRequire(path));
+      else if (path.endsWith(".node")) module.exports = viewOfAddon(inRealTime(() => nativeRequire(path)));
       else this.#instantiate(module);
       return module;
     } catch (error) {
@@ -163,6 +132,7 @@ export class Registry {
     const { global, sources } = this.#host;
     const { dependencies, filename, namespace } = module;
     const { bind, kind } = sources.compile(filename);
+    let failure: { readonly error: unknown } | undefined;
     const addImport = (specifier: string, { importedNames: names = [] } = {}): Namespace | undefined => {
       try {
         const found = this.#find(specifier, module, this.#conditionOf(module));
@@ -170,13 +140,13 @@ export class Registry {
         return this.#viewOf(found, module);
       } catch (error) {
         // An asynchronous generator would turn the error into a rejection.
-        module.failure ??= { error };
+        failure ??= { error };
         return undefined;
       }
     };
     // Oxc imports the module of `export *` just before it calls this function.
     const reexport = (): void => {
-      if (module.failure !== undefined) return;
+      if (failure !== undefined) return;
       const last = dependencies.at(-1) as Dependency;
       last.isReexported = true;
       forward(last.module.namespace, namespace);
@@ -203,10 +173,11 @@ export class Registry {
     });
     if (module.isEs) {
       const steps = body() as Generator | AsyncGenerator;
-      void steps.next();
-      module.body = () => steps.next();
-    } else module.body = () => body.call(module.exports);
-    if (module.failure !== undefined) throw module.failure.error;
+      const linked = steps.next();
+      if (kind === "asyncModule") this.#asyncLink = linked as Promise<unknown>;
+      module.body = () => this.#run(module, () => steps.next());
+    } else module.body = () => this.#run(module, () => body.call(module.exports));
+    if (failure !== undefined) throw failure.error;
   }
 
   #metaOf({ filename, parent, path }: Module): object {
@@ -225,39 +196,18 @@ export class Registry {
     return new Proxy(module.namespace, { get: (_, key) => asCommonJs(module, key) });
   }
 
-  /** Returns a promise only if the module, or one that it imports, waits at its top level. */
-  #evaluate(module: Module): Promise<void> | undefined {
-    const { body, dependencies, failure, namespace } = module;
-    if (failure !== undefined) throw failure.error;
-    if (body === undefined) return module.pending;
-    // A cycle that leads back here returns above, and sees the exports that exist so far.
-    module.body = undefined;
-    const run = (): unknown => {
-      const { prepareStackTrace } = this.#host.global.Error;
-      if (!isTypeScript(module.filename)) for (const each of dependencies) requireNames(each, module);
+  #run(module: Module, body: () => unknown): unknown {
+    const { dependencies, filename } = module;
+    const { prepareStackTrace } = this.#host.global.Error;
+    try {
+      if (!isTypeScript(filename)) for (const each of dependencies) requireNames(each, module);
       const result = body();
       // A package such as source-map-support does not know how the files were transformed.
       this.#host.global.Error.prepareStackTrace = prepareStackTrace;
       return result;
-    };
-    const end = (): void => void Object.assign(module, { loaded: true, pending: undefined });
-    try {
-      // The names of a CommonJS module are known only after it has run, so they are forwarded again here.
-      const waits = dependencies.flatMap((each) => {
-        const pending = this.#evaluate(each.module);
-        exposeExports(each.module);
-        if (each.isReexported) forward(each.module.namespace, namespace);
-        return pending ?? [];
-      });
-      const result = waits.length > 0 ? Promise.all(waits).then(run) : run();
-      if (waits.length > 0 || module.kind === "asyncModule")
-        module.pending = (result as Promise<void>).then(end);
-      else end();
-      return module.pending;
     } catch (error) {
-      module.failure = { error };
       // Node.js evaluates a failed CommonJS module again at the next `require`. An ES module keeps its error.
-      if (!module.isEs) delete this.#files[module.filename];
+      if (!module.isEs) delete this.#files[filename];
       throw error;
     }
   }
@@ -269,22 +219,6 @@ function readJson(path: string): unknown {
   } catch (cause) {
     throw new SyntaxError(`${Object(cause).message} in ${path}`, { cause });
   }
-}
-
-/** Uses getters, because an export is a live binding. `export *` skips the default, and yields to own exports. */
-function forward(source: Namespace, target: Namespace, keys: readonly string[] = Object.keys(source)): void {
-  for (const key of keys)
-    if (key !== "default" && !(key in target))
-      Object.defineProperty(target, key, { get: () => source[key], enumerable: true, configurable: true });
-}
-
-/** Fills the namespace of a module that has `module.exports`. */
-function exposeExports(module: Module): void {
-  const { exports, kind, namespace } = module;
-  if (exports === namespace || "default" in namespace) return;
-  const object = Object(exports);
-  namespace.default = kind === "provided" && "default" in object ? object.default : exports;
-  forward(object, namespace, Object.getOwnPropertyNames(object));
 }
 
 /** Reads an import as the CommonJS output of `tsc` does. */

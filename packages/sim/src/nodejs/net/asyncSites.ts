@@ -2,21 +2,11 @@
  * Finds the application's line for a write to a socket. A pool or an HTTP client writes some callbacks later, when that
  * line is no longer on the stack, so each callback inherits the line that led to it.
  */
-import { createHook, executionAsyncResource } from "node:async_hooks";
+import { createHook } from "node:async_hooks";
 import type { Cancel } from "@quorate/base";
-import { type CallSite, callSite } from "../../story/callSites.ts";
+import { asyncSites, currentSite } from "../../story/callSites.ts";
 import { currentContext } from "../runtime/context.ts";
 import { Runtime } from "../runtime/runtime.ts";
-
-const maxFrames = 100;
-
-/** The site that led to each asynchronous resource. */
-export const asyncSites: WeakMap<object, CallSite> = new WeakMap();
-
-export function currentSite(): CallSite {
-  const site = callSite(maxFrames);
-  return site.place === "" ? (asyncSites.get(executionAsyncResource()) ?? site) : site;
-}
 
 /** Reads the stack for every promise until the returned function is called, which is too slow for a search. */
 export function traceSites(): Cancel {

@@ -48,3 +48,7 @@ export interface Acceptor {
 
 /** The acceptor of each public object that a test can use as a host, other than a function. */
 export const acceptors: WeakMap<object, Acceptor> = new WeakMap();
+
+export const otherProtocolRemedy: string =
+  "If the protocol is neither HTTP nor PostgreSQL's, as with Redis or SMTP, replace its client with a fake through " +
+  "the option modules.";

@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { errorCode, invalidArgument, showValue } from "@quorate/base";
 import type { Context } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
+import { otherProtocolRemedy } from "./endpoint.ts";
 import { headersOf } from "./fetch.ts";
 
 /**
@@ -52,7 +53,7 @@ export function createHostServer(test: Context, name: string, host: HttpHost, is
     if (errorCode(error) === "HPE_INVALID_METHOD")
       run.refuse(
         `${subject} got a request that is not HTTP`,
-        "For PostgreSQL, make the host postgres(). For another protocol, replace its client with the option modules.",
+        `For PostgreSQL, make the host postgres(). ${otherProtocolRemedy}`,
       );
     socket.destroy();
   });

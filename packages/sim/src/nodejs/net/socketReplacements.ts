@@ -29,6 +29,7 @@ import {
   realIo,
 } from "../runtime/replacements.ts";
 import { Runtime } from "../runtime/runtime.ts";
+import { otherProtocolRemedy } from "./endpoint.ts";
 import { virtualFetch } from "./fetch.ts";
 import { balancerName, networks, secured, type VirtualNetwork } from "./virtualNetwork.ts";
 import { virtualSockets } from "./virtualSocket.ts";
@@ -192,6 +193,13 @@ const networkInterfaces = inProcess(({ name }, call) => {
 /** These ask a name server, which the simulation does not have. */
 const queries = Object.keys(dns).filter((name) => /^(resolve|reverse|lookupService)/.test(name));
 
+const query: Replacement = (call, host) => {
+  const { name, run } = call.context;
+  if (call.context instanceof Runtime)
+    run.refuse(`${name} asked a name server for ${host}`, otherProtocolRemedy);
+  return realIo("network")(call);
+};
+
 export const socketReplacements: Replacements = [
   [[net.Socket.prototype], { connect, setTimeout: setIdleTimeout }],
   [[net.Server.prototype], { listen }],
@@ -202,7 +210,7 @@ export const socketReplacements: Replacements = [
   [[dgram.Socket.prototype], { bind: realIo("network"), send: realIo("network") }],
   [
     [dns, dns.promises].flatMap((each) => [each, each.Resolver.prototype]),
-    Object.fromEntries(queries.map((name) => [name, realIo("network")])),
+    Object.fromEntries(queries.map((name) => [name, query])),
   ],
   [[dns], { lookup }],
   [[dns.promises], { lookup: lookupAsPromise }],

@@ -3,15 +3,15 @@
 import { AsyncResource } from "node:async_hooks";
 import { type Server, Socket } from "node:net";
 import { type Cancel, invalidArgument, showValue } from "@quorate/base";
+import { currentSite } from "../../story/callSites.ts";
 import { addConnection, freeParser, setListeningHandle } from "../privateNames.ts";
 import { type Context, contexts, inRealTime } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import type { Run } from "../runtime/run.ts";
 import { Runtime } from "../runtime/runtime.ts";
 import type { Service } from "../runtime/service.ts";
-import { currentSite } from "./asyncSites.ts";
 import { Connection, type Destination } from "./connection.ts";
-import { acceptors, type Endpoint } from "./endpoint.ts";
+import { acceptors, type Endpoint, otherProtocolRemedy } from "./endpoint.ts";
 import { createHostServer, type HttpHost, hostContextName } from "./httpHost.ts";
 import { HttpReader } from "./httpReader.ts";
 import { type Addresses, addressInfo, systemError, VirtualSocket } from "./virtualSocket.ts";
@@ -152,10 +152,8 @@ export class VirtualNetwork {
     Object.assign(socket, { connecting: true });
     if (!this.#isKnown(context, name, port)) {
       const key = name === "localhost" ? `${name}:${port}` : name;
-      const remedy =
-        `Add "${key}" to the hosts, as a function from Request to Response or as postgres(). ` +
-        "For another protocol, replace its client with the option modules.";
-      context.run.refuse(`${context.name} connected to the unknown host ${name}:${port}`, remedy, site);
+      const remedy = `Add "${key}" to the hosts, as a function from Request to Response or as postgres(). ${otherProtocolRemedy}`;
+      context.run.refuse(`${context.name} connected to the unknown host ${name}:${port}`, remedy);
       return;
     }
     const destination = this.#route(client, name, { local: remote, remote: local });

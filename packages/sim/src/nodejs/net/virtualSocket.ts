@@ -4,11 +4,10 @@ import { AsyncResource } from "node:async_hooks";
 import type { AddressInfo, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { Cancel } from "@quorate/base";
-import type { CallSite } from "../../story/callSites.ts";
+import { asyncSites, type CallSite, currentSite } from "../../story/callSites.ts";
 import { setAddresses } from "../privateNames.ts";
 import { type Context, currentContext } from "../runtime/context.ts";
 import { Runtime } from "../runtime/runtime.ts";
-import { asyncSites, currentSite } from "./asyncSites.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** A writer that has written this much in one event must wait, so that an endless stream lets time pass. */
@@ -167,7 +166,7 @@ export class VirtualSocket implements Endpoint {
     const isOtherRun = user.run !== owner.run;
     if (user === owner || !(isOtherRun || user instanceof Runtime || this.#runtime)) return;
     const opener = isOtherRun ? "an earlier run" : `another process, ${owner.name},`;
-    user.run.refuse(`${user.name} used a socket that ${opener} had opened`, sharingRemedy, currentSite());
+    user.run.refuse(`${user.name} used a socket that ${opener} had opened`, sharingRemedy);
   }
 
   #send(bytes: Buffer, done: () => void): void {

@@ -7,7 +7,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { type Cancel, type Clock, timers } from "@quorate/base";
-import { callerFiles, callSite } from "../../story/callSites.ts";
+import { callerFiles, currentSite } from "../../story/callSites.ts";
 import { callsBack, internalFiles, type ResourceKind } from "../privateNames.ts";
 import type { Run } from "./run.ts";
 
@@ -70,7 +70,7 @@ export function refuseResource(
     // In Node.js 26, the Web Crypto API sets none either, although it is always asynchronous.
     const isWebCrypto = callerFiles(refuseResource).includes(internalFiles.webCrypto);
     // The check must wait until Node.js has set the callback, but by then the application's line is off the stack.
-    const site = callSite(100);
+    const site = currentSite();
     const check = (): void => {
       if (isWebCrypto || callsBack(resource)) run.refuse(`${name} used the thread pool`, ioRemedy, site);
     };

@@ -8,7 +8,7 @@ import { type Context, contexts, inRealTime } from "./context.ts";
 import type { Run } from "./run.ts";
 
 /** How long virtual time waits for real I/O. */
-const callLimitMs = 10_000;
+export const callLimitMs = 10_000;
 const setupLimitMs = 120_000;
 
 /** A call of a remote object or of a hook of the test. Its date and its random numbers are virtual. */

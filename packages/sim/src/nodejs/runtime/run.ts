@@ -4,7 +4,7 @@
 import { deferred, invalidArgument, type QuorateError } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
-import { type CallSite, callSite } from "../../story/callSites.ts";
+import { type CallSite, currentSite } from "../../story/callSites.ts";
 import { Story } from "../../story/story.ts";
 
 /** A moment in the application's code at which a search can inject a fault. */
@@ -25,6 +25,16 @@ export interface Waiting {
   readonly who: string;
   readonly what: string;
   readonly sinceMs: number;
+}
+
+/** An error that no `catch` in a process has taken. */
+export interface UncaughtError {
+  readonly process: string;
+  readonly error: unknown;
+  /** The application's line in the stack of the error, or "". */
+  readonly thrownAt: string;
+  /** `thrownAt`, or else the line that led to the error, as far as that is known. */
+  readonly place: string;
 }
 
 /** Code that continues or reads the clock this often within one event is probably in an endless loop. */
@@ -63,6 +73,8 @@ export class Run {
   onPoint: ((point: Point) => void) | undefined;
   /** Called with the remaining time of each lease that the application receives. */
   onGrant: ((remainingMs: number) => void) | undefined;
+  /** Called when an uncaught error has ended a process. */
+  onFatalError: ((uncaught: UncaughtError) => void) | undefined;
   readonly #randoms = new Map<string, DeterministicRandom>();
   readonly #holds = new Set<object>();
   #released = deferred();
@@ -82,8 +94,9 @@ export class Run {
   }
 
   /** Fails the run, because code did something that cannot be simulated. */
-  refuse(what: string, remedy: string, { place }: CallSite = callSite(100)): QuorateError {
-    const error = invalidArgument(`${what}${place && ` at ${place}`}. ${remedy}`);
+  refuse(what: string, remedy: string, { library, place }: CallSite = currentSite()): QuorateError {
+    const where = `${library ? ` through "${library}"` : ""}${place && ` at ${place}`}`;
+    const error = invalidArgument(`${what}${where}. ${remedy}`);
     this.fail(error);
     return error;
   }

@@ -8,11 +8,11 @@ import { EventEmitter } from "node:events";
 import { type Cancel, type Clock, invalidArgument, sleep } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import type { SimulatedProcess } from "@quorate/sim-cluster";
-import { type CallSite, callSite, placeOf } from "../../story/callSites.ts";
+import { type CallSite, callSite, currentSite, placeOf } from "../../story/callSites.ts";
 import { brief, duration, type Step } from "../../story/story.ts";
 import type { ResourceKind } from "../privateNames.ts";
 import { type Context, contexts, inRealTime, ioRemedy, refuseResource } from "./context.ts";
-import type { Point, Run } from "./run.ts";
+import type { Point, Run, UncaughtError } from "./run.ts";
 
 /** How a simulated process ended. */
 export interface ProcessExit {
@@ -26,6 +26,8 @@ export interface ProcessExit {
 export const exited: Error = new Error("The simulated process has exited.");
 
 const idlePollMs = 5;
+/** A listener that logs an uncaught error, closes the servers and then exits with a failure needs no longer. */
+const shutdownMs = 30_000;
 
 /** Does for the application's code in one simulated process what Node.js does in a real one. */
 export class Runtime implements Context {
@@ -57,6 +59,9 @@ export class Runtime implements Context {
   readonly #held: (() => void)[] = [];
   /** The number of timers, sockets and calls that would keep a real process alive. */
   #waits = 0;
+  #lastUncaught: (UncaughtError & { readonly atMs: number }) | undefined;
+  /** Set during a call of `watchAddon`. */
+  #addonCall: { hasStartedWork: boolean } | undefined;
 
   constructor(run: Run, process: SimulatedProcess, kill: () => void) {
     this.run = run;
@@ -169,7 +174,21 @@ export class Runtime implements Context {
   }
 
   usedResource(kind: ResourceKind, resource: object, type?: string): void {
-    refuseResource(this, kind, resource, type);
+    if (kind === "addon" && this.#addonCall !== undefined) this.#addonCall.hasStartedWork = true;
+    else refuseResource(this, kind, resource, type);
+  }
+
+  /** Allows `call` to start work on the thread of a native addon. The caller must then wait for that work. */
+  watchAddon(call: () => unknown): { readonly result: unknown; readonly hasStartedWork: boolean } {
+    const outer = this.#addonCall;
+    const watched = { hasStartedWork: false };
+    this.#addonCall = watched;
+    try {
+      const result = call();
+      return { result, ...watched };
+    } finally {
+      this.#addonCall = outer;
+    }
   }
 
   /** Lets the search inject a fault. The process may be paused or dead afterwards. */
@@ -183,6 +202,9 @@ export class Runtime implements Context {
   uncaught(error: unknown, origin: "uncaughtException" | "unhandledRejection", promise?: unknown): void {
     if (!this.isAlive || error === exited) return;
     this.run.failIfBug(error);
+    const thrownAt = placeOf(error);
+    const place = thrownAt || currentSite().place;
+    this.#lastUncaught = { process: this.name, error, thrownAt, place, atMs: this.clock.nowMs() };
     const emit = (event: string, second: unknown) =>
       contexts.run(this, () => this.events.emit(event, error, second));
     let fatal = error;
@@ -203,8 +225,11 @@ export class Runtime implements Context {
     this.exit = exit;
     const text = "error" in exit ? `dies of ${brief(exit.error, 100)}` : `exits with code ${exit.code}`;
     if (exit.code !== null) {
-      const place = "error" in exit ? placeOf(exit.error) : callSite().place;
+      const uncaught = this.#lastUncaught;
+      const place = "error" in exit ? placeOf(exit.error) || uncaught?.place : callSite().place;
       this.run.story.note(this.name, text, place, exit.code === 0 ? "exit" : "failure");
+      if (exit.code !== 0 && uncaught && this.clock.nowMs() - uncaught.atMs <= shutdownMs)
+        this.run.onFatalError?.(uncaught);
       this.dispatch(() => this.events.emit("exit", exit.code));
     }
     inRealTime(this.#kill);

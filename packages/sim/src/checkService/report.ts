@@ -1,0 +1,72 @@
+/** What a search that passes has seen, and what it has skipped. */
+import type { UncaughtError } from "../nodejs/runtime/run.ts";
+import { brief, counted } from "../story/story.ts";
+
+/** The result of a check that passes. */
+export interface ServiceReport {
+  readonly runs: number;
+  /** The number of faults that occurred in these runs. */
+  readonly faults: number;
+  readonly virtualMs: number;
+  /** Each distinct uncaught error that killed a replica, up to 10. See the option `failOnUncaughtError`. */
+  readonly uncaughtErrors: readonly UncaughtErrorReport[];
+  /** The number of calls, timers, HTTP routes and SQL statements at which the search could aim a fault. */
+  readonly callSites: number;
+  /** Describes those that got no fault. The ones that run repeatedly come first. */
+  readonly callSitesWithoutFault: readonly string[];
+}
+
+/** An uncaught error that killed a replica. Errors from one line that differ only in numbers or ids count as one. */
+export interface UncaughtErrorReport {
+  /** The code or name of the error, and the first line of its message. */
+  readonly message: string;
+  /**
+   * The file and line of the application that threw the error, such as `shop.js:10`. For an error from a library, it
+   * is the line that last led there. It is "" if there is none.
+   */
+  readonly place: string;
+  /** How often the error killed a replica. */
+  readonly count: number;
+  /** The value for the option `replay` that repeats the error. */
+  readonly replay: string;
+}
+
+/** Each costs a run to find its line. */
+export const maxUncaughtErrors = 10;
+/** The share of call sites without a fault above which a check warns. */
+const maxSkippedShare = 0.25;
+
+export function messageOf({ error }: UncaughtError): string {
+  return brief(error, 200);
+}
+
+/** Returns the same text for errors that have the same cause. */
+export function identityOf(uncaught: UncaughtError): string {
+  return `${uncaught.thrownAt} ${messageOf(uncaught).replace(/[\w-]*\d[\w-]*/g, "#")}`;
+}
+
+export function warnOfUncaughtErrors({ uncaughtErrors }: ServiceReport): void {
+  for (const { count, message, place, replay } of uncaughtErrors)
+    process.emitWarning(
+      `Replicas died ${counted(count, "time")} of the uncaught error ${message}${place && ` at ${place}`}. ` +
+        `For its story, add the options failOnUncaughtError: true, replay: "${replay}"`,
+      { code: "QUORATE_UNCAUGHT_ERROR" },
+    );
+}
+
+export function warnOfSkippedSites({ callSites, callSitesWithoutFault: skipped, runs }: ServiceReport): void {
+  if (skipped.length <= maxSkippedShare * callSites) return;
+  process.emitWarning(
+    `${skipped.length} of ${counted(callSites, "call site")} got no fault in ${counted(runs, "run")}, such as ` +
+      `${skipped[0]}. The result lists them in callSitesWithoutFault. Raise runs.`,
+    { code: "QUORATE_SKIPPED_CALL_SITES" },
+  );
+}
+
+export function warnOfSerialRequests(): void {
+  process.emitWarning(
+    "No two requests of the load overlapped, so the check could not find a race between requests. " +
+      "Run several loops with Promise.all, or do not await each request.",
+    { code: "QUORATE_SERIAL_REQUESTS" },
+  );
+}
