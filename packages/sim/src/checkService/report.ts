@@ -48,7 +48,7 @@ export function identityOf(uncaught: UncaughtError): string {
 export function warnOfUncaughtErrors({ uncaughtErrors }: ServiceReport): void {
   for (const { count, message, place, replay } of uncaughtErrors)
     process.emitWarning(
-      `Replicas died ${counted(count, "time")} of the uncaught error ${message}${place && ` at ${place}`}. ` +
+      `Replicas died ${counted(count, "time")} of an uncaught error${place && ` at ${place}`}: ${message}\n` +
         `For its story, add the options failOnUncaughtError: true, replay: "${replay}"`,
       { code: "QUORATE_UNCAUGHT_ERROR" },
     );

@@ -217,6 +217,7 @@ export class ServiceRun {
     const endMs = world.nowMs + this.#options.withinMs;
     const firstFalse = async (): Promise<{ readonly name: string; readonly error?: unknown } | undefined> => {
       for (const [name, condition] of Object.entries(this.#options.eventually)) {
+        this.run.story.examined = [];
         try {
           if (!(await this.#holds(name, () => condition(state, cluster)))) return { name };
         } catch (error) {

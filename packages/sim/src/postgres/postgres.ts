@@ -8,7 +8,7 @@ import type { Run } from "../nodejs/runtime/run.ts";
 import { formatCall } from "../story/story.ts";
 import { Database } from "./database.ts";
 import { requirePg } from "./engine.ts";
-import { StatementReader } from "./summaries.ts";
+import { accessesOf, StatementReader } from "./summaries.ts";
 import { message } from "./wire.ts";
 
 /** A PostgreSQL database that a test can use as a host. It is empty at the start of each run. */
@@ -62,6 +62,7 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
       });
       const results = await follow(run, "world", formatCall("query", [text]), answered);
       const { rows = [], rowCount } = [results].flat().at(-1) ?? {};
+      run.story.examined?.push(...accessesOf(text, values, rows));
       return { rows, rowCount: rowCount ?? rows.length };
     },
   };

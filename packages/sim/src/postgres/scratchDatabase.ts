@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { invalidArgument } from "@quorate/base";
 import { Backend } from "./backend.ts";
 import { abort, dropEverything } from "./engine.ts";
-import { createSubstitutes, substituteClocks } from "./substitutes.ts";
+import { createServerSubstitutes } from "./substitutes.ts";
 import { message } from "./wire.ts";
 
 /** Connections are used again, because opening one costs as much as a hundred statements. */
@@ -50,7 +50,7 @@ export class ScratchDatabase {
       ).flat();
       if (name !== this.#name)
         throw invalidArgument(`The URL leads to ${name} instead of a new database. Connect without a proxy.`);
-      await observer.query(substituteClocks(createSubstitutes));
+      await observer.query(createServerSubstitutes);
       this.#observer = observer;
       this.version = String(version);
       // Otherwise, the server may notice a deadlock in the moment before the engine resolves it.

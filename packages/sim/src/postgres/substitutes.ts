@@ -51,6 +51,23 @@ const keywords: Functions = {
   localtime: rounded("time"),
 };
 
+/**
+ * A transaction that has waited for an advisory lock may still read the catalogs from a stale cache. That depends on
+ * what its backend did in earlier runs, while the new backend of a real replica has no cache. Opening a relation
+ * refreshes the cache, so each substitute does that after it has got the lock.
+ */
+const locks = ["pg_advisory_lock", "pg_advisory_xact_lock"];
+const lockDefinitions = locks.flatMap((name) =>
+  [
+    ["bigint", "$1"],
+    ["int, int", "$1, $2"],
+  ].map(
+    ([parameters, given]) =>
+      `CREATE FUNCTION quorate.${name}(${parameters}) RETURNS void LANGUAGE plpgsql STRICT AS ` +
+      `$$BEGIN PERFORM pg_catalog.${name}(${given}); PERFORM pg_relation_size('pg_am'); END$$`,
+  ),
+);
+
 /** Returns the SQL that gives a session the virtual start times of its transaction and its statement. */
 export function setClock(transactionMs: number, statementMs: number): string {
   return `SET quorate.clock = '{${transactionMs},${statementMs}}'`;
@@ -58,15 +75,18 @@ export function setClock(transactionMs: number, statementMs: number): string {
 
 const namesOf = (functions: Functions): string => Object.keys(functions).join("|");
 /** Matches a call of one of the functions, with or without a schema or quotes, but not its definition. */
-const callOf = (functions: Functions): string =>
-  String.raw`(?=\S)(?<![\w."$]|\bfunction\s+(?:if exists )?)(?:"?(?:pg_catalog|public|extensions)"?\.)?"?(?<name>${namesOf(functions)})"?(?=\s*\()`;
+const callOf = (names: string): string =>
+  String.raw`(?=\S)(?<![\w."$]|\bfunction\s+(?:if exists )?)(?:"?(?:pg_catalog|public|extensions)"?\.)?"?(?<name>${names})"?(?=\s*\()`;
 
 /** Both engines need this. */
-export const substituteChance: Rewrite = rewriting(callOf(volatile), ({ name }) => `quorate.${name}`);
+export const substituteChance: Rewrite = rewriting(
+  callOf(namesOf(volatile)),
+  ({ name }) => `quorate.${name}`,
+);
 
-/** Only a server needs this, because PGlite's own clock is virtual. */
+/** Only a server needs this, because PGlite's own clock is virtual, and no transaction waits there. */
 export const substituteClocks: Rewrite = rewriting(
-  String.raw`${callOf(clocks)}|\b(?<![\w."$]|\bas\s+)(?<keyword>${namesOf(keywords)})\b(?<open>\s*\()?`,
+  String.raw`${callOf([namesOf(clocks), ...locks].join("|"))}|\b(?<![\w."$]|\bas\s+)(?<keyword>${namesOf(keywords)})\b(?<open>\s*\()?`,
   ({ name, keyword, open = "()" }) => `quorate.${name ?? keyword + open}`,
 );
 
@@ -106,7 +126,7 @@ export function substituteNow(bytes: Buffer, now: string): Buffer {
 }
 
 const substituted = new RegExp(
-  String.raw`\bquorate\.(?:(${namesOf({ ...volatile, ...clocks })})(?=\()|"(${namesOf(keywords)})"(?:\(\))?)`,
+  String.raw`\bquorate\.(?:(${[namesOf({ ...volatile, ...clocks }), ...locks].join("|")})(?=\()|"(${namesOf(keywords)})"(?:\(\))?)`,
   "g",
 );
 
@@ -132,3 +152,8 @@ export const createSubstitutes: string = [
   ...definitions({ ...clocks, ...keywords }, "STABLE"),
   ...definitions(volatile, "VOLATILE"),
 ].join(";");
+
+/** What a server needs. The substitutes of random values must read the virtual clock too. */
+export const createServerSubstitutes: string = [substituteClocks(createSubstitutes), ...lockDefinitions].join(
+  ";",
+);

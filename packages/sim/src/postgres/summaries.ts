@@ -1,8 +1,9 @@
 /** Describes statements and their results for the story. */
 
 import type { ProtocolReader, RequestSummary, ResponseSummary } from "../nodejs/net/endpoint.ts";
-import { brief, briefList, counted, withShortUuids } from "../story/story.ts";
-import type { Statement } from "./sql.ts";
+import type { Access } from "../story/rows.ts";
+import { abridged, brief, briefList, counted, widthOf } from "../story/story.ts";
+import { type Statement, statementsOf } from "./sql.ts";
 import {
   errorIn,
   Fields,
@@ -19,18 +20,18 @@ const maxLength = 90;
 /** A cut can hide the condition of a statement, so only much longer statements are cut. */
 const cutLength = 170;
 const maxReadLength = 10_000;
+const maxOffendingRows = 3;
 /** Libraries number their savepoints with a counter that outlasts a run. */
 const savepointName = /(?<=^(?:savepoint|(?:release|rollback to)(?: savepoint)?)) \S+$/i;
 
 /** Applied in order until the text fits, so the least informative parts go first. */
-const abbreviations: readonly (readonly [RegExp, string])[] = [
-  [/('[^']*')|\b[a-z_]\w*\.(?=[a-z_*])/gi, "$1"],
-  [/\b(returning) .{12,}$/i, "$1 …"],
-  [/\b(select) (?:(?! from ).){24,} (from)\b/gi, "$1 … $2"],
-  [/^(insert into \S+) ?\([^)]*\)/i, "$1"],
-  [/(?<=[ (,=]')([^' ,):][^']{23})[^']{2,}/g, "$1…"],
-  [/\b(order by) [\w, ]{8,}?(?= limit| for|\)|$)/gi, "$1 …"],
-  [/'\d{4}-\d\d-\d\dT([\d:.]+Z')(::\w+)?/g, "'…$1"],
+const abbreviations: readonly ((text: string) => string)[] = [
+  (text) => text.replace(/\b(returning) .{12,}$/i, "$1 …"),
+  (text) => text.replace(/\b(select) (?:(?! from ).){24,} (from)\b/gi, "$1 … $2"),
+  (text) => text.replace(/^(insert into \S+) ?\([^)]*\)/i, "$1"),
+  (text) => text.replace(/'([^']*)'/g, (_, value) => `'${abridged(value, 25)}'`),
+  (text) => text.replace(/\b(order by) [\w., ]{8,}?(?= limit| for|\)|$)/gi, "$1 …"),
+  (text) => text.replace(/'\d{4}-\d\d-\d\dT([\d:.]+Z')(::\w+)?/g, "'…$1"),
 ];
 
 function textOf(statements: readonly Statement[]): string {
@@ -39,10 +40,12 @@ function textOf(statements: readonly Statement[]): string {
     .join("; ")
     .slice(0, maxReadLength)
     .replace(/('[^']*')|"(\w+)"/g, "$1$2");
-  let text = withShortUuids(joined).replace(/\p{Cc}+/gu, " ");
-  for (const [pattern, shorter] of abbreviations)
-    if (text.length > maxLength) text = text.replace(pattern, shorter);
-  return text.length > cutLength ? `${text.slice(0, cutLength - 71)}…${text.slice(-70)}` : text;
+  let text = joined.replace(/\s*\p{Cc}[\s\p{Cc}]*/gu, " ");
+  for (const abbreviate of abbreviations) if (widthOf(text) > maxLength) text = abbreviate(text);
+  if (widthOf(text) <= cutLength) return text;
+  // The end begins with a whole word, and has the condition of most statements.
+  const end = text.lastIndexOf(" ", text.length - 70);
+  return `${abridged(text.slice(0, Math.max(0, end)), cutLength - 70)}${text.slice(Math.max(0, end))}`;
 }
 
 /** Returns a statement without its values, and with each list reduced to one item. See `RequestSummary.shape`. */
@@ -55,11 +58,24 @@ function shapeOf({ code }: Statement): string {
     .replace(/(\([^()]*\))( ?, ?\1)+/g, "$1");
 }
 
-function nameOf({ code }: Statement): string {
-  const [verb = "SQL"] = /[a-z]+/.exec(code) ?? [];
-  const table = /\b(?:from|into|update|table(?: if(?: not)? exists)?) (?:\w+\.)?(\w+)/.exec(code);
-  const [, subject = ""] = table ?? /^select (\w+)\(/.exec(code) ?? [];
+function tableOf({ code }: Statement): string | undefined {
+  return /\b(?:from|into|update|table(?: if(?: not)? exists)?) (?:\w+\.)?(\w+)/.exec(code)?.[1];
+}
+
+function nameOf(statement: Statement): string {
+  const [verb = "SQL"] = /[a-z]+/.exec(statement.code) ?? [];
+  const subject = tableOf(statement) ?? /^select (\w+)\(/.exec(statement.code)?.[1] ?? "";
   return `${verb.toUpperCase()} ${subject}`.trim();
+}
+
+/** Describes a query of a condition. If it has found few rows, they are probably those that break the condition. */
+export function accessesOf(sql: string, values: unknown, rows: readonly object[]): readonly Access[] {
+  const found = [values ?? [], rows.length <= maxOffendingRows ? rows.flatMap(Object.values) : []].flat();
+  const shown = found.map((value) => brief(value)).join();
+  return statementsOf(sql).flatMap((statement) => {
+    const table = tableOf(statement);
+    return table === undefined ? [] : { table, text: `${statement.text.replace(/\$\d+/g, "")} ${shown}` };
+  });
 }
 
 /** These are the OIDs of `pg_type`. */
@@ -90,18 +106,18 @@ function resultOf(
   description: Buffer | undefined,
 ): ResponseSummary {
   const error = errorIn(messages);
-  if (error !== undefined)
-    return { text: `throws ${error.replace(/(?<=^.{70}).{2,}/s, "…")}`, isFailure: true };
+  if (error !== undefined) return { text: `throws ${abridged(error, 71)}`, isFailure: true };
   const completion = messages.findLast((each) => typeOf(each) === "C");
   const [verb = "", ...counts] = completion ? new Fields(completion).string().toLowerCase().split(" ") : [];
   if (verb === "rollback" && statements.at(-1)?.code === "commit")
     return { text: "rolls back", isFailure: true };
   const rows = rowsIn(messages.slice(messages.findLastIndex((each) => typeOf(each) === "T") + 1));
+  const isChange = /^(insert|update|delete|merge)$/.test(verb);
+  const count = Number(counts.at(-1));
   let text = verb === "select" ? "returns no rows" : "";
   if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, description)}`;
-  else if (/^(insert|update|delete|merge)$/.test(verb))
-    text = `${verb}s ${counted(Number(counts.at(-1)), "row")}`;
-  return { text, isFailure: false };
+  else if (isChange) text = `${verb}s ${counted(count, "row")}`;
+  return { text, isFailure: false, isWrite: isChange && count > 0 };
 }
 
 export class StatementReader implements ProtocolReader {
@@ -125,7 +141,7 @@ export class StatementReader implements ProtocolReader {
     const shape = /^(commit|end|rollback)\b/.test(own) ? `${this.#previousShape}; ${own}` : own;
     this.#previousShape = own;
     this.#shown = requests.findLast((each) => each.statements.length > 0);
-    return { name: nameOf(main), shape, text: textOf(statements) };
+    return { name: nameOf(main), shape, table: tableOf(main), text: textOf(statements) };
   }
 
   response(bytes: Buffer): ResponseSummary | undefined {

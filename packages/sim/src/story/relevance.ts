@@ -3,16 +3,18 @@
  * what coordination bugs have in common: work is interrupted, is done twice, overlaps other work, or takes a new path.
  */
 import type { RecordedStep } from "@quorate/sim-cluster";
+import { type Access, dates, sharingKey, writesTo } from "./rows.ts";
 
 /**
  * Refines the kind of the steps that a check looks for, so that no check depends on the wording of a story.
  *
  * - `inbound` is a request from the test that the process answers.
+ * - `write` is an SQL statement that has changed a row.
  * - `sigterm` asks the process to stop.
  * - `exit` ends the process with code 0, or by a signal that it does not handle.
  * - `failure` ends the process with an uncaught error, or with another code.
  */
-export type Subkind = "inbound" | "sigterm" | "exit" | "failure";
+export type Subkind = "inbound" | "write" | "sigterm" | "exit" | "failure";
 
 export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } & {
   /** When the step took effect, as far as that is known. */
@@ -22,6 +24,8 @@ export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } 
   /** The text of a call without its result. */
   call?: string;
   subkind?: Subkind;
+  /** The table of an SQL statement. */
+  table?: string;
 };
 
 /** Calls of one process that follow each other closely, such as those of one request or of one round of a loop. */
@@ -45,8 +49,9 @@ const maxGapMs = 100;
 const maxActivityCalls = 10;
 /** What happens more often than this with the same values is routine, such as an idle poll. */
 const maxRepeats = 5;
+/** How many writes to the rows of one activity, or of the condition, are told. */
+const maxRowWrites = 4;
 
-const dates = /\d{4}-\d\d-\d\d[T ][\d:.]*|[\d:.T-]*\.\d{3}Z|\b1\d{12}\b/g;
 /** Numbers and ids, but not a result that looks like an HTTP status or like "nothing". */
 const values = /(?<![\w-])(?!(?<=(?:returns|with) )(?:0|[2-5][0-2]\d)\b)(?:[\w-]*\d[\w-]*|[\w-]{20,})/g;
 
@@ -143,15 +148,20 @@ function nearest(activities: readonly Activity[], atMs: number): readonly Activi
   return activities.toSorted((one, other) => distance(one) - distance(other));
 }
 
-/** Returns the most relevant steps, in the order of `told`. `isSudden` means that the last steps caused the failure. */
-export function relevantSteps(
-  told: readonly Step[],
-  isSudden: boolean,
-  boundariesMs: readonly number[],
-): readonly Step[] {
+/** What is known about a failure besides its steps. */
+export interface Clues {
+  /** The last steps caused the failure. */
+  readonly isSudden: boolean;
+  readonly boundariesMs: readonly number[];
+  /** The queries of the condition that failed. */
+  readonly examined: readonly Access[];
+}
+
+/** Returns the most relevant steps, in the order of `told`. */
+export function relevantSteps(told: readonly Step[], clues: Clues): readonly Step[] {
   if (told.length <= maxUnabridged) return told;
   const chosen = new Set<Step>();
-  for (const group of new Relevance(told).groups(isSudden, boundariesMs)) {
+  for (const group of new Relevance(told).groups(clues)) {
     const added = group.filter((step) => !chosen.has(step));
     if (chosen.size + added.length <= maxChosen) for (const step of added) chosen.add(step);
   }
@@ -160,6 +170,7 @@ export function relevantSteps(
 
 class Relevance {
   readonly #told: readonly Step[];
+  readonly #writes: readonly Step[];
   readonly #background: ReadonlySet<Step>;
   readonly #all: readonly Activity[];
   /** The activities that are not routine. */
@@ -173,6 +184,7 @@ class Relevance {
 
   constructor(told: readonly Step[]) {
     this.#told = told;
+    this.#writes = told.filter(({ subkind }) => subkind === "write");
     const steps = told.filter(isCall);
     const background = backgroundOf(steps);
     this.#background = background;
@@ -204,7 +216,7 @@ class Relevance {
   }
 
   /** Yields groups of steps, the most relevant first. A group is told completely or not at all. */
-  *groups(isSudden: boolean, boundariesMs: readonly number[]): Generator<readonly Step[]> {
+  *groups({ boundariesMs, examined, isSudden }: Clues): Generator<readonly Step[]> {
     const told = this.#told;
     const faults = told.filter(({ kind }) => kind === "fault").slice(-10);
     const notes = told.filter(({ kind }) => kind === "note");
@@ -215,10 +227,11 @@ class Relevance {
       const end = notes.filter(({ order, process }) => process === fault.process && order > fault.order);
       yield [...this.#leaseBefore(fault), ...end.slice(0, 1)];
     }
-    const activities = [
-      ...(isSudden ? this.#atEnd(faults.length === 0) : this.#atBoundaries(boundariesMs)),
-      ...recent.flatMap((fault) => this.#interruptedBy(fault)),
-    ];
+    const interrupted = recent.flatMap((fault) => this.#interruptedBy(fault));
+    const latest = isSudden ? this.#atEnd(faults.length === 0) : this.#atBoundaries(boundariesMs);
+    const activities = [...latest, ...interrupted];
+    yield examined.flatMap((access) => writesTo(access, this.#writes)).slice(-maxRowWrites);
+    yield this.#writesAround(isSudden ? latest.slice(0, 2) : interrupted.slice(0, 3));
     const stepsOf = ({ calls, first }: Activity): readonly Step[] => [...this.#leaseBefore(first), ...calls];
     yield* activities.map(stepsOf);
     yield* this.#beforeExits();
@@ -232,6 +245,20 @@ class Relevance {
       .filter(({ site }) => site !== "")
       .slice(0, 3);
     yield told.filter(({ kind, order }) => kind === "lease" && order > (recent[0]?.order ?? 0)).slice(0, 1);
+  }
+
+  /** Returns the nearest writes of other work to the rows that the activities have used. */
+  #writesAround(activities: readonly Activity[]): readonly Step[] {
+    const own = activities.flatMap(({ calls }) => calls);
+    const others = this.#writes.filter((step) => !own.includes(step));
+    const found = own.flatMap(({ atMs, call = "", table }) =>
+      (table === undefined ? [] : writesTo({ table, text: call }, others)).map((write) => ({
+        write,
+        distanceMs: Math.abs(write.atMs - atMs),
+      })),
+    );
+    found.sort((one, other) => one.distanceMs - other.distanceMs);
+    return [...new Set(found.map(({ write }) => write))].slice(0, maxRowWrites);
   }
 
   #leaseBefore({ order, process }: Step): readonly Step[] {
@@ -311,12 +338,13 @@ class Relevance {
     const retry = twins.length > 0 ? [] : own.filter(({ calls }) => calls.some(isRetry)).slice(0, 1);
     const untilOrder = (late ?? after)?.last.order ?? Infinity;
     const meanwhile = this.#work.filter(({ last }) => last.order > order && last.order < untilOrder);
-    return [
-      ...hit,
-      ...twins,
-      ...retry,
-      ...(twins.some((each) => meanwhile.includes(each)) ? [] : meanwhile.slice(0, 1)),
-    ];
+    const callsOf = ({ calls }: Activity): string => calls.map(({ call }) => call).join(" ");
+    const rivals = hit.flatMap((each) => {
+      const differing = meanwhile.filter(({ path }) => path !== each.path);
+      return sharingKey(callsOf(each), differing, callsOf).slice(-1);
+    });
+    const isExplained = rivals.length > 0 || twins.some((each) => meanwhile.includes(each));
+    return [...hit, ...twins, ...retry, ...rivals, ...(isExplained ? [] : meanwhile.slice(0, 1))];
   }
 
   /** Returns the first duplicate, the first handover and the first new paths after a fault. */

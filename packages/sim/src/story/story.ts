@@ -6,6 +6,7 @@ import { types } from "node:util";
 import { errorCode, isError } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
 import { byOrder, relevantSteps, type Step, type Subkind } from "./relevance.ts";
+import type { Access } from "./rows.ts";
 
 export type { Step };
 
@@ -16,6 +17,8 @@ export class Story {
   readonly steps: Step[] = [];
   /** The times that shrinking moves as close to the bug as it can, such as the end of the load. */
   readonly boundariesMs: number[] = [];
+  /** The queries of the test since it began to check the last condition. */
+  examined: Access[] | undefined;
   faults = 0;
   /** A process whose steps are not recorded. */
   hidden: string | undefined;
@@ -89,7 +92,8 @@ export class Story {
 
   /** Returns the steps that matter most. `isSudden` means that the last steps caused the failure. */
   relevant(isSudden: boolean): readonly Step[] {
-    return relevantSteps(this.told(), isSudden, this.boundariesMs);
+    const { boundariesMs, examined = [] } = this;
+    return relevantSteps(this.told(), { boundariesMs, examined, isSudden });
   }
 
   summary(chosen: readonly Step[] = this.relevant(true)): readonly string[] {
@@ -99,7 +103,9 @@ export class Story {
   }
 }
 
-export function formatSteps(steps: readonly Step[]): readonly string[] {
+export function formatSteps(chosen: readonly Step[]): readonly string[] {
+  const shorten = uuidShortener(chosen.map(({ text }) => text).join());
+  const steps = chosen.map((step) => ({ ...step, text: shorten(step.text) }));
   const nameWidth = Math.max(...steps.map(({ process }) => process.length));
   const textWidth = Math.min(64, Math.max(...steps.map(({ site, text }) => (site ? text.length : 0))));
   return steps.map(({ atMs, process, site, text }) => {
@@ -116,17 +122,36 @@ export function duration(ms: number): string {
   return ms < 1_000 ? `${Math.round(ms)} ms` : `${Number((ms / 1_000).toFixed(1))} s`;
 }
 
-function shortened(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
+const uuids = /\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b/gi;
+/** The last digits of a UUID, because the first are often the time. */
+const shortUuid = (uuid: string): string => `…${uuid.slice(-8)}`;
+/** The rest of a word, a path or an id. */
+const restOfToken = /^[\w./:=@%+-]*/;
+/** A longer token is data, such as a signature. */
+const maxTokenLength = 80;
+
+/** Returns a function that shortens the UUIDs of `all`, except those that would then look alike. */
+function uuidShortener(all: string): (text: string) => string {
+  const shorts = [...new Set(all.match(uuids))].map(shortUuid);
+  const isUnique = (short: string): boolean => shorts.indexOf(short) === shorts.lastIndexOf(short);
+  return (text) => text.replace(uuids, (uuid) => (isUnique(shortUuid(uuid)) ? shortUuid(uuid) : uuid));
 }
 
-export function withShortUuids(text: string): string {
-  return text.replace(/([\da-f]{8})(?:-[\da-f]{4}){3}-[\da-f]{12}/g, "$1…");
+/** Returns the length that `text` will usually have in a story. */
+export function widthOf(text: string): number {
+  return text.replace(uuids, shortUuid).length;
 }
 
-/** Shortens `text` and the UUIDs in it. */
+/** Shortens `text` to about `length`. It keeps the token at the cut whole, so that different ids never look equal. */
 export function abridged(text: string, length: number): string {
-  return shortened(withShortUuids(text.slice(0, 200)), length);
+  if (text.length <= length) return text;
+  const start = text.slice(0, 2 * length);
+  const cut = length - 1 + start.length - widthOf(start);
+  const [rest = ""] = restOfToken.exec(text.slice(cut, cut + 4_096)) ?? [];
+  const end = cut + rest.length;
+  if (rest.length > maxTokenLength)
+    return `${text.slice(0, cut)}…${rest.slice(-8)}${end < text.length ? "…" : ""}`;
+  return end + 1 >= text.length ? text : `${text.slice(0, end)}…`;
 }
 
 /** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */
@@ -137,7 +162,7 @@ export function brief(value: unknown, room: number = 48): string {
   if (room <= 0 || types.isProxy(value)) return "…";
   if (isError(value)) {
     const [line = ""] = String(value.message).split("\n");
-    return shortened(`${errorCode(value) ?? value.name}: ${line}`, room);
+    return abridged(`${errorCode(value) ?? value.name}: ${line}`, room);
   }
   if (types.isDate(value)) return String(value.toJSON());
   if (ArrayBuffer.isView(value)) return counted(value.byteLength, "byte");
@@ -166,8 +191,9 @@ export function briefList<T>(
 ): string {
   let text = "";
   for (const item of list) {
-    if (text !== "" && text.length + 8 >= room) return `${text}, …`;
-    text += `${text === "" ? "" : ", "}${format(item, room - text.length)}`;
+    const left = room - widthOf(text);
+    if (text !== "" && left <= 8) return `${text}, …`;
+    text += `${text === "" ? "" : ", "}${format(item, left)}`;
   }
   return text;
 }

@@ -217,6 +217,7 @@ export class Connection {
       site.place,
     );
     step.call = call;
+    if (request.table !== undefined) step.table = request.table;
     step.outcome = "open";
     if (this.#isInbound) step.subkind = "inbound";
     const giveUp = (): void => this.#reset("unknown", `with nothing in ${duration(gatewayTimeoutMs)}`);
@@ -252,11 +253,12 @@ export class Connection {
   }
 
   /** Completes the step of the open request, and returns that request. */
-  #answer({ isFailure, text }: ResponseSummary): Exchange | undefined {
+  #answer({ isFailure, isWrite, text }: ResponseSummary): Exchange | undefined {
     const exchange = this.#open;
     const told = this.#isInbound ? text.replace(/^returns/, "with") : text;
     if (this.#isInbound && exchange?.step && this.#server instanceof VirtualSocket)
       exchange.step.site = this.#server.site.place;
+    if (isWrite && exchange?.step) exchange.step.subkind = "write";
     if (this.#losesResponse) this.#finish("unknown", `${told || "takes effect"}, but the response is lost`);
     else this.#finish(isFailure ? "failed" : "ok", told);
     return exchange;

@@ -17,6 +17,8 @@ export interface RequestSummary {
   readonly shape: string;
   /** The request with its values, for the story. */
   readonly text: string;
+  /** The table of an SQL statement. */
+  readonly table?: string | undefined;
   /** True if no response is expected. */
   readonly isOneWay?: boolean;
 }
@@ -25,6 +27,8 @@ export interface ResponseSummary {
   /** Follows the text of the request in the story, as in `returns 2 rows`. It may be "". */
   readonly text: string;
   readonly isFailure: boolean;
+  /** True if the request has changed a row. */
+  readonly isWrite?: boolean;
 }
 
 /** Reads along on one connection. Each call gets all bytes that one end has written in one event. */

@@ -203,7 +203,8 @@ export class Runtime implements Context {
     if (!this.isAlive || error === exited) return;
     this.run.failIfBug(error);
     const thrownAt = placeOf(error);
-    const place = thrownAt || currentSite().place;
+    const lastStep = this.run.story.steps.findLast(({ process, site }) => process === this.name && site);
+    const place = thrownAt || currentSite().place || (lastStep?.site ?? "");
     this.#lastUncaught = { process: this.name, error, thrownAt, place, atMs: this.clock.nowMs() };
     const emit = (event: string, second: unknown) =>
       contexts.run(this, () => this.events.emit(event, error, second));

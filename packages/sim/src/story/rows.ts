@@ -1,0 +1,37 @@
+/** Relates the steps that concern one row or one key. They share a value, such as an id, that few other steps have. */
+
+/** A read or a write of an SQL table. `text` has the values that identify its rows. */
+export interface Access {
+  readonly table: string;
+  readonly text: string;
+}
+
+/** A table with more writes than this needs a value that tells its rows apart. */
+const maxWrites = 4;
+
+export const dates: RegExp = /\d{4}-\d\d-\d\d[T ][\d:.]*|[\d:.T-]*\.\d{3}Z|\b1\d{12}\b/g;
+const rowCount = /\b\d+ rows?\b/;
+/** Numbers, ids, and words in quotes. */
+const keys = /[\w-]*\d[\w-]*|(?<=['":/])[\w-]+(?=['"])/g;
+
+function keysOf(text: string): readonly string[] {
+  return text.replace(dates, "").replace(rowCount, "").match(keys) ?? [];
+}
+
+/** Returns the items that share a value with `text`. Of all such values, it takes the one that the fewest items have. */
+export function sharingKey<T>(text: string, items: readonly T[], textOf: (item: T) => string): readonly T[] {
+  const groups = new Map(keysOf(text).map((key) => [key, new Set<T>()]));
+  for (const item of items) for (const key of keysOf(textOf(item))) groups.get(key)?.add(item);
+  const found = [...groups.values()].filter(({ size }) => size > 0);
+  return [...(found.sort((one, other) => one.size - other.size)[0] ?? [])];
+}
+
+/** Returns those of `all` writes that have probably changed the rows of `access`. */
+export function writesTo<Write extends Partial<Access>>(
+  access: Access,
+  all: readonly Write[],
+): readonly Write[] {
+  const writes = all.filter(({ table }) => table === access.table);
+  if (keysOf(access.text).length === 0) return writes.length <= maxWrites ? writes : [];
+  return sharingKey(access.text, writes, ({ text = "" }) => text);
+}
