@@ -39,7 +39,8 @@ const precisionMs = 300;
 const causes =
   "The code keeps something from one run to the next, such as a module-level variable or the data of a fake, or " +
   'it saved a clock or a random function before "@quorate/sim" was imported. A replica function shares all ' +
-  "modules between replicas and runs, including packages such as nanoid. An entry file shares only those in modules.";
+  "modules between replicas and runs, including packages such as nanoid. An entry file shares only those in modules. " +
+  "A native addon has its own random numbers, so give it the salt of a hash, or replace it through modules.";
 
 /**
  * Runs replicas of a service in a virtual cluster, and searches for faults that violate a condition. A replica that

@@ -69,9 +69,10 @@ export function nameOf({ kind, name }: Point): string {
 /** The name of an SQL statement has only its verb and its table, and its shape has the rest. */
 function describeSite(point: Point): string {
   const { kind, site } = point;
+  if (kind === "inbound") return `the route ${point.name}`;
   const call = kind === "outbound" && site.path !== "" ? abridged(site.path, 80) : nameOf(point);
   const place = kind === "outbound" ? site.place : site.path;
-  return `${call}${place && ` at ${place}`}`;
+  return `${call} ${place ? `at ${place}` : "in a library"}`;
 }
 
 export function formatScenario({ durationMs, faults, hasCluster, seed }: Scenario): string {

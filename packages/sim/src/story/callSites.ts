@@ -13,7 +13,7 @@ export interface CallSite {
 
 type Callee = (...given: never[]) => unknown;
 
-const maxFrames = 16;
+export const maxFrames = 16;
 /** Reaches the application's line through the layers of a framework. */
 const maxDeepFrames = 100;
 const framesInPath = 3;
@@ -97,8 +97,8 @@ export function callSite(limit: number = maxFrames): CallSite {
 export const asyncSites: WeakMap<object, CallSite> = new WeakMap();
 
 /** Returns the site of the current call, or else the one that led to the current callback. */
-export function currentSite(): CallSite {
-  const site = callSite(maxDeepFrames);
+export function currentSite(limit: number = maxDeepFrames): CallSite {
+  const site = callSite(limit);
   return site.place === "" ? (asyncSites.get(executionAsyncResource()) ?? site) : site;
 }
 

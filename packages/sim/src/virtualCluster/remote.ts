@@ -6,7 +6,7 @@ import { type Context, contexts, currentContext, follow, inRealTime } from "../n
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { exited, Runtime } from "../nodejs/runtime/runtime.ts";
 import { defaultLatencyMs, type RemoteFault, type Service, travelMs } from "../nodejs/runtime/service.ts";
-import { type CallSite, callSite } from "../story/callSites.ts";
+import { type CallSite, currentSite, maxFrames } from "../story/callSites.ts";
 import { brief, duration, formatCall, type Step } from "../story/story.ts";
 import { isOrdinaryObject, methodsOf } from "./clientCalls.ts";
 import { closeClient, RemoteClient } from "./remoteClient.ts";
@@ -51,6 +51,13 @@ interface Request extends Link {
   readonly given: readonly unknown[];
 }
 
+interface Failure {
+  readonly error: unknown;
+}
+
+/** A method that throws this often, and has never returned, will not work later either. */
+const maxFailures = 20;
+
 function connectionError(code: "ECONNRESET" | "ECONNREFUSED"): Error {
   const message = code === "ECONNRESET" ? "The connection was lost." : "The service is down.";
   return Object.assign(new Error(message), { code });
@@ -92,6 +99,8 @@ export class Remotes {
   readonly #served = new WeakSet<object>();
   /** A process must be able to remove a listener, so each function has one wrapper. */
   readonly #callbacks = new WeakMap<Context, WeakMap<Method, Method>>();
+  /** How often each method has thrown, or -Infinity once it has returned. */
+  readonly #failures = new Map<string, number>();
   /** The callbacks of the request whose method is in its synchronous part. */
   #inline: readonly Method[] = [];
 
@@ -170,7 +179,7 @@ export class Remotes {
     });
   }
 
-  #send(request: Request, site: CallSite = callSite()): Promise<unknown> {
+  #send(request: Request, site: CallSite = currentSite(maxFrames)): Promise<unknown> {
     const { caller, name, service } = request;
     const { run } = this.#test;
     const runtime = caller instanceof Runtime ? caller : undefined;
@@ -184,7 +193,7 @@ export class Remotes {
       });
       step.outcome = "open";
       try {
-        return await inRealTime(() => this.#exchange({ ...request, given }, step));
+        return await inRealTime(() => this.#exchange({ ...request, given }, step, site));
       } finally {
         runtime?.reach("remote", "after", name, site, service.object);
       }
@@ -195,7 +204,7 @@ export class Remotes {
   }
 
   /** Continues whatever happens to the caller, as a request in the network does. */
-  async #exchange(request: Request, step: Step): Promise<unknown> {
+  async #exchange(request: Request, step: Step, site: CallSite): Promise<unknown> {
     const { caller, service } = request;
     const { run } = this.#test;
     const { scheduler, trace } = run.world;
@@ -204,7 +213,7 @@ export class Remotes {
         scheduler.schedule(extraMs + travelMs(caller, request.latencyMs), undefined, resolve),
       );
     const fault = service.faults.shift();
-    let failure: { readonly error: unknown } | undefined;
+    let failure: Failure | undefined;
     const disconnect = (code: "ECONNRESET" | "ECONNREFUSED"): void => {
       failure = { error: connectionError(code) };
     };
@@ -218,6 +227,7 @@ export class Remotes {
         run.failIfBug(error);
         failure = { error: error === exited ? connectionError("ECONNRESET") : error };
       });
+    this.#requireSupport(request, site, failure);
     step.outcome = failure ? "failed" : "ok";
     if (failure) step.text += ` throws ${brief(failure.error)}`;
     else if (fault?.kind === "lostResponse") {
@@ -231,6 +241,20 @@ export class Remotes {
     run.story.end(step);
     if (failure) throw failure.error;
     return result;
+  }
+
+  /** Fails a search in which a library keeps retrying a call that the fake cannot serve, such as a Lua script. */
+  #requireSupport({ caller, name }: Request, site: CallSite, failure: Failure | undefined): void {
+    const { run } = this.#test;
+    const count = failure ? (this.#failures.get(name) ?? 0) + 1 : -Infinity;
+    this.#failures.set(name, count);
+    if (count < maxFailures || !site.library || !run.isSearch || run.story.faults > 0) return;
+    run.refuse(
+      `${caller.name} keeps calling ${name}()`,
+      `Without any fault, it always throws ${brief(failure?.error, 150)}. If the fake does not support the library, ` +
+        "replace the library itself through the option modules.",
+      site,
+    );
   }
 
   async #invoke(request: Request): Promise<unknown> {
@@ -277,7 +301,7 @@ export class Remotes {
         if (result !== target && result instanceof instance.constructor) adopt(result as object);
         return result;
       };
-      const site = callSite();
+      const site = currentSite(maxFrames);
       const refuse = (result: unknown): void =>
         void test.run.refuse(
           `${caller.name} did not await ${name}(), which returns ${brief(result)}, on an instance of remote(Class)`,
