@@ -38,9 +38,11 @@ it("refuses a transaction that waits for another connection", () =>
   ).rejects.toThrow(/one transaction at a time.*after "BEGIN".*postgres\(url\)/));
 
 it.each([
-  [1, 0],
-  [2, 1],
-])("a search with the transactions of %i replicas passes with %i warnings", async (replicas, warnings) => {
+  ["BEGIN", 1, 0],
+  ["BEGIN", 2, 1],
+  ["INSERT INTO u DEFAULT VALUES", 1, 0],
+  ["INSERT INTO u DEFAULT VALUES", 2, 1],
+])("a search with %s in %i replicas passes with %i warnings", async (text, replicas, warnings) => {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await checkService({
     replicas,
@@ -48,19 +50,41 @@ it.each([
     faults: ["pause"],
     state: () => postgres(),
     hosts: (db) => ({ db }),
-    setup: (db) => db.query("CREATE TABLE t ()"),
+    setup: (db) => db.query("CREATE TABLE t (); CREATE TABLE u ()"),
     async replica() {
       const client = await connect();
       for (;;)
         await client
-          .query("BEGIN")
+          .query(text)
           .then(() => sleep(1_000))
           .then(() => client.query("COMMIT"));
     },
     eventually: { "the database answers": async (db) => (await db.query("TABLE t")).rowCount === 0 },
   });
-  expect(warn).toHaveBeenCalledTimes(warnings);
+  expect(warn.mock.calls.filter(([text]) => /^PGlite/.test(String(text)))).toHaveLength(warnings);
   warn.mockRestore();
+});
+
+it("shows the writes to the row that a condition has found", async () => {
+  const db = postgres();
+  const check = checkService({
+    replicas: 1,
+    maxFaults: 0,
+    withinMs: 1_000,
+    timeline: false,
+    hosts: { db },
+    setup: () => db.query("CREATE TABLE stock AS SELECT generate_series(100, 199) AS id, 5 AS n"),
+    async replica() {
+      const client = await connect();
+      for (let id = 100; id < 200; id += 1, await sleep(500))
+        await client.query("UPDATE stock SET n = n - $2 WHERE id = $1", [id, id === 137 ? 6 : 1]);
+    },
+    eventually: {
+      "no stock is negative": async () => !(await db.query("SELECT id FROM stock WHERE n < 0")).rowCount,
+    },
+    durationMs: 60_000,
+  });
+  await expect(check).rejects.toThrow("UPDATE stock SET n = n - 6 WHERE id = 137");
 });
 
 it("the billing example fails without sqlFence, and passes the same runs with it", async () => {

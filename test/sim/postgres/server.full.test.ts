@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { postgres } from "@quorate/sim";
 import { checkService } from "@quorate/sim/property";
-import type { Client } from "pg";
+import { Client } from "pg";
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { OpenConnection } from "../../client/fencing/sqlWorld.ts";
 import { startPostgresql } from "../../harness/real/databaseServers.ts";
@@ -52,13 +52,92 @@ describe("postgres(url)", () => {
 
   it.each([
     "ALTER USER tester PASSWORD 'other'",
-    "SELECT 'now'::timestamptz",
-    "SELECT now() < 'NOW()'",
+    "SELECT 'today'::date",
+    "SELECT now() < 'NOW'",
     "SELECT age(now())",
     "CREATE EXTENSION dblink",
   ])("refuses %s", (text) =>
     expect(inDatabase(create(), ({ a }) => a.query(text))).rejects.toThrow("Cannot simulate"),
   );
+
+  it("converts 'now()' with the virtual clock, once, and in the time zone of the session", () =>
+    inDatabase(create(), async ({ a }) => {
+      await a.query("SET TIME ZONE 'Asia/Tokyo'");
+      await a.query("CREATE TABLE u (frozen timestamp DEFAULT 'now()', given timestamptz)");
+      await sleep(60_000);
+      await a.query("INSERT INTO u (given) VALUES ($1)", ["NOW()"]);
+      const text = "SELECT to_char(frozen, 'YYYY HH24:MI') || to_char(given, ' YYYY HH24:MI') FROM u";
+      expect(await column(a, text)).toEqual(["2030 09:00 2030 09:01"]);
+    }));
+
+  it.each([
+    ["a simple query", (text: string) => ({ text })],
+    ["a query with parameters", (text: string) => ({ text: text.replace("n = 1", "n = $1"), values: [1] })],
+    ["a transaction in one request", (text: string) => ({ text: `BEGIN; ${text}; COMMIT; -- done` })],
+    ["a procedure", () => ({ text: "CALL claim()" })],
+  ])("lets two workers claim one job with %s", (_title, queryOf) =>
+    inDatabase(create(), async ({ a, b, db }) => {
+      const text = "UPDATE t SET n = 1 WHERE id = (SELECT min(id) FROM t WHERE n = 0)";
+      const claim = queryOf(text);
+      await db.query(`INSERT INTO t (n) SELECT 0 FROM generate_series(3, 20);
+        CREATE PROCEDURE claim() LANGUAGE sql AS '${text}'`);
+      for (let round = 0; round < 10; round += 1) await Promise.all([a.query(claim), b.query(claim)]);
+      const [claimed] = await column(db, "SELECT sum(n)::int FROM t");
+      expect(claimed).toBeGreaterThanOrEqual(10);
+      expect(claimed).toBeLessThan(20);
+    }),
+  );
+
+  it("answers a statement whose commit is delayed as the server does", async () => {
+    const texts = [
+      "CREATE TABLE u (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)",
+      "INSERT INTO u VALUES (1), (1)",
+      "INSERT INTO u VALUES (1) RETURNING n; UPDATE u SET n = n / 0",
+      "INSERT INTO u VALUES (2) RETURNING n",
+      "CREATE INDEX CONCURRENTLY ON u (n)",
+      "LOCK u",
+      "LOCK u; DELETE FROM u WHERE n = 0",
+      "DO $$ BEGIN INSERT INTO u VALUES (3); COMMIT; END $$",
+      "BEGIN; INSERT INTO u VALUES (4); COMMIT",
+      "BEGIN; UPDATE u SET n = n / 0; COMMIT",
+      "SELECT 1",
+      "ROLLBACK",
+      "SELECT sum(n) FROM u",
+      "DROP TABLE u",
+    ];
+    const answers = async (client: Client): Promise<unknown[]> => {
+      const results: unknown[] = [];
+      for (const text of texts)
+        results.push(
+          await client.query(text.includes("CONCURRENTLY") ? { text, name: "index" } : { text }).then(
+            (result) => [result].flat().map(({ command, rowCount, rows }) => [command, rowCount, rows]),
+            ({ code }) => code,
+          ),
+        );
+      return results;
+    };
+    const real = new Client(url.replace("tester:secret@", "postgres@"));
+    await real.connect();
+    const expected = await answers(real).finally(() => real.end());
+    expect(await inDatabase(create(), ({ a }) => answers(a))).toEqual(expected);
+  });
+
+  it("commits the statement of a client that is gone", () =>
+    inDatabase(create(), async ({ a, db }) => {
+      void codeOf(a.query("UPDATE t SET n = 1"));
+      a.connection.stream.destroy();
+      await sleep(100);
+      expect(await column(db, "SELECT sum(n)::int FROM t")).toEqual([2]);
+    }));
+
+  it("sees the schema that the last holder of an advisory lock has created, whatever its backend has cached", () =>
+    inDatabase(create(), async ({ a, b }) => {
+      const migrate = "BEGIN; SELECT pg_advisory_xact_lock(1); CREATE SCHEMA IF NOT EXISTS s";
+      for (const client of [a, b]) await client.query(`${migrate}; ROLLBACK; SELECT to_regnamespace('s')`);
+      await a.query(migrate);
+      const queries = [b.query(migrate), sleep(100).then(() => a.query("COMMIT"))];
+      expect(await Promise.all(queries.map(codeOf))).toEqual(["ok", "ok"]);
+    }));
 
   it("fails the statement that completes a deadlock", () =>
     inDatabase(create(), async ({ a, b }) => {

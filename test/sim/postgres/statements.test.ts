@@ -1,6 +1,11 @@
 import { postgres } from "@quorate/sim";
 import { expect, it } from "vitest";
-import { substituteChance, substituteClocks } from "../../../packages/sim/src/postgres/substitutes.ts";
+import {
+  hasRealDate,
+  substituteChance,
+  substituteClocks,
+  substituteNow,
+} from "../../../packages/sim/src/postgres/substitutes.ts";
 import { StatementReader } from "../../../packages/sim/src/postgres/summaries.ts";
 import { substituteTimeouts } from "../../../packages/sim/src/postgres/timeouts.ts";
 import { errorMessage, message } from "../../../packages/sim/src/postgres/wire.ts";
@@ -23,12 +28,26 @@ it.each([
   expect(substituteTimeouts(substituteChance(substituteClocks(text)))).toBe(expected);
 });
 
+it.each([
+  ["CREATE TABLE t (at timestamp DEFAULT 'now()')", "CREATE TABLE t (at timestamp DEFAULT 'T')"],
+  ["ADD at date NOT NULL DEFAULT 'NOW'", "ADD at date NOT NULL DEFAULT 'T'"],
+  ["SELECT 'now'::timestamptz, timestamp 'now'", "SELECT 'T'::timestamptz, timestamp 'T'"],
+  ["SET DEFAULT ('now'::text)::date", "SET DEFAULT (quorate.now()::text)::date"],
+  ["AS $$ NEW.at := 'now()' $$", "AS $$ NEW.at := quorate.now() $$"],
+  ["DO $$ EXECUTE 'SET DEFAULT ' || 'now()' $$", undefined],
+  ["WHERE column_default = 'now()' OR pg_get_expr(adbin, adrelid) <> 'now()'", undefined],
+  ["SELECT 'call ''now()'' ', 'now()'::text -- 'now()'", undefined],
+])("replaces the literals for the current time in %j", (text, expected = text) => {
+  expect(substituteNow(message("Q", text), "T")).toEqual(message("Q", expected));
+  expect(hasRealDate(text)).toBe(false);
+});
+
 it("shortens a statement to its table and its condition", () => {
   const columns = ["id", "owner", "balance", "currency", "created_at", "updated_at", "deleted_at"];
   const text = `select ${columns.map((name) => `"wallets"."${name}"`).join(", ")}\n from "wallets" where "wallets"."id" = 7`;
   expect(new StatementReader().request(message("Q", text))).toMatchObject({
     name: "SELECT wallets",
-    text: "select … from wallets where id = 7",
+    text: "select … from wallets where wallets.id = 7",
   });
 });
 

@@ -1,30 +1,9 @@
-import fs, { mkdirSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import fs from "node:fs";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import * as quorate from "quorate";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { root } from "../../tidy/repoFiles.ts";
-
-type Files = Readonly<Record<string, string>>;
-
-/** Writes the files, and returns the path of the first. */
-function project(files: Files): string {
-  const folder = temporaryDirectory();
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(`${folder}/${name}`), { recursive: true });
-    writeFileSync(`${folder}/${name}`, text);
-  }
-  return `${folder}/${Object.keys(files)[0]}`;
-}
-
-const brief = {
-  runs: 1,
-  maxFaults: 0,
-  durationMs: 2_000,
-  timeline: false,
-  sometimes: { runs: () => true },
-} as const;
+import { brief, type Files, project } from "./project.ts";
 
 /** Returns what the replicas passed to the module `report` in the last run. */
 async function reported(files: Files, options: ServiceOptions<unknown[]> = {}): Promise<unknown[]> {
@@ -43,6 +22,7 @@ async function reported(files: Files, options: ServiceOptions<unknown[]> = {}): 
   return last;
 }
 
+const addon = (name: string): string => JSON.stringify(`${root}/packages/sim/node_modules/${name}`);
 const esm = (code: string): string => `import report from "report"; ${code}`;
 const cjs = (code: string): string => `const report = require("report"); ${code}`;
 
@@ -70,6 +50,17 @@ describe("modules", () => {
         "d.mjs": `export const d = await "d";`,
       },
       ["c", "b", "a", "d"],
+    ],
+    [
+      "a cycle with a missing module, none of which runs",
+      {
+        "a.mjs": esm(
+          `for (const name of "bc") await import(\`./\${name}.mjs\`).catch(({ code }) => report(code));`,
+        ),
+        "b.mjs": `import "./c.mjs"; import "./absent.mjs";`,
+        "c.mjs": `import "./b.mjs";`,
+      },
+      ["ERR_MODULE_NOT_FOUND", "ERR_MODULE_NOT_FOUND"],
     ],
     [
       "CommonJS with JSON, an ES module, import() and an optional package",
@@ -251,7 +242,6 @@ describe("quorate", () => {
 
 describe("failures", () => {
   const map = { version: 3, sources: ["../src/original.ts"], names: [], mappings: "AAMA" };
-  const addon = `${root}/packages/sim/node_modules/oxc-transform`;
   const joining = (options: string): Files => ({ "a.cjs": `require("quorate").join(${options});` });
 
   it.each<[string, Files, RegExp, ServiceOptions<undefined>?]>([
@@ -299,8 +289,8 @@ describe("failures", () => {
       { sometimes: {} },
     ],
     [
-      "a native addon's thread",
-      { "a.js": `require(${JSON.stringify(addon)}).transform("a.js", "");` },
+      "the thread of a native class",
+      { "a.js": `new (require(${addon("oxc-resolver")}).ResolverFactory)().async(".", "a");` },
       /native addon.* at a\.js:1/,
     ],
     ["two programs", { "a.js": "" }, /either entry.* or replica/, { replica() {} }],
@@ -324,6 +314,14 @@ it("compiles WebAssembly, and reads no real clock", async () => {
     report(new Intl.DateTimeFormat("en", { timeZone: "UTC" }).format(), Math.floor(process.uptime()));
     report(new Date(performance.timeOrigin + performance.now()).getUTCFullYear());`);
   expect(await reported({ "a.mjs": main })).toEqual(["1/1/2030", 0, 2030]);
+});
+
+it("waits for the functions of a native addon, which take no virtual time and end in their order", async () => {
+  const main = cjs(`const { transform } = require(${addon("oxc-transform")});
+    const startMs = Date.now();
+    for (const text of ["1;".repeat(50_000), "2"])
+      transform("a.js", text).then(({ code }) => report(code[0], Date.now() - startMs));`);
+  expect(await reported({ "a.cjs": main })).toEqual(["1", 0, "2", 0]);
 });
 
 it("starts a synchronous child process only if the test passes the real module", async () => {

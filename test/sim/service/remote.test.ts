@@ -145,6 +145,25 @@ it("sends the awaited calls of a remote class's instance, and runs the others at
     expect(stored).toEqual([0, 2, 3]);
   }));
 
+it("gives the real results of an emitter's methods, and the class of a result that is not awaited", () =>
+  inProcess(({ remote }) => {
+    class Client extends EventEmitter {
+      duplicate = () => new Client();
+    }
+    const client = new (remote(Client))();
+    expect([client.getMaxListeners(), client.emit("nothing")]).toEqual([10, false]);
+    expect([client.duplicate() instanceof Client, "emit" in client.duplicate()]).toEqual([true, true]);
+  }));
+
+it.each([false, 0, "", null, [], { a: 1 }])("refuses to return a placeholder for %j", (value) => {
+  class Client {
+    status = () => value;
+  }
+  return expect(inProcess(({ remote }) => sleep(1, void new (remote(Client))().status()))).rejects.toThrow(
+    /^a did not await status\(\), which returns .* at remote\.test\.ts:\d+/,
+  );
+});
+
 it("disconnects the instances of a remote class when their process ends", async () => {
   let disconnects = 0;
   class Client {

@@ -238,10 +238,14 @@ it("fails the run if two processes share a socket", () =>
     }),
   ).rejects.toThrow("b used a socket that another process, a, had opened"));
 
+it("fails the run before it starts a DNS query", () =>
+  expect(inProcess(() => new Resolver().resolve4("smtp.invalid"))).rejects.toThrow(
+    /^a asked a name server for smtp\.invalid at sockets\.test\.ts:\d+\..*SMTP/,
+  ));
+
 it.each<[string, () => unknown]>([
   ["a Unix socket", () => net.connect("missing.sock")],
   ["a datagram", () => createSocket("udp4").unref().send("1", 9, "127.0.0.1")],
-  ["a DNS query", () => new Resolver().resolve4("")],
   ["a child process", () => execFile(process.execPath, ["-v"])],
 ])("fails the run before it starts %s", async (_, start) => {
   const started: unknown[] = [];

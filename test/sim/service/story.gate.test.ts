@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Remote } from "@quorate/sim";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import { expect, it } from "vitest";
-import { Story } from "../../../packages/sim/src/story/story.ts";
+import { brief, formatSteps, Story } from "../../../packages/sim/src/story/story.ts";
 import { World } from "../../../packages/sim-cluster/src/environment/world.ts";
 
 class Store {
@@ -154,4 +154,45 @@ it("shows both owners if a role changes hands", async () => {
     faults: ["clockBehind"],
   });
   expect(story).toMatch(/renew\("(.)", \d+\) returns true.*renew\("(?!\1).", \d+\) returns true/s);
+});
+
+it.each([
+  ["the time of version 7", "0199a7c0-1234-7000-8000-00000000000#", "…0000000#"],
+  [
+    "the address of version 1",
+    "0000000#-1234-1000-8000-0242ac110002",
+    "0000000#-1234-1000-8000-0242ac110002",
+  ],
+  ["a long prefix", `${"customer-".repeat(5)}#`, `${"customer-".repeat(5)}#`],
+  ["the words before a number", `${"order of the day ".repeat(5)}#`, "…#"],
+  ["a very long prefix", `${"x".repeat(500)}#`, "…xxxxxxx#"],
+])("tells ids apart that share %s", (_title, id, shown) => {
+  const story = new Story(new World(1, { keptLines: 1 }));
+  for (const digit of "12") story.note("a", brief({ id: id.replace("#", digit) }));
+  expect(formatSteps(story.told())).toEqual(
+    [..."12"].map((digit) => expect.stringContaining(`${shown.replace("#", digit)}"`)),
+  );
+});
+
+it("shows the write that has made a cached value stale", async () => {
+  const story = await checkService({
+    timeline: false,
+    faults: ["pause"],
+    maxFaults: 1,
+    withinMs: 1_000,
+    state: () => ({ prices: new Map<number, number>(), cache: new Map<number, unknown>(), isOpen: true }),
+    async replica({ name, remote, state }) {
+      const [db, cache] = [remote(state.prices, { name: "db" }), remote(state.cache, { name: "cache" })];
+      for (let price = 500; state.isOpen; await sleep(300 + 300 * Math.random())) {
+        const id = 10 + Math.floor(Math.random() * 20);
+        if (name === "a") await db.set(id, ++price).then(() => cache.delete(id));
+        else await cache.set(id, await db.get(id));
+      }
+    },
+    endLoad: (state) => Object.assign(state, { isOpen: false }),
+    eventually: {
+      fresh: ({ cache, prices }) => [...cache].every(([id, price]) => prices.get(id) === price),
+    },
+  }).then(String, ({ message }) => message);
+  expect(story).toMatch(/PAUSED.* db\.set\((\d+), .*resumes.* cache\.set\(\1, /s);
 });

@@ -16,7 +16,10 @@ export interface ServiceReport {
   readonly callSitesWithoutFault: readonly string[];
 }
 
-/** An uncaught error that killed a replica. Errors from one line that differ only in numbers or ids count as one. */
+/**
+ * An uncaught error that killed a replica. Errors count as one if they differ only in numbers, or if one line has
+ * thrown them with the same code or name.
+ */
 export interface UncaughtErrorReport {
   /** The code or name of the error, and the first line of its message. */
   readonly message: string;
@@ -42,7 +45,8 @@ export function messageOf({ error }: UncaughtError): string {
 
 /** Returns the same text for errors that have the same cause. */
 export function identityOf(uncaught: UncaughtError): string {
-  return `${uncaught.thrownAt} ${messageOf(uncaught).replace(/[\w-]*\d[\w-]*/g, "#")}`;
+  const [kind, ...details] = messageOf(uncaught).split(":");
+  return `${kind} ${uncaught.thrownAt || details.join().replace(/[\w-]*\d[\w-]*/g, "#")}`;
 }
 
 export function warnOfUncaughtErrors({ uncaughtErrors }: ServiceReport): void {

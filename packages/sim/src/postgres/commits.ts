@@ -1,26 +1,25 @@
 /**
- * Separates a statement from its commit. An engine runs one request at a time, so a request that also commits could
+ * Separates a request from its commit. An engine runs one request at a time, so a request that also commits could
  * overlap no other, and a race within one statement would never occur.
  */
-import type { EngineRequest } from "./engine.ts";
-import { isFlushed, message, typeOf, withSql } from "./wire.ts";
+import type { EngineRequest, Peer } from "./engine.ts";
+import { comment } from "./sql.ts";
+import { closing, errorIn, isFlushed, message, withSql } from "./wire.ts";
 
 /** A request without its commit. */
 export interface Uncommitted {
   readonly work: EngineRequest;
-  /** True if the client has written the `COMMIT` itself, at the end of the request. */
-  readonly isExplicit: boolean;
+  /** The request as the client has sent it, if the session has put it into a transaction block. */
+  readonly original?: EngineRequest;
 }
 
-/** The statements that mean the same inside a transaction block, unless they match the next pattern. */
-const fitsInBlock =
-  /^\(?(select|with|insert|update|delete|merge|create|alter|drop|truncate|do|set|comment|grant|revoke|notify)\b/;
-const needsOwnTransaction = /\b(concurrently|commit|rollback)\b/;
-/** A query without a call and without a row lock leaves nothing for another to wait for. */
-const onlyReads = /^(set\b|select\b(?!.*(\(|\bfor\b|\binto\b)))/;
-const finalCommit = /;\s*(commit|end)[\s;]*$/i;
-
-const begin = [message("Q", "BEGIN")];
+const control = /^(begin|start|commit|end|rollback|abort|savepoint|release)\b/;
+/** These leave nothing for another statement to wait for. */
+const changesNothing = /^((set|reset|show|table|listen|unlisten)\b|select\b(?!.*(\(|\bfor\b|\binto\b)))/;
+/** By themselves, these need a transaction block, and must fail without one. */
+const needsBlock = /^(lock|declare)\b/;
+const layout = String.raw`(?:\s|${comment})`;
+const finalCommit = new RegExp(`;${layout}*(commit|end)( work| transaction)?(?:${layout}|;)*$`, "i");
 
 export const commit: EngineRequest = {
   messages: [message("Q", "COMMIT")],
@@ -28,19 +27,30 @@ export const commit: EngineRequest = {
   preparations: [],
 };
 
-/** Returns undefined unless `work`, which an idle session sends, is a whole transaction that others can overlap. */
-export function withoutCommit(work: EngineRequest): Uncommitted | undefined {
+/** Returns undefined unless `work` changes something, and commits at its end. */
+export function withoutCommit(work: EngineRequest, status: Peer["status"]): Uncommitted | undefined {
   const { messages, preparations, statements } = work;
   const codes = statements.map(({ code }) => code);
-  const [first] = messages;
-  if (isFlushed(messages) || codes.every((code) => onlyReads.test(code))) return undefined;
-  if (codes.every((code) => fitsInBlock.test(code) && !needsOwnTransaction.test(code)))
-    return { work: { ...work, preparations: [begin, ...preparations] }, isExplicit: false };
-  const isOneBlock =
-    /^(begin|start)\b/.test(String(codes[0])) &&
-    codes.findIndex((code) => /^(commit|end|rollback|abort)\b/.test(code)) === codes.length - 1;
-  if (!isOneBlock || first === undefined || typeOf(first) !== "Q") return undefined;
-  const shorter = withSql(first, (text) => text.replace(finalCommit, ""));
-  if (shorter.equals(first)) return undefined;
-  return { work: { ...work, messages: [shorter], statements: statements.slice(0, -1) }, isExplicit: true };
+  if (isFlushed(messages) || codes.every((code) => changesNothing.test(code))) return undefined;
+  if (status === "idle" && !codes.some((code) => control.test(code) || code.startsWith("copy "))) {
+    if (codes.length === 1 && needsBlock.test(String(codes[0]))) return undefined;
+    return { work: { ...work, preparations: [[message("Q", "BEGIN")], ...preparations] }, original: work };
+  }
+  const opening = codes.slice(0, -1).findLast((code) => control.test(code));
+  const isInBlock =
+    opening === undefined ? status === "transaction" : /^(begin|start|savepoint|release)/.test(opening);
+  if (!isInBlock || codes.length === 1 || !/^(commit|end)\b/.test(String(codes.at(-1)))) return undefined;
+  const shorter = messages.map((each) => withSql(each, (text) => text.replace(finalCommit, "")));
+  if (Buffer.concat(shorter).equals(Buffer.concat(messages))) return undefined;
+  return { work: { ...work, messages: shorter, statements: statements.slice(0, -1) } };
+}
+
+/**
+ * Returns the work that repeats a request without the transaction block, if the server has refused it there. Only the
+ * server knows that, as for `CREATE INDEX CONCURRENTLY`, or for a procedure that commits.
+ */
+export function outsideBlock({ original }: Uncommitted, reply: readonly Buffer[]): EngineRequest | undefined {
+  if (original === undefined || !/^(25001|2D000)/.test(errorIn(reply) ?? "")) return undefined;
+  const undo = [[message("Q", "ROLLBACK")], closing(original.messages)];
+  return { ...original, preparations: [...undo, ...original.preparations] };
 }

@@ -35,7 +35,7 @@ export interface Engine {
   refusal(statement: Statement, peer: Peer): string | undefined;
   /** Returns false if the peer must wait for its turn. */
   admits(peer: Peer): boolean;
-  /** Called before a peer writes outside a transaction. Returns true if others can work until it commits. */
+  /** Called before a request that writes and commits. Returns true if others can work between the two. */
   overlapsWrite(peer: Peer): boolean;
   send(peer: Peer, work: EngineRequest): Promise<void>;
   /** Fails the work of a peer that waits for a lock. */

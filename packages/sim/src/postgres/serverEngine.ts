@@ -9,7 +9,7 @@ import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed, wa
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
 import type { Statement } from "./sql.ts";
 import { hasNowLiteral, hasRealDate, setClock, substituteClocks, substituteNow } from "./substitutes.ts";
-import { errorIn, errorMessage, isFlushed, message, preparedBy, type Reply, sync, withSql } from "./wire.ts";
+import { closing, errorIn, errorMessage, isFlushed, message, type Reply, withSql } from "./wire.ts";
 
 interface ServerSession {
   readonly peer: Peer;
@@ -221,9 +221,8 @@ export class ServerEngine implements Engine {
   /** Cancels a waiting statement, and removes its traces, so that it can be sent again. */
   async #withdraw(attempt: Attempt): Promise<void> {
     const { backend } = attempt.session;
-    const names = attempt.work.messages.flatMap((each) => preparedBy(each) ?? []);
     await this.#database.cancel(backend);
-    await backend.query(String(attempt.undo), [...names.map((name) => message("C", `S${name}`)), sync]);
+    await backend.query(String(attempt.undo), closing(attempt.work.messages));
     attempt.reply = undefined;
     await this.#settle();
   }

@@ -3,7 +3,7 @@ import { type Cancel, invalidArgument, unreachable } from "@quorate/base";
 import type { Endpoint } from "../nodejs/net/endpoint.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { brief } from "../story/story.ts";
-import { commit, type Uncommitted, withoutCommit } from "./commits.ts";
+import { commit, outsideBlock, type Uncommitted, withoutCommit } from "./commits.ts";
 import { type Engine, type EngineRequest, failing, type Peer } from "./engine.ts";
 import type { Statement } from "./sql.ts";
 import { hideSubstitutes, substituteChance } from "./substitutes.ts";
@@ -139,9 +139,11 @@ export class Session implements Peer {
     const last = own.at(-1);
     this.status =
       typeOf(last) === "Z" ? statuses[typeOf(last?.subarray(5)) as keyof typeof statuses] : "partial";
+    const retry = uncommitted && outsideBlock(uncommitted, own);
     // After an error, PostgreSQL skips the client's own COMMIT, and leaves the transaction block open.
-    const mustEnd = this.status === "transaction" || (this.status === "failed" && !uncommitted?.isExplicit);
-    if (uncommitted && mustEnd) this.#commitLater(uncommitted, own.slice(0, -1));
+    const mustEnd = this.status === "transaction" || (this.status === "failed" && uncommitted?.original);
+    if (retry) this.#current = { phase: "ready", work: retry, hidesReady: false };
+    else if (uncommitted && mustEnd) this.#commitLater(uncommitted, own.slice(0, -1));
     else this.#answer(complete?.(own) ?? own, hidesReady === true);
   }
 
@@ -150,10 +152,10 @@ export class Session implements Peer {
   }
 
   /** Holds the reply back until the commit. */
-  #commitLater({ isExplicit }: Uncommitted, held: readonly Buffer[]): void {
+  #commitLater({ original }: Uncommitted, held: readonly Buffer[]): void {
     const complete = (reply: readonly Buffer[]): readonly Buffer[] => [
       ...held,
-      ...reply.filter((each) => isExplicit || typeOf(each) !== "C"),
+      ...reply.filter((each) => original === undefined || typeOf(each) !== "C"),
     ];
     const current: Current = { phase: "sleeping", work: commit, hidesReady: false, complete };
     this.#current = current;
@@ -227,7 +229,7 @@ export class Session implements Peer {
       statements,
       preparations: isLost ? [[substitute(prepared.parse), sync]] : [],
     };
-    const split = this.isService && this.status === "idle" ? withoutCommit(work) : undefined;
+    const split = this.isService ? withoutCommit(work, this.status) : undefined;
     const uncommitted = split && engine.overlapsWrite(this) ? split : undefined;
     const phase = sleepMs > 0 ? "sleeping" : "ready";
     const current: Current = { phase, work: uncommitted?.work ?? work, hidesReady, uncommitted };

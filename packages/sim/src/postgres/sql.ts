@@ -1,6 +1,6 @@
 /** Tells the code in SQL text from its literals and comments (PostgreSQL manual §4.1). It is not a parser. */
 
-const comment = String.raw`--[^\n]*|/\*[^]*?\*/`;
+export const comment: string = String.raw`--[^\n]*|/\*[^]*?\*/`;
 /** The three kinds of string: `E'…'` with escapes, `'…'`, and `$tag$…$tag$`. */
 const literal = String.raw`\be'(?:[^'\\]+|\\[^]|'')*(?:'|\\?$)|(?:'[^']*')+|(?<!\w)(?<tag>\$(?:[a-z_]\w*)?\$)[^]*?\k<tag>`;
 /** Text that is not code. A pattern that matches it first skips any keyword inside it. */

@@ -98,7 +98,8 @@ const timeType = String.raw`\b(?:date|time|timetz|timestamp|timestamptz)\b`;
 const nowLiteral = [
   String.raw`(?<late>'now'(?=\s*::\s*text\s*\)?\s*::\s*${timeType}))`,
   String.raw`(?<typed>(?:${timeType}|\bzone)\s*)'now(?:\(\))?'`,
-  String.raw`'now\(\)'`,
+  // A migration may compare the text of a default.
+  String.raw`(?<operator>(?:[=<>]|\bdefault)\s*)?'now\(\)'(?!\s*::\s*text)(?<!(?:_default|pg_get_expr\([^)]*\))\W+now\(\)')`,
   String.raw`'now'(?:(?=\s*::\s*${timeType})|(?<=${timeType}[^,;']{0,60}\bdefault\s*'now'))`,
 ].join("|");
 const nowLiterals = new RegExp(nowLiteral, "gi");
@@ -116,13 +117,14 @@ export function hasRealDate(text: string): boolean {
 
 /** Replaces `'now()'` and its relatives in a message with the constant `now`. Only a server needs this. */
 export function substituteNow(bytes: Buffer, now: string): Buffer {
-  if (!/now['(]/i.test(bytes.toString("latin1"))) return bytes;
-  const rewrite = rewriting(nowLiteral, ({ late, typed }, isInBody) => {
+  if (!/now/i.test(bytes.toString("latin1"))) return bytes;
+  const rewrite = rewriting(nowLiteral, ({ found = "", late, operator, typed }, isInBody) => {
     if (typed !== undefined) return `${typed}'${now}'`;
-    // The body of a function is parsed when it is called.
-    return late !== undefined || isInBody ? "quorate.now()" : `'${now}'`;
+    if (late === undefined && !isInBody) return `${operator ?? ""}'${now}'`;
+    // The body of a function is parsed when it is called. It may also use the string to build a statement.
+    return found.toLowerCase() === "'now()'" ? found : `${operator ?? ""}quorate.now()`;
   });
-  return withParameter(withSql(bytes, rewrite), "now()", now);
+  return withParameter(withSql(bytes, rewrite), /^now(\(\))?$/i, now);
 }
 
 const substituted = new RegExp(

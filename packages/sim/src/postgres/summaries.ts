@@ -53,7 +53,7 @@ function shapeOf({ code }: Statement): string {
   return code
     .slice(0, maxReadLength)
     .replace(savepointName, "")
-    .replace(/\b(true|false|null)\b/g, "?")
+    .replace(/\b(true|false|(?<!\b(is|not) )null)\b/g, "?")
     .replace(/\?( ?, ?\?)+/g, "?")
     .replace(/(\([^()]*\))( ?, ?\1)+/g, "$1");
 }

@@ -80,6 +80,11 @@ export function preparedBy(bytes: Buffer): string | undefined {
   return typeOf(bytes) === "P" ? new Fields(bytes).string() : undefined;
 }
 
+/** Returns the request that closes the prepared statements that `request` creates, so that it can be sent again. */
+export function closing(request: readonly Buffer[]): readonly Buffer[] {
+  return [...request.flatMap((each) => preparedBy(each) ?? []).map((name) => message("C", `S${name}`)), sync];
+}
+
 /** Rewrites the SQL of a Query or Parse message. Returns any other message unchanged. */
 export function withSql(bytes: Buffer, rewrite: Rewrite): Buffer {
   const fields = new Fields(bytes);
@@ -89,12 +94,12 @@ export function withSql(bytes: Buffer, rewrite: Rewrite): Buffer {
     : bytes;
 }
 
-/** Replaces each parameter of a Bind message that equals `from`. Returns any other message unchanged. */
-export function withParameter(bytes: Buffer, from: string, to: string): Buffer {
-  if (typeOf(bytes) !== "B" || !bytes.includes(from)) return bytes;
+/** Replaces each parameter of a Bind message that matches `pattern`. Returns any other message unchanged. */
+export function withParameter(bytes: Buffer, pattern: RegExp, to: string): Buffer {
+  if (typeOf(bytes) !== "B") return bytes;
   const fields = new Fields(bytes);
   const [portal, name, formats] = [fields.string(), fields.string(), fields.list(() => fields.take(2))];
-  const values = fields.values("latin1").map((value) => (value === from ? to : value));
+  const values = fields.values("latin1").map((value) => (value !== null && pattern.test(value) ? to : value));
   return message("B", portal, name, countOf(formats), ...formats, ...fieldsOf(values), fields.take());
 }
 

@@ -126,9 +126,11 @@ const uuids = /\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b/gi;
 /** The last digits of a UUID, because the first are often the time. */
 const shortUuid = (uuid: string): string => `…${uuid.slice(-8)}`;
 /** The rest of a word, a path or an id. */
-const restOfToken = /^[\w./:=@%+-]*/;
+const restOfToken = /^[\w./:=@%+?&#|~-]*/;
+const ids = /[\w-]*\d[\w-]*/g;
 /** A longer token is data, such as a signature. */
 const maxTokenLength = 80;
+const maxReadLength = 1_000;
 
 /** Returns a function that shortens the UUIDs of `all`, except those that would then look alike. */
 function uuidShortener(all: string): (text: string) => string {
@@ -142,16 +144,22 @@ export function widthOf(text: string): number {
   return text.replace(uuids, shortUuid).length;
 }
 
-/** Shortens `text` to about `length`. It keeps the token at the cut whole, so that different ids never look equal. */
+/**
+ * Shortens `text` to about `length`. So that different ids do not look equal, it keeps the token at the cut, and the
+ * first two numbers or ids after it.
+ */
 export function abridged(text: string, length: number): string {
   if (text.length <= length) return text;
   const start = text.slice(0, 2 * length);
   const cut = length - 1 + start.length - widthOf(start);
-  const [rest = ""] = restOfToken.exec(text.slice(cut, cut + 4_096)) ?? [];
-  const end = cut + rest.length;
-  if (rest.length > maxTokenLength)
-    return `${text.slice(0, cut)}…${rest.slice(-8)}${end < text.length ? "…" : ""}`;
-  return end + 1 >= text.length ? text : `${text.slice(0, end)}…`;
+  const hidden = text.slice(cut, cut + maxReadLength);
+  const [rest = ""] = restOfToken.exec(hidden) ?? [];
+  if (cut + rest.length + 1 >= text.length && rest.length <= maxTokenLength) return text;
+  const tokens = [rest, ...(hidden.slice(rest.length).match(ids) ?? []).slice(0, 2)];
+  const kept = tokens
+    .map((token) => (token.length > maxTokenLength ? `…${token.slice(-8)}` : token))
+    .join("…");
+  return `${text.slice(0, cut)}${kept}${text.endsWith(String(tokens.at(-1)) || "…") ? "" : "…"}`;
 }
 
 /** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */

@@ -133,6 +133,7 @@ export class Processes {
       ended.resolve(this.exitOf(process));
     });
     const shutDown = async (): Promise<void> => {
+      runtime.lastUncaught = undefined;
       stopping.abort();
       if (runtime.events.emit("SIGTERM", "SIGTERM") || instance.usesSignal) await runtime.idle();
       else if (runtime.hasMain) {

@@ -87,6 +87,10 @@ export class Module {
     if (exports === namespace || "default" in namespace) return;
     const object = Object(exports);
     namespace.default = kind === "provided" && "default" in object ? object.default : exports;
+    // The named exports of CommonJS are copies. A getter is not called before it is needed.
+    if (kind === "commonjs")
+      for (const [key, { value }] of Object.entries(Object.getOwnPropertyDescriptors(object)))
+        if (value !== undefined) namespace[key] ??= value;
     forward(object, namespace, Object.getOwnPropertyNames(object));
   }
 
@@ -119,6 +123,7 @@ export class Module {
   }
 
   #run(): void {
+    sortKeys(this.namespace);
     const result = this.body();
     if (this.kind !== "asyncModule") this.#finish();
     else
@@ -175,4 +180,13 @@ export function forward(
   for (const key of keys)
     if (key !== "default" && !(key in target))
       Object.defineProperty(target, key, { get: () => source[key], enumerable: true, configurable: true });
+}
+
+/** A namespace lists its exports in alphabetical order (ECMA-262 §10.4.6). */
+function sortKeys(namespace: Namespace): void {
+  for (const key of Object.keys(namespace).sort()) {
+    const property = Object.getOwnPropertyDescriptor(namespace, key) as PropertyDescriptor;
+    delete namespace[key];
+    Object.defineProperty(namespace, key, property);
+  }
 }

@@ -100,20 +100,23 @@ export class Registry {
   #find(specifier: string, parent: Module, condition: Condition): Module {
     const { provide, sources } = this.#host;
     const from = parent.filename;
+    // Each query gives another instance of a module.
+    const [, name = specifier, query = ""] =
+      (condition === "import" && /^([^?]+)(\?.*)/.exec(specifier)) || [];
     // A replacement is asked for by the specifier first, because the real package need not be installed.
-    const id = provide(specifier, from) ? specifier : sources.resolve(specifier, from, condition);
+    const id = provide(name, from) ? name : sources.resolve(name, from, condition);
     const provided = provide(id, from);
-    if (provided === undefined) return this.#files[id] ?? this.#link(id, parent);
+    if (provided === undefined) return this.#files[id + query] ?? this.#link(id, parent, id + query);
     return cached(this.#provided, id, () =>
       Object.assign(new Module(id, parent), provided, { kind: "provided", loaded: true }),
     );
   }
 
   /** Creates a module and, recursively, those that it imports. Runs none of their code. */
-  #link(path: string, parent: Module | null): Module {
+  #link(path: string, parent: Module | null, key: string = path): Module {
     const module = new Module(path, parent);
     // A cycle of imports ends at a module that is already in the cache.
-    this.#files[path] = module;
+    this.#files[key] = module;
     try {
       if (path.endsWith(".json")) module.exports = readJson(path);
       // A native addon can be loaded only once, so all processes share it.
@@ -121,7 +124,9 @@ export class Registry {
       else this.#instantiate(module);
       return module;
     } catch (error) {
-      delete this.#files[path];
+      // The modules that were linked since may import this one.
+      const keys = Object.keys(this.#files);
+      for (const later of keys.slice(keys.indexOf(key))) delete this.#files[later];
       if (Object(error).name === "SyntaxError") this.#host.fail(error);
       throw error;
     }

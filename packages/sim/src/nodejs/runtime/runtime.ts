@@ -26,7 +26,7 @@ export interface ProcessExit {
 export const exited: Error = new Error("The simulated process has exited.");
 
 const idlePollMs = 5;
-/** A listener that logs an uncaught error, closes the servers and then exits with a failure needs no longer. */
+/** A listener that logs an uncaught error, closes the servers and then exits needs no longer than this. */
 const shutdownMs = 30_000;
 
 /** Does for the application's code in one simulated process what Node.js does in a real one. */
@@ -48,6 +48,8 @@ export class Runtime implements Context {
   /** Without a main function, the code belongs to the test, so an uncaught error fails the run. */
   hasMain = false;
   exit: ProcessExit = { code: null };
+  /** The error that may be the reason of the next exit. */
+  lastUncaught: (UncaughtError & { readonly atMs: number }) | undefined;
   /** The value that the code has assigned to `process.exitCode`. */
   #exitCode: unknown;
   /** The `exitCode` of the test's own process when the current callback began. */
@@ -59,7 +61,6 @@ export class Runtime implements Context {
   readonly #held: (() => void)[] = [];
   /** The number of timers, sockets and calls that would keep a real process alive. */
   #waits = 0;
-  #lastUncaught: (UncaughtError & { readonly atMs: number }) | undefined;
   /** Set during a call of `watchAddon`. */
   #addonCall: { hasStartedWork: boolean } | undefined;
 
@@ -205,9 +206,9 @@ export class Runtime implements Context {
     const thrownAt = placeOf(error);
     const lastStep = this.run.story.steps.findLast(({ process, site }) => process === this.name && site);
     const place = thrownAt || currentSite().place || (lastStep?.site ?? "");
-    this.#lastUncaught = { process: this.name, error, thrownAt, place, atMs: this.clock.nowMs() };
+    this.lastUncaught = { process: this.name, error, thrownAt, place, atMs: this.clock.nowMs() };
     const emit = (event: string, second: unknown) =>
-      contexts.run(this, () => this.events.emit(event, error, second));
+      contexts.run(this, () => this.#execute(() => this.events.emit(event, error, second)));
     let fatal = error;
     try {
       if (origin === "unhandledRejection" && emit(origin, promise)) return;
@@ -225,14 +226,15 @@ export class Runtime implements Context {
     if (!this.isAlive || this.exit.code !== null) return;
     this.exit = exit;
     const text = "error" in exit ? `dies of ${brief(exit.error, 100)}` : `exits with code ${exit.code}`;
+    const uncaught = this.lastUncaught;
     if (exit.code !== null) {
-      const uncaught = this.#lastUncaught;
       const place = "error" in exit ? placeOf(exit.error) || uncaught?.place : callSite().place;
       this.run.story.note(this.name, text, place, exit.code === 0 ? "exit" : "failure");
-      if (exit.code !== 0 && uncaught && this.clock.nowMs() - uncaught.atMs <= shutdownMs)
-        this.run.onFatalError?.(uncaught);
       this.dispatch(() => this.events.emit("exit", exit.code));
     }
+    // A later exit with code 0 is probably the regular end of the program.
+    if (uncaught && this.clock.nowMs() - uncaught.atMs <= (exit.code === 0 ? 0 : shutdownMs))
+      this.run.onFatalError?.(uncaught);
     inRealTime(this.#kill);
   }
 }
