@@ -2,7 +2,7 @@
 import { createHook } from "node:async_hooks";
 import { ChildProcess, execFile } from "node:child_process";
 import { pbkdf2, pbkdf2Sync, subtle } from "node:crypto";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { readFile } from "node:fs/promises";
 import * as http from "node:http";
 import Module from "node:module";
@@ -51,6 +51,14 @@ const hash = ["password", "salt", 1, 8, "sha256"] as const;
 const address = { address: "198.18.0.1", family: "IPv4", port: 80 };
 
 describe(`Node.js ${process.version} still fits packages/sim/src/nodejs/privateNames.ts:`, () => {
+  it("emitterOf names the emitter whose error event had no listener", () => {
+    class Pool extends EventEmitter {}
+    const error = new Error("Lost");
+    expect(names.emitterOf(error)).toBeUndefined();
+    expect(() => new Pool().emit("error", error)).toThrow(error);
+    expect(names.emitterOf(error)).toBe("Pool");
+  });
+
   it.each<[names.ResourceKind, () => unknown]>([
     ["timer", () => clearTimeout(setTimeout(() => {}))],
     ["immediate", () => clearImmediate(setImmediate(() => {}))],

@@ -44,6 +44,16 @@ describe("uncaught errors", () => {
     });
   });
 
+  it("have a replay that leads past the earlier errors", async () => {
+    const options = crashing(
+      `if (new Date().getSeconds() === 0 && process.env.HOSTNAME === "a") throw new Error("Early");\n${poll}`,
+    );
+    const { replay = "" } = (await check(options)).uncaughtErrors.at(-1) ?? {};
+    await expect(check({ ...options, replay, failOnUncaughtError: true })).rejects.toThrow(
+      /^\w died of ECONNRESET/,
+    );
+  });
+
   it.each([
     ["exits with a failure", "setTimeout(process.exit, 100, 1)", 1],
     ["exits at once", "process.exit()", 1],
@@ -78,7 +88,10 @@ describe("uncaught errors", () => {
     const place = expect.stringMatching(/^report\.gate\.test\.ts:\d+$/);
     expect(uncaughtErrors.filter(({ message }) => /Order/.test(message))).toMatchObject([{ place }]);
     expect(uncaughtErrors).toContainEqual(
-      expect.objectContaining({ message: expect.stringMatching(/^ECONN/), place }),
+      expect.objectContaining({
+        message: expect.stringMatching(/^ECONN.*"error" event of Socket without a listener/),
+        place,
+      }),
     );
   });
 });

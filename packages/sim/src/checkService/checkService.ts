@@ -9,7 +9,16 @@ import { retireDatabases } from "../postgres/database.ts";
 import { counted, duration, formatSteps } from "../story/story.ts";
 import { withStory } from "../virtualCluster/failure.ts";
 import { failureOf } from "../virtualCluster/virtualCluster.ts";
-import { draws, FaultPlanner, formatScenario, parseScenario, type Scenario } from "./faults.ts";
+import {
+  describeSite,
+  draws,
+  FaultPlanner,
+  formatScenario,
+  parseScenario,
+  type Scenario,
+  type Site,
+  siteKey,
+} from "./faults.ts";
 import {
   type ResolvedServiceOptions,
   resolveServiceOptions,
@@ -106,9 +115,10 @@ class Search {
   /** Whether two requests from the test have overlapped. It is undefined until a run has had two. */
   hasOverlap: boolean | undefined;
   readonly #totals = { runs: 0, faults: 0, virtualMs: 0 };
-  /** For each distinct uncaught error, the simplest scenario with it, and how many deaths came before it there. */
-  readonly #deaths = new Map<string, { message: string; count: number; scenario: Scenario; rank: number }>();
-  #planner: FaultPlanner | undefined;
+  /** For each distinct uncaught error, the scenario with the fewest faults that leads to it. */
+  readonly #deaths = new Map<string, { message: string; count: number; scenario: Scenario }>();
+  /** The result of a search that has passed. */
+  #searched: { readonly baseline: Scenario; readonly sites: readonly Site[] } | undefined;
   #options: ResolvedServiceOptions;
   readonly #unmet: Unmet = new Map();
 
@@ -139,7 +149,6 @@ class Search {
       { ...this.#options, durationMs, replicas, requestTimeoutMs, survey: survey.visits, ttlMs },
       baseline,
     );
-    this.#planner = planner;
     // The meaning of a draw depends on the runs before it, so the search shrinks scenarios instead of draws.
     for (const drawn of fc.sample(draws(maxFaults), { seed, numRuns: runs })) {
       const result = this.#count(await this.#search(planner.plan(drawn)));
@@ -149,6 +158,7 @@ class Search {
     // A fault may have left something in a fake, such as a lock, that kept all later runs from working.
     if (this.#totals.faults > 0 && this.#options === baselineOptions) await this.#requireRepeatable(baseline);
     const names = [...this.#unmet.keys()].map((name) => JSON.stringify(name)).join(" and ");
+    this.#searched = { baseline: baseline.scenario, sites: planner.sites };
     if (names === "") return undefined;
     const remedy = `The test does not reach what it should check. ${remedyOf(survey, "Add load, or raise durationMs or runs.")}`;
     const story = baseline.run.story.summary().join("\n");
@@ -168,14 +178,19 @@ class Search {
   /** Returns the result of a check that has passed. */
   async report(): Promise<ServiceReport> {
     const uncaughtErrors: UncaughtErrorReport[] = [];
-    for (const [identity, { count, message, scenario }] of this.#deaths) {
-      const stopTracing = traceSites();
-      const { deaths } = await this.#run(scenario).finally(stopTracing);
-      const { place = "" } = deaths.find(({ uncaught }) => identityOf(uncaught) === identity)?.uncaught ?? {};
+    for (const { count, message, scenario } of this.#deaths.values()) {
+      const { deaths } = await this.#trace(scenario);
+      const { place = "" } = deaths[scenario.ignoredErrors ?? 0]?.uncaught ?? {};
       uncaughtErrors.push({ message, place, count, replay: formatScenario(scenario) });
     }
-    const coverage = this.#planner?.coverage ?? { callSites: 0, callSitesWithoutFault: [] };
-    return { ...this.#totals, uncaughtErrors, ...coverage };
+    const { baseline, sites = [] } = this.#searched ?? {};
+    const skipped = sites.flatMap(({ hasFault, point }) => (hasFault ? [] : point));
+    const lacksLines = skipped.some(({ kind, site }) => kind === "outbound" && site.place === "");
+    const traced = baseline && lacksLines ? await this.#trace(baseline) : undefined;
+    const callSitesWithoutFault = skipped.map((point) =>
+      describeSite(traced?.visits.get(siteKey(point))?.point ?? point),
+    );
+    return { ...this.#totals, uncaughtErrors, callSites: sites.length, callSitesWithoutFault };
   }
 
   /** Most of a run that fails `eventually` is the wait, so shrinking tries a shorter one and checks the result. */
@@ -252,16 +267,21 @@ class Search {
 
   #observe(result: ServiceRun): ServiceRun {
     for (const isOverlap of result.requestOverlaps) this.hasOverlap ||= isOverlap;
-    for (const [rank, { scenario, uncaught }] of result.deaths.entries()) {
+    for (const { scenario, uncaught } of result.deaths) {
       const identity = identityOf(uncaught);
-      const death = this.#deaths.get(identity) ?? { message: "", count: 0, scenario, rank: Infinity };
+      const found = { message: messageOf(uncaught), scenario };
+      const death = this.#deaths.get(identity) ?? { ...found, count: 0 };
       death.count += 1;
-      // With `failOnUncaughtError`, a replay ends at its first death.
-      if ((rank - death.rank || scenario.faults.length - death.scenario.faults.length) < 0)
-        Object.assign(death, { message: messageOf(uncaught), scenario, rank });
+      if (scenario.faults.length < death.scenario.faults.length) Object.assign(death, found);
       if (this.#deaths.size < maxUncaughtErrors) this.#deaths.set(identity, death);
     }
     return result;
+  }
+
+  /** Repeats a run, and finds the lines that are no longer on the stack. */
+  #trace(scenario: Scenario): Promise<ServiceRun> {
+    const stopTracing = traceSites();
+    return this.#run(scenario).finally(stopTracing);
   }
 
   /** A run that turns out to need a cluster starts again, so that its first call does not wait for an election. */

@@ -86,7 +86,7 @@ export class EntryFile {
   /** Adds the signs of a wrong setup to the error of a search. */
   withHints(error: unknown): unknown {
     const output = stripVTControlCharacters(this.#startUpOutput).trim();
-    const hints = [output && `While it started, a replica printed:\n${output}`, this.unusedModules];
+    const hints = [output && `Soon after its start, a replica printed:\n${output}`, this.unusedModules];
     return hints.reduce((result, hint) => (hint ? withStory(result, hint) : result), error);
   }
 

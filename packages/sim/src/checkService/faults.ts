@@ -43,6 +43,8 @@ export interface Scenario {
   /** If false, no node is started. */
   readonly hasCluster: boolean;
   readonly faults: readonly ServiceFault[];
+  /** How many uncaught errors `failOnUncaughtError` ignores, so that a replay reaches a later one. Default: 0. */
+  readonly ignoredErrors?: number;
 }
 
 /** A point that a run has reached. */
@@ -67,27 +69,29 @@ export function nameOf({ kind, name }: Point): string {
 }
 
 /** The name of an SQL statement has only its verb and its table, and its shape has the rest. */
-function describeSite(point: Point): string {
+export function describeSite(point: Point): string {
   const { kind, site } = point;
   if (kind === "inbound") return `the route ${point.name}`;
   const call = kind === "outbound" && site.path !== "" ? abridged(site.path, 80) : nameOf(point);
   const place = kind === "outbound" ? site.place : site.path;
-  return `${call} ${place ? `at ${place}` : "in a library"}`;
+  if (place !== "") return `${call} at ${place}`;
+  return site.library === undefined ? call : `${call} in "${site.library}"`;
 }
 
-export function formatScenario({ durationMs, faults, hasCluster, seed }: Scenario): string {
+export function formatScenario({ durationMs, faults, hasCluster, ignoredErrors, seed }: Scenario): string {
   return [
     seed,
     durationMs,
     ...(hasCluster ? [] : ["noCluster"]),
     ...faults.map(({ at, forMs, kind, target }) => `${kind}:${forMs}:${target}:${at}`),
+    ...(ignoredErrors ? [`afterErrors:${ignoredErrors}`] : []),
   ].join("/");
 }
 
 export function parseScenario(text: string): Scenario {
   const fault = `/(${serviceFaultKinds.join("|")}):(\\d{1,9}):([\\w.-]+):(\\d{1,9})`;
   const [, seed, durationMs, noCluster] =
-    new RegExp(`^(\\d+)/(\\d{1,9})(/noCluster)?(?:${fault})*$`).exec(text) ?? [];
+    new RegExp(`^(\\d+)/(\\d{1,9})(/noCluster)?(?:${fault})*(?:/afterErrors:\\d+)?$`).exec(text) ?? [];
   if (seed === undefined)
     throw invalidArgument(
       `replay must be the value from the message of a failure, but is ${JSON.stringify(text)}.`,
@@ -98,7 +102,14 @@ export function parseScenario(text: string): Scenario {
     target,
     at: Number(at),
   }));
-  return { seed: Number(seed), durationMs: Number(durationMs), hasCluster: !noCluster, faults };
+  const ignoredErrors = Number(/\/afterErrors:(\d+)$/.exec(text)?.[1] ?? 0);
+  return {
+    seed: Number(seed),
+    durationMs: Number(durationMs),
+    hasCluster: !noCluster,
+    faults,
+    ignoredErrors,
+  };
 }
 
 /** A long fault outlasts a lease. A short one lasts about as long as a request may take, or much less. */
@@ -166,8 +177,8 @@ function pick<T>(list: readonly T[], share: number): T | undefined {
 }
 
 /** A call or a timer in the application's code. It has one point before it, and one after it. */
-interface Site {
-  readonly description: string;
+export interface Site {
+  readonly point: Point;
   /** True if each replica gets there at most once without faults, as with a migration. */
   readonly runsOnce: boolean;
   hasFault: boolean;
@@ -232,7 +243,7 @@ export class FaultPlanner {
       if (this.#sites.has(target) || isSynchronous || afterFaults >= maxFaults) continue;
       const twin = siteKey({ ...point, phase: point.phase === "before" ? "after" : "before" });
       const runsOnce = isBaseline && (survey.get(target)?.count ?? count) <= replicas.length;
-      const site = this.#sites.get(twin) ?? { description: describeSite(point), runsOnce, hasFault: false };
+      const site = this.#sites.get(twin) ?? { point, runsOnce, hasFault: false };
       this.#sites.set(target, site);
       const prefix = isBaseline
         ? undefined
@@ -245,14 +256,12 @@ export class FaultPlanner {
     }
   }
 
-  /** Counts the sites at which a fault of the chosen kinds is possible, and describes those that have had none. */
-  get coverage(): { readonly callSites: number; readonly callSitesWithoutFault: readonly string[] } {
+  /** The sites at which a fault of the chosen kinds is possible. Those that run repeatedly come first. */
+  get sites(): readonly Site[] {
     const sites = new Set(
       this.#aims.flatMap(({ kind, site }) => (site && this.#canAffect(kind) ? site : [])),
     );
-    const skipped = [...sites].filter(({ hasFault }) => !hasFault);
-    skipped.sort((one, other) => Number(one.runsOnce) - Number(other.runsOnce));
-    return { callSites: sites.size, callSitesWithoutFault: skipped.map(({ description }) => description) };
+    return [...sites].sort((one, other) => Number(one.runsOnce) - Number(other.runsOnce));
   }
 
   #addAims(list: readonly Variant[], place: Pick<Aim, "target" | "site" | "count" | "prefix">): void {

@@ -1,4 +1,5 @@
 /** What a search that passes has seen, and what it has skipped. */
+import { emitterOf } from "../nodejs/privateNames.ts";
 import type { UncaughtError } from "../nodejs/runtime/run.ts";
 import { brief, counted } from "../story/story.ts";
 
@@ -21,7 +22,7 @@ export interface ServiceReport {
  * thrown them with the same code or name.
  */
 export interface UncaughtErrorReport {
-  /** The code or name of the error, and the first line of its message. */
+  /** The code or name of the error, the first line of its message, and the emitter of an `error` event. */
   readonly message: string;
   /**
    * The file and line of the application that threw the error, such as `shop.js:10`. For an error from a library, it
@@ -40,7 +41,8 @@ export const maxUncaughtErrors = 10;
 const maxSkippedShare = 0.25;
 
 export function messageOf({ error }: UncaughtError): string {
-  return brief(error, 200);
+  const emitter = emitterOf(error);
+  return `${brief(error, 200)}${emitter ? ` (an "error" event of ${emitter} without a listener)` : ""}`;
 }
 
 /** Returns the same text for errors that have the same cause. */

@@ -44,7 +44,7 @@ export class ServiceRun {
   ttlMs: number;
   /** The faults that occurred, in order, each with the form that a replay uses. */
   readonly injected: Map<ServiceFault, ServiceFault> = new Map();
-  /** The uncaught errors that have killed a replica, each with a scenario that has only the faults before it. */
+  /** The uncaught errors that have killed a replica, each with the scenario that leads up to it. */
   readonly deaths: { readonly uncaught: UncaughtError; readonly scenario: Scenario }[] = [];
   /** True if the run was abandoned, because its scenario has no cluster and the code called Quorate. */
   lacksCluster = false;
@@ -251,8 +251,9 @@ export class ServiceRun {
       if (leftMs < maxTtlMs) this.ttlMs = Math.max(this.ttlMs, 1.5 * leftMs);
     };
     run.onFatalError = (uncaught) => {
-      this.deaths.push({ uncaught, scenario: this.replayed });
-      if (!failOnUncaughtError) return;
+      const ignoredErrors = this.deaths.length;
+      this.deaths.push({ uncaught, scenario: { ...this.replayed, ignoredErrors } });
+      if (!failOnUncaughtError || ignoredErrors < (scenario.ignoredErrors ?? 0)) return;
       const cause = `${uncaught.process} died of ${messageOf(uncaught)}${uncaught.place && ` at ${uncaught.place}`}.`;
       const error = new QuorateError("INVARIANT_VIOLATED", cause, { cause: uncaught.error });
       this.stage.history.fail("always", "no replica dies of an uncaught error", error);

@@ -62,6 +62,16 @@ export function hasEnded(timer: NodeJS.Timeout): boolean {
   return Reflect.get(timer, "_destroyed");
 }
 
+// node:events
+
+/** Returns the class of the emitter that has thrown `error`, because its `error` event had no listener. */
+export function emitterOf(error: unknown): string | undefined {
+  const symbols = Object.getOwnPropertySymbols(Object(error));
+  const key = symbols.find(({ description }) => description === "kEnhanceStackBeforeInspector");
+  const report = key && Reflect.get(Object(error), key).call(error);
+  return /^Emitted 'error' event on (\S+) instance/m.exec(report ?? "")?.[1];
+}
+
 // node:zlib
 
 /** The native part of a compression stream. One of the arguments of `init` is the callback of every `write`. */

@@ -71,6 +71,14 @@ function lineOf({ call = "", process, site }: Step): string {
   return `${site} ${shapeOf({ process, text: call })}`;
 }
 
+function methodOf({ call = "" }: Step): string {
+  return call.replace(/[( ].*/s, "");
+}
+
+function callsOf({ calls }: Activity): string {
+  return calls.map(({ call }) => call).join(" ");
+}
+
 export function byOrder(one: Step, other: Step): number {
   return one.order - other.order;
 }
@@ -338,11 +346,10 @@ class Relevance {
     const retry = twins.length > 0 ? [] : own.filter(({ calls }) => calls.some(isRetry)).slice(0, 1);
     const untilOrder = (late ?? after)?.last.order ?? Infinity;
     const meanwhile = this.#work.filter(({ last }) => last.order > order && last.order < untilOrder);
-    const callsOf = ({ calls }: Activity): string => calls.map(({ call }) => call).join(" ");
-    const rivals = hit.flatMap((each) => {
-      const differing = meanwhile.filter(({ path }) => path !== each.path);
-      return sharingKey(callsOf(each), differing, callsOf).slice(-1);
-    });
+    // Work that only makes the same calls, such as another read, has not changed what the process relies on.
+    const methods = new Set(hit.flatMap(({ calls }) => calls.map(methodOf)));
+    const differing = meanwhile.filter(({ calls }) => calls.some((step) => !methods.has(methodOf(step))));
+    const rivals = hit.flatMap((each) => sharingKey(callsOf(each), differing, callsOf).slice(-1));
     const isExplained = rivals.length > 0 || twins.some((each) => meanwhile.includes(each));
     return [...hit, ...twins, ...retry, ...rivals, ...(isExplained ? [] : meanwhile.slice(0, 1))];
   }

@@ -173,7 +173,7 @@ export class Connection {
   #prepare(bytes: Buffer): () => void {
     const request = this.#isReset ? undefined : this.#destination.reader.request(bytes);
     if (request === undefined) return () => this.#up.send(() => this.#arrive(bytes, false));
-    const site = { place: this.#isInbound ? "" : this.#client.site.place, path: request.shape };
+    const site = { ...(this.#isInbound ? { place: "" } : this.#client.site), path: request.shape };
     const subject = this.#subject;
     const wasRunning = subject?.isRunning;
     this.#reach("before", request, site);
