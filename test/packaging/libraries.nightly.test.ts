@@ -9,7 +9,7 @@ const project = emptyProject({ type: "module" });
 const limitMs = 900_000;
 
 const pairs = [
-  { name: "graphile-worker", old: "0.16.6", fixed: "0.17.3", bug: /no replica dies|died of 23505/ },
+  { name: "graphile-worker", old: "0.16.6", fixed: "0.17.3", bug: /died of 23505: duplicate key/ },
   { name: "pg-boss", old: "10.3.2", fixed: "10.4.2", bug: /"the queue drains" fails.*throws 23505/s },
   { name: "sequelize", old: "6.6.5", fixed: "6.37.8", bug: /"no transaction is aborted" fails.*25P02/s },
 ];
@@ -24,7 +24,7 @@ beforeAll(async () => {
     `${name}-fixed@npm:${name}@${fixed}`,
   ]);
   const own = [await tarball("quorate"), await tarball("quorate-sim")];
-  await install(project, [...own, ...versions, "fast-check@4.11.0", "pg@8.23.1"]);
+  await install(project, [...own, ...versions, "bcrypt@6.0.0", "fast-check@4.11.0", "pg@8.23.1"]);
   cpSync(new URL("libraries", import.meta.url), project, { recursive: true });
   const server = await startPostgresql();
   url = server.url;
@@ -42,4 +42,10 @@ describe.for(pairs)("$name", ({ bug, name }) => {
   it("passes in its fixed version", { timeout: limitMs }, async ({ skip }) => {
     expect(await check(runtime("node24", skip), "fixed")).toContain("passed 50 runs");
   });
+});
+
+it("passes a service that hashes with bcrypt", { timeout: limitMs }, async () => {
+  expect(await run(process.execPath, ["check.js", "bcrypt", "bcrypt", url], project)).toContain(
+    "passed 50 runs",
+  );
 });

@@ -20,6 +20,8 @@ function posting(pathOf, everyMs, width = 1) {
 }
 
 const checks = {
+  // A native addon with callbacks.
+  bcrypt: { failOnUncaughtError: true, load: posting((round) => `/secret${round}`, 2_000, 3) },
   // graphile/worker#496: workers that start together race to create the schema.
   "graphile-worker": {
     faults: ["pause", "lateRequest"],

@@ -8,7 +8,7 @@ import { errorText, invalidArgument, isError, isRecord, isThenable, showValue } 
 import { addressOf, type SimulatedHost } from "@quorate/sim-cluster";
 import { BuiltIns, type Identity } from "../nodejs/modules/builtIns.ts";
 import { Registry } from "../nodejs/modules/registry.ts";
-import { Sources } from "../nodejs/modules/sources.ts";
+import { cached, Sources } from "../nodejs/modules/sources.ts";
 import { realGlobal } from "../nodejs/real.ts";
 import { contexts, currentContext, inRealTime } from "../nodejs/runtime/context.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
@@ -216,8 +216,7 @@ export class EntryFile {
   #watch(runtime: Runtime, failedStarts: Map<string, number>, current: EntryRun): Identity["print"] {
     const { name, run } = runtime;
     const { onFailedStart, prints } = current;
-    const attempt = (failedStarts.get(name) ?? 0) + 1;
-    failedStarts.set(name, attempt - 1);
+    const failures = cached(failedStarts, name, () => 0) + 1;
     const { scheduler } = run.world;
     const untilMs = scheduler.nowMs + startUpMs;
     const isStarting = (): boolean => !run.failure && run.story.faults === 0 && scheduler.nowMs <= untilMs;
@@ -225,8 +224,8 @@ export class EntryFile {
     runtime.process.onExit(() => {
       const { code, error } = runtime.exit;
       if (!code || !isStarting()) return;
-      failedStarts.set(name, attempt);
-      if (attempt < maxFailedStarts && Math.min(...failedStarts.values()) < 2) return onFailedStart();
+      failedStarts.set(name, failures);
+      if (failures < maxFailedStarts && Math.min(...failedStarts.values()) < 2) return onFailedStart();
       const reason = error === undefined ? `${name} exits with code ${code}.` : errorText(error);
       this.#startUpOutput = output;
       run.fail(withStory(isError(error) ? error : invalidArgument(reason), `${name} cannot start.`));

@@ -18,7 +18,7 @@ function keysOf(text: string): readonly string[] {
   return text.replace(dates, "").replace(rowCount, "").match(keys) ?? [];
 }
 
-/** Returns the items that share a value with `text`. Of all such values, it takes the one that the fewest items have. */
+/** Returns the items that share a value with `text`. Of such values, it takes the one that the fewest items have. */
 export function sharingKey<T>(text: string, items: readonly T[], textOf: (item: T) => string): readonly T[] {
   const groups = new Map(keysOf(text).map((key) => [key, new Set<T>()]));
   for (const item of items) for (const key of keysOf(textOf(item))) groups.get(key)?.add(item);

@@ -1,4 +1,4 @@
-/** Lets an entry file call the asynchronous functions of a native addon, such as bcrypt. Virtual time stops meanwhile. */
+/** Lets an entry file call the asynchronous functions of a native addon, such as bcrypt. Virtual time waits. */
 
 import { types } from "node:util";
 import { deferred, timers } from "@quorate/base";
