@@ -62,6 +62,7 @@ it("leaves values out of a shape, and tells commits apart by the previous statem
 
 it.each([
   ["UPDATE t SET n = 1", "updates 2 rows", message("C", "UPDATE 2")],
+  ["SELECT n_dead_tup FROM pg_stat_user_tables", "", message("C", "SELECT 0")],
   ["COMMIT", "rolls back", message("C", "ROLLBACK")],
   ["DELETE FROM t", "throws 40P01: deadlock detected", errorMessage("40P01", "deadlock detected")],
 ])("tells that %s %s", (text, expected, result) => {

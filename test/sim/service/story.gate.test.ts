@@ -196,3 +196,14 @@ it("shows the write that has made a cached value stale", async () => {
   }).then(String, ({ message }) => message);
   expect(story).toMatch(/PAUSED.* db\.set\((\d+), .*resumes.* cache\.set\(\1, /s);
 });
+
+it("does not take a measurement in the omitted part of a value for a difference between runs", async () => {
+  let bytes = 0;
+  const report = await checkService({
+    runs: 1,
+    maxFaults: 0,
+    durationMs: 100,
+    replica: ({ remote }) => remote((_text: string) => {})(`${"memory in use ".repeat(5)} ${++bytes} bytes`),
+  });
+  expect(report.runs).toBe(1);
+});

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { traceSites } from "../nodejs/net/asyncSites.ts";
 import { networks } from "../nodejs/net/virtualNetwork.ts";
 import { retireDatabases } from "../postgres/database.ts";
-import { counted, duration, formatSteps } from "../story/story.ts";
+import { counted, duration, formatSteps, repeatable } from "../story/story.ts";
 import { withStory } from "../virtualCluster/failure.ts";
 import { failureOf } from "../virtualCluster/virtualCluster.ts";
 import {
@@ -309,7 +309,7 @@ class Search {
   /** Throws if a second run differs, because shrinking and replays would then be unreliable. */
   async #requireRepeatable(first: ServiceRun): Promise<void> {
     const linesOf = ({ run, stage }: ServiceRun): readonly string[] => [
-      ...run.story.told().flatMap((step) => formatSteps([step])),
+      ...run.story.told().flatMap((step) => formatSteps([{ ...step, text: repeatable(step.text) }])),
       `the trace ${stage.world.trace.hashText()}, although all calls look the same`,
     ];
     const [one, other] = [linesOf(first), linesOf(await this.#run(first.scenario))];

@@ -84,6 +84,8 @@ const numberTypes = [20, 21, 23, 700, 701, 1700];
 /** The server's own identifiers differ from run to run. */
 const identifierTypes = [26, 28, 3220, 5069];
 const identifierNames = /^(pid|pg_backend_pid|txid_current|current_database|\w+_catalog)$/;
+/** The server updates its statistics in real time. */
+const statistics = /\bpg_(stat(io)?_\w+|\w+_size ?\()/;
 
 function rowsText(rows: readonly (string | null)[][], description: Buffer): string {
   const fields = new Fields(description);
@@ -115,7 +117,8 @@ function resultOf(
   const isChange = /^(insert|update|delete|merge)$/.test(verb);
   const count = Number(counts.at(-1));
   let text = verb === "select" ? "returns no rows" : "";
-  if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, description)}`;
+  if (statements.some(({ code }) => statistics.test(code))) text = "";
+  else if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, description)}`;
   else if (isChange) text = `${verb}s ${counted(count, "row")}`;
   return { text, isFailure: false, isWrite: isChange && count > 0 };
 }

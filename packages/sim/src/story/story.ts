@@ -105,7 +105,7 @@ export class Story {
 
 export function formatSteps(chosen: readonly Step[]): readonly string[] {
   const shorten = uuidShortener(chosen.map(({ text }) => text).join());
-  const steps = chosen.map((step) => ({ ...step, text: shorten(step.text) }));
+  const steps = chosen.map((step) => ({ ...step, text: shorten(step.text).replaceAll(beforeId, "…") }));
   const nameWidth = Math.max(...steps.map(({ process }) => process.length));
   const textWidth = Math.min(64, Math.max(...steps.map(({ site, text }) => (site ? text.length : 0))));
   return steps.map(({ atMs, process, site, text }) => {
@@ -128,6 +128,9 @@ const shortUuid = (uuid: string): string => `…${uuid.slice(-8)}`;
 /** The rest of a word, a path or an id. */
 const restOfToken = /^[\w./:=@%+?&#|~-]*/;
 const ids = /[\w-]*\d[\w-]*/g;
+/** Precedes an id from the omitted part of a text. A story shows it as an ordinary ellipsis. */
+const beforeId = "⋯";
+const keptIds = new RegExp(`${beforeId}[\\w…-]*`, "g");
 /** A longer token is data, such as a signature. */
 const maxTokenLength = 80;
 const maxReadLength = 1_000;
@@ -156,10 +159,13 @@ export function abridged(text: string, length: number): string {
   const [rest = ""] = restOfToken.exec(hidden) ?? [];
   if (cut + rest.length + 1 >= text.length && rest.length <= maxTokenLength) return text;
   const tokens = [rest, ...(hidden.slice(rest.length).match(ids) ?? []).slice(0, 2)];
-  const kept = tokens
-    .map((token) => (token.length > maxTokenLength ? `…${token.slice(-8)}` : token))
-    .join("…");
-  return `${text.slice(0, cut)}${kept}${text.endsWith(String(tokens.at(-1)) || "…") ? "" : "…"}`;
+  const kept = tokens.map((token) => (token.length > maxTokenLength ? `…${token.slice(-8)}` : token));
+  return `${text.slice(0, cut)}${kept.join(beforeId)}${text.endsWith(String(tokens.at(-1)) || "…") ? "" : "…"}`;
+}
+
+/** Returns the part of a step's text that each run of a seed must repeat. The rest may be a real measurement. */
+export function repeatable(text: string): string {
+  return text.replace(keptIds, "");
 }
 
 /** Formats a value in about `room` characters. It is cheaper than `util.inspect`, which matters for every call. */

@@ -7,7 +7,7 @@ import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { exited, Runtime } from "../nodejs/runtime/runtime.ts";
 import { defaultLatencyMs, type RemoteFault, type Service, travelMs } from "../nodejs/runtime/service.ts";
 import { type CallSite, currentSite, maxFrames } from "../story/callSites.ts";
-import { brief, duration, formatCall, type Step } from "../story/story.ts";
+import { brief, duration, formatCall, repeatable, type Step } from "../story/story.ts";
 import { isOrdinaryObject, methodsOf } from "./clientCalls.ts";
 import { closeClient, RemoteClient } from "./remoteClient.ts";
 
@@ -236,7 +236,7 @@ export class Remotes {
       step.text += " takes effect, but throws ECONNRESET";
     } else if (result !== undefined) step.text += ` returns ${brief(result)}`;
     if (caller instanceof Runtime) step.text += caller.staleness;
-    trace.note(step.process, step.text);
+    trace.note(step.process, repeatable(step.text));
     await travel(0);
     run.story.end(step);
     if (failure) throw failure.error;

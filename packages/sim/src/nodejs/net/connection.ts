@@ -6,7 +6,7 @@
  */
 import type { Cancel } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
-import { duration, type Step } from "../../story/story.ts";
+import { duration, repeatable, type Step } from "../../story/story.ts";
 import type { Context } from "../runtime/context.ts";
 import type { Point, Run } from "../runtime/run.ts";
 import { Runtime } from "../runtime/runtime.ts";
@@ -274,7 +274,7 @@ export class Connection {
     step.text = `${step.call}${result && ` ${result}`}${this.#subject?.staleness}`;
     if (result !== "") story.happen(step);
     story.end(step);
-    world.trace.note(step.process, step.text);
+    world.trace.note(step.process, repeatable(step.text));
   }
 
   /** Breaks the connection. Each end learns of it after the segments that are already on their way. */
