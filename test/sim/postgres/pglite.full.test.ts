@@ -67,6 +67,8 @@ it.each([
 
 it("shows the writes to the row that a condition has found", async () => {
   const db = postgres();
+  // The failure needs the whole load, so shrinking cannot move its end to the wrong write.
+  const atEnd = "SELECT id FROM stock WHERE n < 0 AND NOT EXISTS (SELECT FROM stock WHERE n = 5)";
   const check = checkService({
     replicas: 1,
     maxFaults: 0,
@@ -80,7 +82,7 @@ it("shows the writes to the row that a condition has found", async () => {
         await client.query("UPDATE stock SET n = n - $2 WHERE id = $1", [id, id === 137 ? 6 : 1]);
     },
     eventually: {
-      "no stock is negative": async () => !(await db.query("SELECT id FROM stock WHERE n < 0")).rowCount,
+      "no stock is negative": async () => !(await db.query(atEnd)).rowCount,
     },
     durationMs: 60_000,
   });

@@ -155,7 +155,7 @@ it("gives the real results of an emitter's methods, and the class of a result th
     expect([client.duplicate() instanceof Client, "emit" in client.duplicate()]).toEqual([true, true]);
   }));
 
-it.each([false, 0, "", null, [], { a: 1 }])("refuses to return a placeholder for %j", (value) => {
+it.for([false, 0, "", null, [], { a: 1 }])("refuses to return a placeholder for %j", (value) => {
   class Client {
     status = () => value;
   }
