@@ -70,6 +70,27 @@ describe("postgres(url)", () => {
       expect(await column(a, text)).toEqual(["2030 09:00 2030 09:01"]);
     }));
 
+  it("finds a default by its text, and takes 'now()' for each type of time", () =>
+    inDatabase(create(), async ({ a }) => {
+      await a.query("CREATE TABLE u (at timestamptz DEFAULT now(), day date, hour time, zoned timetz)");
+      await a.query("INSERT INTO u VALUES ('now()', 'now()', 'now()', $1) RETURNING *", ["now()"]);
+      const text = "SELECT column_name FROM information_schema.columns WHERE column_default = 'now()'";
+      expect(await column(a, text)).toEqual(["at"]);
+    }));
+
+  it.each([
+    ["a literal", "INSERT INTO u VALUES ('now()')", []],
+    ["a parameter", "INSERT INTO u VALUES ($1)", ["now()"]],
+  ])("fails the run if 'now()' in %s is read back as text", (_title, text, values) =>
+    expect(
+      inDatabase(create(), async ({ a, db }) => {
+        await db.query("CREATE TABLE u (note text)");
+        await a.query(text, values);
+        await db.query("TABLE u");
+      }),
+    ).rejects.toThrow("Cannot simulate the string 'now()' as text"),
+  );
+
   it.each([
     ["a simple query", (text: string) => ({ text })],
     ["a query with parameters", (text: string) => ({ text: text.replace("n = 1", "n = $1"), values: [1] })],

@@ -29,13 +29,16 @@ it.each([
 });
 
 it.each([
-  ["CREATE TABLE t (at timestamp DEFAULT 'now()')", "CREATE TABLE t (at timestamp DEFAULT 'T')"],
-  ["ADD at date NOT NULL DEFAULT 'NOW'", "ADD at date NOT NULL DEFAULT 'T'"],
-  ["SELECT 'now'::timestamptz, timestamp 'now'", "SELECT 'T'::timestamptz, timestamp 'T'"],
+  ["CREATE TABLE t (at timestamp DEFAULT 'now()')", "CREATE TABLE t (at timestamp DEFAULT 'T\t \t')"],
+  ["ADD at date NOT NULL DEFAULT 'NOW'", "ADD at date NOT NULL DEFAULT 'T\t \t'"],
+  ["SELECT 'now'::timestamptz, timestamp 'now'", "SELECT 'T\t \t'::timestamptz, timestamp 'T'"],
   ["SET DEFAULT ('now'::text)::date", "SET DEFAULT (quorate.now()::text)::date"],
   ["AS $$ NEW.at := 'now()' $$", "AS $$ NEW.at := quorate.now() $$"],
   ["DO $$ EXECUTE 'SET DEFAULT ' || 'now()' $$", undefined],
-  ["WHERE column_default = 'now()' OR pg_get_expr(adbin, adrelid) <> 'now()'", undefined],
+  [
+    "WHERE column_default = 'now()' OR pg_get_expr(adbin, adrelid) <> 'now()'",
+    "WHERE column_default = 'quorate.now()' OR pg_get_expr(adbin, adrelid) <> 'quorate.now()'",
+  ],
   ["SELECT 'call ''now()'' ', 'now()'::text -- 'now()'", undefined],
 ])("replaces the literals for the current time in %j", (text, expected = text) => {
   expect(substituteNow(message("Q", text), "T")).toEqual(message("Q", expected));

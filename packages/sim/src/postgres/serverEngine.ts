@@ -4,11 +4,19 @@
  * If several statements waited for one transaction, they would race in real time when it ends. So only the first waits
  * in the server. The others are withdrawn and sent again later, as if the network had delayed them.
  */
+import { invalidArgument } from "@quorate/base";
 import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
 import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed, wallMsOf } from "./engine.ts";
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
 import type { Statement } from "./sql.ts";
-import { hasNowLiteral, hasRealDate, setClock, substituteClocks, substituteNow } from "./substitutes.ts";
+import {
+  hasNowLiteral,
+  hasRealDate,
+  hasTimeAsText,
+  setClock,
+  substituteClocks,
+  substituteNow,
+} from "./substitutes.ts";
 import { closing, errorIn, errorMessage, isFlushed, message, type Reply, withSql } from "./wire.ts";
 
 interface ServerSession {
@@ -34,6 +42,8 @@ interface Attempt {
 }
 
 const deadlock = errorMessage("40P01", "deadlock detected");
+const nowAsText =
+  "Cannot simulate the string 'now()' as text, because it is replaced with the virtual time. Use another string in the test.";
 const undoSavepoint = "ROLLBACK TO quorate; RELEASE quorate";
 /** These statements cannot be undone, or behave differently after a savepoint. */
 const irreversible =
@@ -252,6 +262,7 @@ export class ServerEngine implements Engine {
         await session.backend.query("", [message("Q", undoSavepoint)], abort);
         await this.#untilQuiet();
       } else if (undo === undoSavepoint) await session.backend.query("RELEASE quorate");
+      if (reply.messages.some(hasTimeAsText)) session.peer.run.fail(invalidArgument(nowAsText));
       session.peer.finish(reply.messages, error);
       this.#wakeBehind(session);
     }

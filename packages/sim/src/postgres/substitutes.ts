@@ -99,12 +99,22 @@ const nowLiteral = [
   String.raw`(?<late>'now'(?=\s*::\s*text\s*\)?\s*::\s*${timeType}))`,
   String.raw`(?<typed>(?:${timeType}|\bzone)\s*)'now(?:\(\))?'`,
   // A migration may compare the text of a default.
-  String.raw`(?<operator>(?:[=<>]|\bdefault)\s*)?'now\(\)'(?!\s*::\s*text)(?<!(?:_default|pg_get_expr\([^)]*\))\W+now\(\)')`,
+  String.raw`(?<compared>(?:_default|pg_get_expr\([^)]*\))"?\s*(?:=|<>|!=)\s*)'now\(\)'`,
+  String.raw`(?<operator>(?:[=<>]|\bdefault)\s*)?'now\(\)'(?!\s*::\s*text)`,
   String.raw`'now'(?:(?=\s*::\s*${timeType})|(?<=${timeType}[^,;']{0,60}\bdefault\s*'now'))`,
 ].join("|");
 const nowLiterals = new RegExp(nowLiteral, "gi");
 const realDate =
   /'now'|'(today|tomorrow|yesterday)' ?:: ?(date|time)|\b(date|timestamp|timestamptz) '(today|tomorrow|yesterday)'/i;
+
+/** Follows a time that replaces a string of unknown type. A time type drops it, and a text keeps it. */
+const timeMark = "\t \t";
+const markedTime = new RegExp(String.raw`\d:\d\d[\d:.+Z-]*[ A-Z]*${timeMark}`);
+
+/** True if a row shows that a string that `substituteNow` took for a time was meant as text. */
+export function hasTimeAsText(bytes: Buffer): boolean {
+  return typeOf(bytes) === "D" && bytes.includes(timeMark) && markedTime.test(bytes.toString("latin1"));
+}
 
 export function hasNowLiteral(text: string): boolean {
   return text.search(nowLiterals) >= 0;
@@ -118,13 +128,14 @@ export function hasRealDate(text: string): boolean {
 /** Replaces `'now()'` and its relatives in a message with the constant `now`. Only a server needs this. */
 export function substituteNow(bytes: Buffer, now: string): Buffer {
   if (!/now/i.test(bytes.toString("latin1"))) return bytes;
-  const rewrite = rewriting(nowLiteral, ({ found = "", late, operator, typed }, isInBody) => {
+  const rewrite = rewriting(nowLiteral, ({ compared, found = "", late, operator, typed }, isInBody) => {
     if (typed !== undefined) return `${typed}'${now}'`;
-    if (late === undefined && !isInBody) return `${operator ?? ""}'${now}'`;
+    if (compared !== undefined) return `${compared}'quorate.now()'`;
+    if (late === undefined && !isInBody) return `${operator ?? ""}'${now}${timeMark}'`;
     // The body of a function is parsed when it is called. It may also use the string to build a statement.
     return found.toLowerCase() === "'now()'" ? found : `${operator ?? ""}quorate.now()`;
   });
-  return withParameter(withSql(bytes, rewrite), /^now(\(\))?$/i, now);
+  return withParameter(withSql(bytes, rewrite), /^now(\(\))?$/i, now + timeMark);
 }
 
 const substituted = new RegExp(
