@@ -3,7 +3,7 @@ import { types } from "node:util";
 import { invalidArgument, QuorateError } from "@quorate/base";
 import { RunRecorder } from "@quorate/sim-cluster";
 import fc from "fast-check";
-import { traceSites } from "../nodejs/net/asyncSites.ts";
+import { traced } from "../nodejs/net/asyncSites.ts";
 import { networks } from "../nodejs/net/virtualNetwork.ts";
 import { retireDatabases } from "../postgres/database.ts";
 import { counted, duration, formatSteps, repeatable } from "../story/story.ts";
@@ -179,16 +179,16 @@ class Search {
   async report(): Promise<ServiceReport> {
     const uncaughtErrors: UncaughtErrorReport[] = [];
     for (const { count, message, scenario } of this.#deaths.values()) {
-      const { deaths } = await this.#trace(scenario);
+      const { deaths } = await traced(() => this.#run(scenario));
       const { place = "" } = deaths[scenario.ignoredErrors ?? 0]?.uncaught ?? {};
       uncaughtErrors.push({ message, place, count, replay: formatScenario(scenario) });
     }
     const { baseline, sites = [] } = this.#searched ?? {};
     const skipped = sites.flatMap(({ hasFault, point }) => (hasFault ? [] : point));
     const lacksLines = skipped.some(({ kind, site }) => kind === "outbound" && site.place === "");
-    const traced = baseline && lacksLines ? await this.#trace(baseline) : undefined;
+    const again = baseline && lacksLines ? await traced(() => this.#run(baseline)) : undefined;
     const callSitesWithoutFault = skipped.map((point) =>
-      describeSite(traced?.visits.get(siteKey(point))?.point ?? point),
+      describeSite(again?.visits.get(siteKey(point))?.point ?? point),
     );
     return { ...this.#totals, uncaughtErrors, callSites: sites.length, callSitesWithoutFault };
   }
@@ -239,8 +239,10 @@ class Search {
     const scenario = found.replayed;
     const replay = formatScenario(scenario);
     const recorder = new RunRecorder({ messages: false });
-    const stopTracing = service !== undefined || networks.get(found.run)?.isUsed ? traceSites() : undefined;
-    const again = await this.#run(scenario, { recorder }, this.#unmet).finally(stopTracing);
+    const repeat = () => this.#run(scenario, { recorder }, this.#unmet);
+    const again = await (service !== undefined || networks.get(found.run)?.isUsed
+      ? traced(repeat)
+      : repeat());
     const isRepeatable = again.failure === found.failure;
     const { run, stage } = isRepeatable ? again : found;
     const error = failureOf(stage, run, {
@@ -276,12 +278,6 @@ class Search {
       if (this.#deaths.size < maxUncaughtErrors) this.#deaths.set(identity, death);
     }
     return result;
-  }
-
-  /** Repeats a run, and finds the lines that are no longer on the stack. */
-  #trace(scenario: Scenario): Promise<ServiceRun> {
-    const stopTracing = traceSites();
-    return this.#run(scenario).finally(stopTracing);
   }
 
   /** A run that turns out to need a cluster starts again, so that its first call does not wait for an election. */

@@ -12,15 +12,18 @@ type Groups = Readonly<Record<string, string | undefined>>;
 export type Rewrite = (text: string) => string;
 
 /** Returns a function that replaces `pattern` in code, including the bodies of functions and `DO` blocks. */
-export function rewriting(pattern: string, replace: (groups: Groups, isInBody: boolean) => string): Rewrite {
+export function rewriting<Extra extends unknown[] = []>(
+  pattern: string,
+  replace: (groups: Groups, isInBody: boolean, ...extra: Extra) => string,
+): (text: string, ...extra: Extra) => string {
   const anywhere = new RegExp(pattern, "i");
   const tokens = new RegExp(`(?<found>${pattern})|${opaque}`, "gi");
-  const rewrite = (text: string, isInBody: boolean): string =>
+  const rewrite = (text: string, isInBody: boolean, extra: Extra): string =>
     replaceTokens(text, tokens, (token, groups, at) => {
-      if (groups.found !== undefined) return replace(groups, isInBody);
-      return replaceBody(text, groups, at, (body) => rewrite(body, true)) ?? token;
+      if (groups.found !== undefined) return replace(groups, isInBody, ...extra);
+      return replaceBody(text, groups, at, (body) => rewrite(body, true, extra)) ?? token;
     });
-  return (text) => (anywhere.test(text) ? rewrite(text, false) : text);
+  return (text, ...extra) => (anywhere.test(text) ? rewrite(text, false, extra) : text);
 }
 
 function replaceTokens(

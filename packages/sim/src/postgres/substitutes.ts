@@ -125,17 +125,22 @@ export function hasRealDate(text: string): boolean {
   return realDate.test(text) && realDate.test(text.replace(nowLiterals, ""));
 }
 
-/** Replaces `'now()'` and its relatives in a message with the constant `now`. Only a server needs this. */
-export function substituteNow(bytes: Buffer, now: string): Buffer {
-  if (!/now/i.test(bytes.toString("latin1"))) return bytes;
-  const rewrite = rewriting(nowLiteral, ({ compared, found = "", late, operator, typed }, isInBody) => {
+const rewriteNow = rewriting(
+  nowLiteral,
+  ({ compared, found = "", late, operator, typed }, isInBody, now: string) => {
     if (typed !== undefined) return `${typed}'${now}'`;
     if (compared !== undefined) return `${compared}'quorate.now()'`;
     if (late === undefined && !isInBody) return `${operator ?? ""}'${now}${timeMark}'`;
     // The body of a function is parsed when it is called. It may also use the string to build a statement.
     return found.toLowerCase() === "'now()'" ? found : `${operator ?? ""}quorate.now()`;
-  });
-  return withParameter(withSql(bytes, rewrite), /^now(\(\))?$/i, now + timeMark);
+  },
+);
+
+/** Replaces `'now()'` and its relatives in a message with the constant `now`. Only a server needs this. */
+export function substituteNow(bytes: Buffer, now: string): Buffer {
+  if (!/now/i.test(bytes.toString("latin1"))) return bytes;
+  const rewritten = withSql(bytes, (sql) => rewriteNow(sql, now));
+  return withParameter(rewritten, /^now(\(\))?$/i, now + timeMark);
 }
 
 const substituted = new RegExp(

@@ -93,7 +93,7 @@ export function callSite(limit: number = maxFrames): CallSite {
   return site;
 }
 
-/** The site that led to each asynchronous resource. See `traceSites`. */
+/** The site that led to each asynchronous resource. See `traced`. */
 export const asyncSites: WeakMap<object, CallSite> = new WeakMap();
 
 /** Returns the site of the current call, or else the one that led to the current callback. */

@@ -3,17 +3,16 @@
  * line is no longer on the stack, so each callback inherits the line that led to it.
  */
 import { createHook } from "node:async_hooks";
-import type { Cancel } from "@quorate/base";
 import { asyncSites, currentSite } from "../../story/callSites.ts";
 import { currentContext } from "../runtime/context.ts";
 import { Runtime } from "../runtime/runtime.ts";
 
-/** Reads the stack for every promise until the returned function is called, which is too slow for a search. */
-export function traceSites(): Cancel {
+/** Reads the stack for every promise while `run` is pending, which is too slow for a search. */
+export function traced<T>(run: () => Promise<T>): Promise<T> {
   const hook = createHook({
     init(_id, _type, _trigger, resource) {
       if (currentContext() instanceof Runtime) asyncSites.set(resource, currentSite());
     },
   }).enable();
-  return () => void hook.disable();
+  return run().finally(() => hook.disable());
 }

@@ -153,7 +153,7 @@ export class VirtualNetwork {
     if (!this.#isKnown(context, name, port)) {
       const key = name === "localhost" ? `${name}:${port}` : name;
       const remedy = `Add "${key}" to the hosts, as a function from Request to Response or as postgres(). ${otherProtocolRemedy}`;
-      context.run.refuse(`${context.name} connected to the unknown host ${name}:${port}`, remedy);
+      context.run.refuse(`${context.name} connected to the unknown host ${name}:${port}`, remedy, site);
       return;
     }
     const destination = this.#route(client, name, { local: remote, remote: local });

@@ -204,8 +204,9 @@ export class Runtime implements Context {
     if (!this.isAlive || error === exited) return;
     this.run.failIfBug(error);
     const thrownAt = placeOf(error);
-    const lastStep = this.run.story.steps.findLast(({ process, site }) => process === this.name && site);
-    const place = thrownAt || currentSite().place || (lastStep?.site ?? "");
+    const lastStep = () =>
+      this.run.story.steps.findLast(({ process, site }) => process === this.name && site);
+    const place = thrownAt || currentSite().place || (lastStep()?.site ?? "");
     this.lastUncaught = { process: this.name, error, thrownAt, place, atMs: this.clock.nowMs() };
     const emit = (event: string, second: unknown) =>
       contexts.run(this, () => this.#execute(() => this.events.emit(event, error, second)));
