@@ -39,6 +39,8 @@ export default defineConfig({
   ssr: { resolve: { conditions: ["quorate-source", "node", "module", "default"] } },
   test: {
     pool: "forks",
+    // The default reporter prints a line for each file and each slow test, which hides a warning.
+    reporters: ["dot"],
     setupFiles: ["test/harness/propertySeed.ts", "test/search/skipWhenLate.ts"],
     testTimeout: 180_000,
     hookTimeout: 60_000,

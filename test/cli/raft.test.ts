@@ -6,6 +6,7 @@ import { type Entry, startNode } from "quorate/raft";
 import { describe, expect, it } from "vitest";
 import { toMessage } from "../harness/notices.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { expectWarnings } from "../harness/warnings.ts";
 
 const patiently = { timeout: 30_000 };
 const machine = {
@@ -32,6 +33,7 @@ describe("startNode of quorate/raft", () => {
   });
 
   it("frees its port and directory if it fails to start, or fails later", async () => {
+    expectWarnings(/CALLBACK_FAILED: Node a: .* failed: A bug/);
     const a = await freeAddress();
     const options = { id: "a", peers: { a }, machine, dataDir: temporaryDirectory() };
     await expect(startNode({ ...options, peers: { a, "?": a } })).rejects.toThrow("not a valid node id");

@@ -15,11 +15,11 @@ describe("garbage collector tuning", () => {
   it("uses only flags that this version of Node.js supports", () => {
     const program = 'console.log(require("node:v8").getHeapStatistics().heap_size_limit > 0)';
     const started = (argv: readonly string[]): string =>
-      execFileSync(process.execPath, [...argv, "-e", program], { encoding: "utf8" });
+      execFileSync(process.execPath, [...argv, "-e", program], { encoding: "utf8", stdio: "pipe" });
     expect(started(nodeExecArgv(undefined))).toBe("true\n");
     // An unknown V8 flag is an error on the command line, but is ignored if it is set at run time.
     expect(started(collectorFlags)).toBe("true\n");
-    expect(() => started(["--no-such-flag-of-v8"])).toThrow();
+    expect(() => started(["--no-such-flag-of-v8"])).toThrow("bad option");
   });
 });
 

@@ -1,6 +1,7 @@
 /** Campaigns and acquires survive transient rejections and expired sessions. */
 import { decodeProposal, encodeProposal, type RequestBody } from "@quorate/protocol";
 import { afterEach, describe, expect, it } from "vitest";
+import { expectWarnings } from "../harness/warnings.ts";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
@@ -53,6 +54,7 @@ describe("a candidate", () => {
   });
 
   it("retries transient rejections with backoff", async () => {
+    expectWarnings(/"x" cannot work: 10,000 wait for the lease/);
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     let refusals = 0;
@@ -73,6 +75,7 @@ describe("a candidate", () => {
   });
 
   it("aborts immediately, even during backoff", async () => {
+    expectWarnings(/"x" cannot work: 10,000 wait for the lease/);
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     nodes.node("a").handler = ({ body }, respond) =>

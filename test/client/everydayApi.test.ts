@@ -4,6 +4,7 @@ import type { CacheChange, KeySet, Value } from "@quorate/client";
 import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, expectTypeOf, it } from "vitest";
+import { expectWarnings } from "../harness/warnings.ts";
 
 interface Job {
   readonly state: string;
@@ -106,6 +107,7 @@ describe("kv.cache", () => {
     changes.map(({ key, entry }) => `${key}=${entry?.value}`).join(" ");
 
   it("reports a transaction as one change, and the differences after a compaction", async () => {
+    expectWarnings(/The cache "c\/" cannot work: Timed out/);
     await virtualCluster({}, async (world) => {
       const { kv } = world.connect("writer");
       await kv.limit({ historyRevisions: 2 });
@@ -134,6 +136,7 @@ describe("kv.cache", () => {
   });
 
   it("fails above maxBytes instead of returning outdated data", async () => {
+    expectWarnings(/The cache "" cannot work: .* exceeds 10 bytes/);
     await using cluster = await join({ id: "a" });
     const cache = await cluster.kv.cache("", { maxBytes: 10 });
     await cluster.kv.put("k", "0123456789");

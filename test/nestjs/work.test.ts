@@ -13,6 +13,7 @@ import {
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import type { Lease, Queue, QueueMessage, ScheduleRun } from "quorate";
 import { describe, expect, it } from "vitest";
+import { expectWarnings } from "../harness/warnings.ts";
 import { start } from "./application.ts";
 
 type StartReplica = (
@@ -186,6 +187,7 @@ describe("@LeaderOnly()", () => {
   it(
     "survives an onError that throws or hangs",
     inWorld(async (world, replica) => {
+      expectWarnings(/CALLBACK_FAILED: The onError callback failed/);
       let calls = 0;
       const onError = () => (calls === 1 ? Promise.reject(new Error("worse")) : new Promise(() => {}));
       await replica("a", [leader(() => Promise.reject(new Error(`${++calls}`)), { onError })]);

@@ -269,7 +269,7 @@ it("refuses a user's requests beyond its share, until one of them ends", async (
   const routes = new NodeRoutes();
   routes.open({ ...node, clock: systemClock(), ui: true });
   const [ann, bob] = [await node.users.add("ann"), await node.users.add("bob")];
-  const ended = new AbortController();
+  const waiting = Array.from({ length: 7 }, () => new AbortController());
   const ask = (token: string, { signal } = new AbortController()) =>
     routes.handle({
       method: "GET",
@@ -282,10 +282,10 @@ it("refuses a user's requests beyond its share, until one of them ends", async (
       disconnect() {},
       authenticated() {},
     });
-  for (let count = 0; count < 7; count += 1) await ask(ann, ended);
+  for (const request of waiting) await ask(ann, request);
   expect(await ask(ann)).toMatchObject({ status: 503, body: expect.stringContaining("HTTP requests") });
   expect(await ask(bob)).toMatchObject({ status: 200 });
-  ended.abort();
+  for (const request of waiting) request.abort();
   expect(await ask(ann)).toMatchObject({ status: 200 });
 });
 

@@ -359,7 +359,9 @@ describe("quorate cert", () => {
   it("hides a directory of its own from git, but not a directory with other files", async () => {
     expect(read(".gitignore")).toBe("*\n");
     mkdirSync(`${dir}/project/src`, { recursive: true });
+    using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
     await new CertificateDirectory(`${dir}/project`).createAuthority();
+    expect(write).toHaveBeenCalledWith(expect.stringContaining("out of version control"));
     expect(readdirSync(`${dir}/project`).sort()).toEqual(["ca.crt", "ca.key", "src"]);
   });
 

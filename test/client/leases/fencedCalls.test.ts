@@ -3,6 +3,7 @@ import type { Cluster, Lease } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { within } from "../../harness/simulated/stage.ts";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 const requestTimeoutMs = 500;
 const sessionTtlMs = 2_000;
@@ -92,6 +93,7 @@ it.each([
   [20_000, 2],
 ])("lead() survives an outage of %i ms", (durationMs, expectedTerms) =>
   connected(async (world, cluster) => {
+    if (durationMs === 20_000) expectWarnings(/The election "x" cannot work: Timed out/);
     let terms = 0;
     const result = resultOf(
       cluster.election("x", { ttlMs: leaseTtlMs }).lead(async (fence) => {

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { toMessage } from "../../harness/notices.ts";
 import { fast, ttlMs, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin } from "../../harness/simulated/stage.ts";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 describe("cluster.health()", () => {
   it("reports the leader, the quorum, and the remaining time of sessions and leases", () =>
@@ -40,6 +41,7 @@ describe("cluster.health()", () => {
 
   it("kubernetes#82960: warns while work continues after its lease was lost", () =>
     withLeases({ seed: 63 }, async ({ world, a }) => {
+      expectWarnings(/"billing" has stopped: .* broken by an administrator/);
       let settle = (): void => {};
       const work = new Promise<void>((resolve) => {
         settle = resolve;

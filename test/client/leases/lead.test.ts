@@ -2,6 +2,7 @@ import type { Lease } from "@quorate/client";
 import { describe, expect, it } from "vitest";
 import { fast, ttlMs, untilLost, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin } from "../../harness/simulated/stage.ts";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 describe("election.lead()", () => {
   it("rejects with the work's error after maxAttempts, and does not campaign again", () =>
@@ -22,6 +23,7 @@ describe("election.lead()", () => {
 
   it("reports the work's error after a loss, and makes it the cause of the rejection if rejoin is false", () =>
     withLeases({ seed: 57 }, async ({ world, a }) => {
+      expectWarnings(/"y" failed: the file is gone/, /"y" has stopped: .* no longer held/);
       const reported: unknown[] = [];
       let runs = 0;
       const work = async (lease: Lease): Promise<string> => {
@@ -54,6 +56,7 @@ describe("election.lead()", () => {
 
   it("reports the loss of an inner lease as the cause of its own loss", () =>
     withLeases({ seed: 66 }, async ({ world, a }) => {
+      expectWarnings(/"outer" failed: The lease "inner"/, /"outer" has stopped: The lease "outer"/);
       const locked = (): Promise<void> => a.lock("inner").run(untilLost);
       const leading = a.election("outer", fast).lead(locked, { rejoin: false });
       const refused = expect(leading).rejects.toMatchObject({

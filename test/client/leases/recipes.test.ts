@@ -2,6 +2,7 @@ import { type Lease, LeaseLostError } from "@quorate/client";
 import { describe, expect, it, vi } from "vitest";
 import { fast, ttlMs, untilLost, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin, within } from "../../harness/simulated/stage.ts";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 describe("an election", () => {
   it("has one leader, elects another after a crash, and reports both", () =>
@@ -55,6 +56,7 @@ describe("an election", () => {
 
   it("rejects with the loss if rejoin is false, and with the work's error if the work fails", () =>
     withLeases({ seed: 23 }, async ({ world, a, b }) => {
+      expectWarnings(/"x" has stopped: .* no renewal was confirmed/, /"y" (failed|has stopped): no money/);
       const lost = a.election("x", fast).lead(untilLost, { rejoin: false });
       const refused = expect(lost).rejects.toBeInstanceOf(LeaseLostError);
       await world.sleep(500);
@@ -113,6 +115,7 @@ describe("an election", () => {
 
   it("lets a better candidate preempt the leader", () =>
     withLeases({ seed: 30 }, async ({ world, a, b }) => {
+      expectWarnings(/"x" has stopped: .* preempted it/);
       const options = { ...fast, preempt: true } as const;
       const leading = a
         .election("x", { ...options, priority: 1 })

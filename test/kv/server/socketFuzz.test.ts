@@ -207,6 +207,8 @@ describe("a client", () => {
         open({ ...handlers, frame: (frame) => corrupt(frame).map(handlers.frame) });
       return result;
     };
+    const errors: unknown[] = [];
+    const onError = (error: unknown): void => void errors.push(error);
     const work = async (name: string): Promise<void> => {
       while (replacements.length > 0) {
         await using client = connect({
@@ -220,12 +222,12 @@ describe("a client", () => {
           client.kv.put("k", 1, options),
           client.kv.get("k", options),
           client.status(options),
-          client.election(name).lead((lease) => lease.proclaim(1, options), options),
+          client.election(name).lead((lease) => lease.proclaim(1, options), { ...options, onError }),
         ]);
-        for (const result of results)
-          if (result.status === "rejected" && !(result.reason instanceof QuorateError)) throw result.reason;
+        for (const result of results) if (result.status === "rejected") onError(result.reason);
       }
     };
     await Promise.all([..."abcdefgh"].map(work));
+    expect(errors.filter((error) => !(error instanceof QuorateError))).toEqual([]);
   });
 });

@@ -5,7 +5,7 @@ import type { Accept, Hello } from "@quorate/base";
 import type { LogStore, NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { runRebuild } from "../../../packages/cli/src/commands/maintenance.ts";
 import { dialOptions } from "../../transport/tcp.ts";
 import { addressOf, type Running, random, runNode, untilWithin } from "./memoryNode.ts";
@@ -130,7 +130,9 @@ describe("a false report of a rollback", () => {
     await expect(runRebuild([`${dir}/b`], { "dismiss-rollback": true })).rejects.toThrow(
       "Nothing was changed",
     );
+    using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
     await runRebuild([`${dir}/b`], { "dismiss-rollback": true, confirm: "b" });
+    expect(write).toHaveBeenCalledWith(expect.stringContaining("Dismissed the report"));
     await restart("b");
     await serving("b", "c");
   });

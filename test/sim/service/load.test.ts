@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import { expect, it } from "vitest";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 /** Charges an order for each request. Its load does not retry. */
 const shop: ServiceOptions<string[]> = {
@@ -26,6 +27,7 @@ const shop: ServiceOptions<string[]> = {
 };
 
 it("passes a correct service, and lets a condition ask it", async () => {
+  expectWarnings(/UNCAUGHT_ERROR: Replicas died .* fetch failed/, /SERIAL_REQUESTS/);
   const eventually = { "the shop answers": async () => (await fetch("http://localhost:8080/last")).ok };
   expect((await checkService({ ...shop, eventually })).faults).toBeGreaterThan(9);
 });

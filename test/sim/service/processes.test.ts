@@ -7,6 +7,7 @@ import { gzip, gzipSync } from "node:zlib";
 import { deferred, whenAborted } from "@quorate/base";
 import { type ProcessContext, type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { expectWarnings } from "../../harness/warnings.ts";
 import { inWorld } from "./inWorld.ts";
 
 type Main = (context: ProcessContext, world: VirtualWorld) => unknown;
@@ -166,7 +167,9 @@ it.each<[string, Main]>([
   ],
   ["a timer", () => setTimeout(() => assert.fail(), 5)],
   ["a remote object", ({ remote }) => remote(() => assert.ok(false))().catch(() => {})],
-])("fails the run if an assertion fails in %s", async (_, main) => {
+])("fails the run if an assertion fails in %s", async (place, main) => {
+  if (place === "onError") expectWarnings(/CALLBACK_FAILED: The onError callback failed/);
+  if (place === "a leader") expectWarnings(/An attempt of the election "e" failed/);
   const run = inWorld(async (world) => {
     world.process("a", (context) => main(context, world));
     await sleep(5_000);

@@ -1,0 +1,16 @@
+import { expect, onTestFinished, vi } from "vitest";
+
+/**
+ * Asserts the process warnings of the current test instead of printing them. When the test ends, each pattern must have
+ * matched a warning, and each warning a pattern. A warning has the form `CODE: message`.
+ */
+export function expectWarnings(...patterns: readonly RegExp[]): void {
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => {
+    const warnings = spy.mock.calls.map(([message, options]) => `${Object(options).code}: ${message}`);
+    spy.mockRestore();
+    const unexpected = warnings.filter((warning) => !patterns.some((pattern) => pattern.test(warning)));
+    const missing = patterns.filter((pattern) => !warnings.some((warning) => pattern.test(warning)));
+    expect({ unexpected, missing }).toEqual({ unexpected: [], missing: [] });
+  });
+}
