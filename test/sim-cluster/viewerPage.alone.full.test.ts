@@ -56,6 +56,32 @@ class OpenPage implements AsyncDisposable {
     return Number(await this.page.getAttribute("#timeline", "data-messages"));
   }
 
+  /** Presses a key, and returns the texts of the next frame, and the pairs of them whose glyphs overlap. */
+  async labelsAfter(key: string): Promise<{ readonly texts: string[]; readonly overlaps: string[] }> {
+    await this.page.evaluate(`(() => {
+      const context = document.getElementById("timeline").getContext("2d");
+      const real = CanvasRenderingContext2D.prototype;
+      context.clearRect = (...box) => {
+        window.boxes = [];
+        real.clearRect.apply(context, box);
+      };
+      context.fillText = (text, x, y) => {
+        const size = context.measureText(text);
+        const [left, right] = [x - size.actualBoundingBoxLeft, x + size.actualBoundingBoxRight];
+        boxes.push({ text, left, right, top: y - size.actualBoundingBoxAscent, bottom: y + size.actualBoundingBoxDescent });
+        real.fillText.call(context, text, x, y);
+      };
+    })()`);
+    await this.page.keyboard.press(key);
+    await this.arrows();
+    return (await this.page.evaluate(`({
+      texts: boxes.map(({ text }) => text),
+      overlaps: boxes.flatMap((a, at) => boxes.slice(0, at)
+        .filter((b) => a.left < b.right && b.left < a.right && a.top + 1 < b.bottom && b.top + 1 < a.bottom)
+        .map((b) => a.text + " over " + b.text)),
+    })`)) as { texts: string[]; overlaps: string[] };
+  }
+
   /** Returns the number of colours on a canvas and the fraction of non-empty pixels. */
   async pixels(id: string): Promise<{ readonly colors: number; readonly drawn: number }> {
     return (await this.page.evaluate(`(() => {
@@ -189,6 +215,23 @@ describe("the run viewer", () => {
     expect([await selected(), await open.text("#cursor-time")]).toEqual(["<b>2 relay.ts:7", "50,000 ms"]);
     expect(open.consoleOutput).toEqual([]);
   });
+
+  it.for(["partitions", "network", "pauses"] as const)(
+    "draws no label over another at any zoom, with the profile %s",
+    async (profile, { skip }) => {
+      const missing = missingRequirement(["chromium"], false);
+      if (missing !== undefined) skip(missing);
+      const recorder = new RunRecorder();
+      await simulate({ seed: 7, nodes: 5, profile, recorder });
+      const violation = { atMs: 7_000, invariant: "election safety", message: "" };
+      await using open = await OpenPage.of({ ...recorder.recording(), violations: [violation] }, "light");
+      for (const key of ["0", "+", "+", "+", "+", "+"]) {
+        const { overlaps, texts } = await open.labelsAfter(key);
+        expect(overlaps).toEqual([]);
+        expect(texts).toEqual(expect.arrayContaining(["n1", expect.stringContaining("election safety")]));
+      }
+    },
+  );
 
   it("opens at the violation in dark mode and escapes its message", async ({ skip }) => {
     const missing = missingRequirement(["chromium"], false);

@@ -13,6 +13,7 @@ const scriptFiles = [
   "recording",
   "timeScale",
   "runIndex",
+  "labels",
   "scene",
   "lanes",
   "replicas",

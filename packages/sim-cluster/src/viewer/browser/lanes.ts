@@ -2,7 +2,7 @@
 
 import { operationKinds, outcomes } from "./recording.ts";
 import { type Impairment, lastAtOrBefore, type Span } from "./runIndex.ts";
-import { type Box, bandTop, replicaBox, type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
+import { type Box, bandTop, replicaBox, type Scene, shortened, withAlpha } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
 /** Draws the lane backgrounds. During a partition, the colour shows which side each node is on. */
@@ -34,25 +34,20 @@ export function drawLanes(scene: Scene): void {
 
 /** Draws the names of nodes and replicas on top of the scrolled content. */
 export function drawGutter(scene: Scene): void {
-  const { index, context, geometry, palette, cursorMs } = scene;
+  const { index, context, labels, geometry, palette, cursorMs } = scene;
   context.fillStyle = palette.ground;
   context.fillRect(0, 0, geometry.gutter, geometry.height);
   context.fillStyle = palette.line;
   context.fillRect(geometry.gutter - 1, geometry.replicasTop, 1, geometry.axisTop - geometry.replicasTop);
-  context.textBaseline = "middle";
   index.recording.nodes.forEach((name, node) => {
     const middle = bandTop(geometry, node) + geometry.bandHeight / 2;
     const row = index.stateAt(node, cursorMs);
     context.fillStyle = row === undefined ? palette.quiet : palette.text;
     context.font = `600 15px ${palette.font}`;
-    context.fillText(
-      index.replicas.length > 0 ? shortened(context, name, geometry.gutter - 70) : name,
-      14,
-      middle,
-    );
+    labels.add(index.replicas.length > 0 ? shortened(context, name, geometry.gutter - 70) : name, 14, middle);
     context.font = `11px ${palette.font}`;
     context.fillStyle = palette.quiet;
-    context.fillText(
+    labels.add(
       row === undefined ? index.absence(node, cursorMs) : `term ${index.state(row, "term")}`,
       geometry.gutter - 54,
       middle + 0.5,
@@ -60,9 +55,9 @@ export function drawGutter(scene: Scene): void {
   });
   context.font = `11px ${palette.font}`;
   context.fillStyle = palette.quiet;
-  context.fillText("faults", 14, geometry.replicasTop / 2);
+  labels.add("faults", 14, geometry.replicasTop / 2);
   if (scene.shown.areClientsShown && index.lineCount > 0) {
-    context.fillText("clients", 14, geometry.clientsTop + geometry.lineHeight / 2);
+    labels.add("clients", 14, geometry.clientsTop + geometry.lineHeight / 2);
   }
   context.font = `600 15px ${palette.font}`;
   for (const replica of index.replicas) {
@@ -70,7 +65,7 @@ export function drawGutter(scene: Scene): void {
     context.fillStyle = palette.roles.follower;
     context.fillRect(0, Math.round(top + height), geometry.width, 1);
     context.fillStyle = palette.text;
-    context.fillText(shortened(context, replica.name, geometry.gutter - 20), 14, top + height / 2);
+    labels.add(shortened(context, replica.name, geometry.gutter - 20), 14, top + height / 2);
   }
 }
 
@@ -95,7 +90,6 @@ function drawRoles(scene: Scene, node: number): void {
   const at = (place: number): number => atMs[rows[place] as number] as number;
   const top = bandTop(geometry, node);
   context.font = `600 11px ${palette.font}`;
-  context.textBaseline = "middle";
   let place = Math.max(0, lastAtOrBefore(rows.length, at, scale.fromMs));
   while (place < rows.length && at(place) <= scale.toMs) {
     const row = rows[place] as number;
@@ -113,7 +107,7 @@ function drawRoles(scene: Scene, node: number): void {
 }
 
 function drawRole(
-  { index, context, geometry, palette }: Scene,
+  { index, context, labels, geometry, palette }: Scene,
   row: number,
   x: number,
   top: number,
@@ -131,7 +125,7 @@ function drawRole(
   context.fillStyle = palette.onBand;
   const label = role === "preCandidate" ? "pre-candidate" : role;
   const texts = [`${label} · term ${term}`, `${label} ${term}`, `${term}`];
-  writeFitting(context, texts, x + 6, top + geometry.bandHeight / 2 + 0.5, width - 10);
+  labels.addFitting(texts, x + 6, top + geometry.bandHeight / 2 + 0.5, width - 10);
 }
 
 /** Draws the commit index as a line, and shades the uncommitted entries above it. */
@@ -190,7 +184,7 @@ export function drawHatched(
   kind: "down" | "paused",
   label: string = kind,
 ): void {
-  const { context, scale, geometry, palette } = scene;
+  const { context, labels, scale, geometry, palette } = scene;
   if (span.endMs < scale.fromMs || span.startMs > scale.toMs) return;
   const left = Math.max(geometry.gutter, xOf(scale, span.startMs));
   const width = Math.max(2, Math.min(geometry.width, xOf(scale, span.endMs)) - left);
@@ -218,7 +212,7 @@ export function drawHatched(
   context.fillStyle = palette.ground;
   context.fillRect(left + 5, y - 7, room, 14);
   context.fillStyle = palette.quiet;
-  context.fillText(label, left + 11, y + 0.5);
+  labels.add(label, left + 11, y + 0.5);
 }
 
 // An impairment is a fault that degrades a node without stopping it. It is drawn as a strip at the bottom of the lane.
@@ -240,7 +234,11 @@ function drawImpairments(scene: Scene, node: number): void {
   }
 }
 
-function drawStrip({ context, geometry, palette, scale }: Scene, impairment: Impairment, top: number): void {
+function drawStrip(
+  { context, labels, geometry, palette, scale }: Scene,
+  impairment: Impairment,
+  top: number,
+): void {
   const left = Math.max(geometry.gutter, xOf(scale, impairment.startMs));
   const width = Math.max(2, Math.min(geometry.width, xOf(scale, impairment.endMs)) - left);
   context.fillStyle = palette.impairment;
@@ -249,8 +247,7 @@ function drawStrip({ context, geometry, palette, scale }: Scene, impairment: Imp
   withAlpha(context, 0.3, () => context.fill());
   context.fillStyle = palette.quiet;
   context.font = `10px ${palette.font}`;
-  context.textBaseline = "middle";
-  writeFitting(context, [impairment.label], left + 4, top + stripHeight / 2, width - 6);
+  labels.addFitting([impairment.label], left + 4, top + stripHeight / 2, width - 6);
 }
 
 /** A client operation, drawn from request to response in the colour of its outcome. Reads are drawn as outlines. */

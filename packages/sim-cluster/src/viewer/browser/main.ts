@@ -4,6 +4,7 @@
  */
 
 import { listenToButtons, listenToKeys, listenToOverview, listenToTimeline } from "./inputs.ts";
+import { Labels } from "./labels.ts";
 import { drawBackgrounds, drawGutter, drawLanes, drawOperations, operationAt } from "./lanes.ts";
 import { drawMessages, messageAt } from "./messages.ts";
 import { drawCursor, drawFaults, drawTicks, drawViolations } from "./overlays.ts";
@@ -85,6 +86,7 @@ class Page {
     drawViolations(scene);
     drawCursor(scene);
     drawGutter(scene);
+    scene.labels.draw();
     const strip = contextOf(this.overview, ratioOf(this.overview));
     strip.clearRect(0, 0, this.overview.clientWidth, this.overview.clientHeight);
     strip.drawImage(this.strip, 0, 0, this.overview.clientWidth, this.overview.clientHeight);
@@ -100,8 +102,10 @@ class Page {
     const { clientWidth, clientHeight } = this.timeline;
     const { lineCount } = this.index;
     const { state } = this;
+    const context = contextOf(this.timeline, ratioOf(this.timeline));
     return {
-      context: contextOf(this.timeline, ratioOf(this.timeline)),
+      context,
+      labels: new Labels(context),
       index: this.index,
       scale: state.scale,
       geometry: geometryOf(clientWidth, clientHeight, this.index, state.areClientsShown ? lineCount : 0),

@@ -1,13 +1,12 @@
 /** Draws the overlays: faults, partitions, violations, the cursor and the time axis. */
 import { violationName } from "./recording.ts";
-import { type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
+import { type Scene, shortened, withAlpha } from "./scene.ts";
 import { formatMs, formatTick, ticksOf, xOf } from "./timeScale.ts";
 
 export function drawFaults(scene: Scene): void {
-  const { context, index, geometry, palette, scale } = scene;
+  const { context, labels, index, geometry, palette, scale } = scene;
   const middle = geometry.faultsTop + 12;
   context.font = `600 11px ${palette.font}`;
-  context.textBaseline = "middle";
   for (const { startMs, endMs, label } of index.partitions) {
     if (endMs < scale.fromMs || startMs > scale.toMs) continue;
     const x = Math.max(geometry.gutter, xOf(scale, startMs));
@@ -17,7 +16,7 @@ export function drawFaults(scene: Scene): void {
     context.roundRect(x, middle - 9, width, 18, 4);
     withAlpha(context, 0.28, () => context.fill());
     context.fillStyle = palette.text;
-    writeFitting(context, [`partition  ${label}`, label, "partition"], x + 14, middle + 0.5, width - 20);
+    labels.addFitting([`partition  ${label}`, label, "partition"], x + 14, middle + 0.5, width - 20);
   }
   drawFaultLabels(scene);
 }
@@ -26,8 +25,9 @@ export function drawFaults(scene: Scene): void {
  * Marks each fault, and puts its label in the first row that has room. There are three rows. If no row has room, the
  * label is omitted until the user zooms in.
  */
-function drawFaultLabels({ context, index, geometry, palette, scale }: Scene): void {
+function drawFaultLabels({ context, labels, index, geometry, palette, scale }: Scene): void {
   const rowEnds = [0, 0, 0];
+  const backgrounds = new Path2D();
   context.font = `11px ${palette.font}`;
   for (const { atMs, label } of index.recording.faults) {
     const x = xOf(scale, atMs);
@@ -38,15 +38,19 @@ function drawFaultLabels({ context, index, geometry, palette, scale }: Scene): v
     context.fillRect(x - 0.5, top, 1, geometry.replicasTop - top);
     if (row < 0) continue;
     context.fillStyle = palette.text;
-    context.fillText(label, x + 4, top + 6);
-    rowEnds[row] = x + context.measureText(label).width + 10;
+    labels.add(label, x + 4, top + 6);
+    const { width } = context.measureText(label);
+    backgrounds.rect(x + 2, top, width + 4, 12);
+    rowEnds[row] = x + width + 10;
   }
+  // The marks of other faults pass behind a label.
+  context.fillStyle = palette.ground;
+  context.fill(backgrounds);
 }
 
-export function drawTicks({ context, geometry, palette, scale }: Scene): void {
+export function drawTicks({ context, labels, geometry, palette, scale }: Scene): void {
   const { atMs, stepMs } = ticksOf(scale, 110);
   context.font = `11px ${palette.font}`;
-  context.textBaseline = "middle";
   context.textAlign = "center";
   for (const ms of atMs) {
     const x = Math.round(xOf(scale, ms)) + 0.5;
@@ -54,12 +58,12 @@ export function drawTicks({ context, geometry, palette, scale }: Scene): void {
     context.fillRect(x - 0.5, geometry.replicasTop, 1, geometry.axisTop - geometry.replicasTop);
     context.fillStyle = palette.quiet;
     if (x > geometry.gutter + 20 && x < geometry.width - 24)
-      context.fillText(formatTick(ms, stepMs), x, geometry.axisTop + 14);
+      labels.add(formatTick(ms, stepMs), x, geometry.axisTop + 14);
   }
   context.textAlign = "left";
 }
 
-export function drawViolations({ context, index, geometry, palette, scale }: Scene): void {
+export function drawViolations({ context, labels, index, geometry, palette, scale }: Scene): void {
   context.font = `600 11px ${palette.font}`;
   for (const violation of index.recording.violations) {
     const x = xOf(scale, violation.atMs);
@@ -73,11 +77,11 @@ export function drawViolations({ context, index, geometry, palette, scale }: Sce
     context.roundRect(left, geometry.faultsTop + 3, width, 20, 4);
     context.fill();
     context.fillStyle = palette.onBand;
-    context.fillText(`✕  ${name}`, left + 6, geometry.faultsTop + 13.5);
+    labels.add(`✕  ${name}`, left + 6, geometry.faultsTop + 13.5, 8);
   }
 }
 
-export function drawCursor({ context, geometry, palette, scale, cursorMs }: Scene): void {
+export function drawCursor({ context, labels, geometry, palette, scale, cursorMs }: Scene): void {
   const x = xOf(scale, cursorMs);
   if (x < geometry.gutter || x > geometry.width) return;
   context.fillStyle = palette.cursor;
@@ -95,5 +99,5 @@ export function drawCursor({ context, geometry, palette, scale, cursorMs }: Scen
   context.roundRect(left, geometry.axisTop + 3, width, 20, 10);
   context.fill();
   context.fillStyle = palette.ground;
-  context.fillText(label, left + 7, geometry.axisTop + 13.5);
+  labels.add(label, left + 7, geometry.axisTop + 13.5, 8);
 }

@@ -2,7 +2,7 @@
 
 import { drawHatched } from "./lanes.ts";
 import type { PlacedStep, ReplicaLane } from "./runIndex.ts";
-import { replicaBox, type Scene, shortened, withAlpha, writeFitting } from "./scene.ts";
+import { replicaBox, type Scene, shortened, withAlpha } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
 interface StepBar {
@@ -21,7 +21,6 @@ const minLabelWidth = 70;
 export function drawReplicas(scene: Scene): void {
   const { context, geometry, index, palette, selected } = scene;
   const height = geometry.stepHeight - 2;
-  context.textBaseline = "middle";
   for (const replica of index.replicas) {
     const box = replicaBox(geometry, replica);
     context.lineWidth = 1;
@@ -94,7 +93,7 @@ function inDrawingOrder(bars: readonly StepBar[]): StepBar[] {
 }
 
 /** Writes a step's text in its bar. If the bar is too short and there is more room after it, the text goes there. */
-function writeStep({ context, palette }: Scene, bar: StepBar, y: number, nextX: number): void {
+function writeStep({ context, labels, palette }: Scene, bar: StepBar, y: number, nextX: number): void {
   const { step, number, x, width, covered } = bar;
   const [inside, after] = [Math.min(width, nextX - x) - 10, nextX - x - width - 10];
   const room = Math.max(inside, after);
@@ -104,6 +103,6 @@ function writeStep({ context, palette }: Scene, bar: StepBar, y: number, nextX: 
   const isInside = inside >= Math.min(after, context.measureText(text).width);
   const left = x + (isInside ? 5 : width + 3);
   context.fillStyle = isInside ? palette.onBand : palette.text;
-  if (room >= minLabelWidth) context.fillText(shortened(context, text, room), left, y);
-  else writeFitting(context, [`${prefix}${step.text.split(/[ (]/)[0]}`, `${number}`], left - 2, y, room + 7);
+  if (room >= minLabelWidth) labels.add(shortened(context, text, room), left, y);
+  else labels.addFitting([`${prefix}${step.text.split(/[ (]/)[0]}`, `${number}`], left - 2, y, room + 7);
 }

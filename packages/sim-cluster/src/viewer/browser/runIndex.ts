@@ -38,7 +38,7 @@ export interface Span {
   readonly endMs: number;
 }
 
-/** A group of network paths that were cut at the same time and healed at the same time. */
+/** A period in which the same network paths are cut. Overlapping faults divide each other into several periods. */
 export interface Partition {
   readonly startMs: number;
   readonly endMs: number;
@@ -216,25 +216,27 @@ function impairmentsOf(recording: RunRecording, node: number): Impairment[] {
 }
 
 function partitionsOf({ intervals, endMs, nodes }: RunRecording): Partition[] {
-  const together = new Map<string, [from: number, to: number][]>();
+  const changes = new Map<number, number[]>();
   const cut = intervalKinds.indexOf("cut");
   intervals.startMs.forEach((startMs, row) => {
     if (intervals.kind[row] !== cut) return;
     const ended = intervals.endMs[row] as number;
-    const key = `${startMs} ${ended < 0 ? endMs : ended}`;
-    const cuts = together.get(key) ?? [];
-    cuts.push([intervals.node[row] as number, intervals.other[row] as number]);
-    together.set(key, cuts);
+    for (const ms of [startMs, ended < 0 ? endMs : ended]) changes.set(ms, [...(changes.get(ms) ?? []), row]);
   });
-  return [...together].map(([key, cuts]) => {
-    const [startMs, until] = key.split(" ").map(Number) as [number, number];
+  const times = [...changes.keys()].sort((one, other) => one - other);
+  const active = new Set<number>();
+  return times.flatMap((startMs, at) => {
+    for (const row of changes.get(startMs) ?? []) if (!active.delete(row)) active.add(row);
+    const until = times[at + 1];
+    if (until === undefined || active.size === 0) return [];
+    const cuts = [...active].map((row) => [intervals.node[row], intervals.other[row]] as [number, number]);
     const sides = sidesOf(nodes.length, cuts);
     const touched = nodes.map((_, node) => cuts.some((pair) => pair.includes(node)));
     const isSplit = sides.some((side) => side > 0);
     const label = isSplit
       ? formatSides(nodes, sides)
       : cuts.map(([from, to]) => `${nodes[from]}↛${nodes[to]}`).join(" ");
-    return { startMs, endMs: until, label, sides: isSplit ? sides : sides.map(() => -1), touched };
+    return [{ startMs, endMs: until, label, sides: isSplit ? sides : sides.map(() => -1), touched }];
   });
 }
 

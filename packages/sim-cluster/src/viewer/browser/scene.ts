@@ -10,6 +10,7 @@
  *   time       ticks
  */
 
+import type { Labels } from "./labels.ts";
 import type { Outcome, RecordedStep, roles } from "./recording.ts";
 import type { MessageGroup, ReplicaLane, RunEvent, RunIndex } from "./runIndex.ts";
 import type { TimeScale } from "./timeScale.ts";
@@ -39,6 +40,7 @@ export interface Shown {
 
 export interface Scene {
   readonly context: CanvasRenderingContext2D;
+  readonly labels: Labels;
   readonly index: RunIndex;
   readonly scale: TimeScale;
   readonly geometry: Geometry;
@@ -113,18 +115,6 @@ export function withAlpha(context: CanvasRenderingContext2D, alpha: number, draw
   context.globalAlpha = before * alpha;
   draw();
   context.globalAlpha = before;
-}
-
-/** Draws the first of `texts` that fits, if any. */
-export function writeFitting(
-  context: CanvasRenderingContext2D,
-  texts: readonly string[],
-  x: number,
-  y: number,
-  room: number,
-): void {
-  const fitting = texts.find((text) => context.measureText(text).width <= room);
-  if (fitting !== undefined) context.fillText(fitting, x, y);
 }
 
 /** Shortens `text` to fit. It omits the middle, because similar names and calls often differ at the end. */

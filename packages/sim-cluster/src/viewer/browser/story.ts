@@ -1,7 +1,7 @@
 /** Shows the story of a failure: a list beside the timeline, and the collapsed time between its steps. */
 import type { PageState } from "./pageState.ts";
 import { createElement, element } from "./panel.ts";
-import { type Scene, withAlpha, writeFitting } from "./scene.ts";
+import { type Scene, withAlpha } from "./scene.ts";
 import { formatTick, xOf } from "./timeScale.ts";
 
 export function listStory(state: PageState): void {
@@ -31,10 +31,9 @@ export function markStory({ selected }: Scene): void {
     button.ariaCurrent = String(selected?.kind === "step" && button.dataset.row === String(selected.row));
 }
 
-export function drawGaps({ context, geometry, index, palette, scale }: Scene): void {
+export function drawGaps({ context, labels, geometry, index, palette, scale }: Scene): void {
   const { axisTop, gutter, replicasTop, width } = geometry;
   context.font = `11px ${palette.font}`;
-  context.textBaseline = "middle";
   context.textAlign = "center";
   context.fillStyle = palette.quiet;
   for (const { fromMs, toMs } of scale.gaps) {
@@ -44,7 +43,7 @@ export function drawGaps({ context, geometry, index, palette, scale }: Scene): v
       context.fillRect(left, replicasTop - 16, right - left, axisTop - replicasTop + 16),
     );
     const length = formatTick(toMs - fromMs, 100);
-    writeFitting(context, [`⋯ ${length} ⋯`, length], (left + right) / 2, replicasTop - 7, right - left);
+    labels.addFitting([`⋯ ${length} ⋯`, length], (left + right) / 2, replicasTop - 7, right - left);
   }
   context.textAlign = "left";
 }
