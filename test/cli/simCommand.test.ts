@@ -24,6 +24,7 @@ function outcome(seed: number, probes: readonly string[] = [], fails = false): S
     faults: [],
     operations: ["reads", "writes", "writes"],
     invariants: ["Raft safety"],
+    story: [],
     failure: fails ? failure : undefined,
   };
 }
@@ -34,6 +35,15 @@ describe("the options of quorate sim", () => {
     expect(parse({ seed: "9", nodes: "3", time: "2s" })).toMatchObject({ from: 9, to: 9, durationMs: 2_000 });
   });
 
+  it("put the nodes that a partition omits on one more side, and run until after it heals", () => {
+    expect(parse({ partition: "n4/n1,n2", heal: "9s" })).toMatchObject({
+      from: 1,
+      to: 1,
+      durationMs: 12_000,
+      partition: { sides: [["n4"], ["n1", "n2"], ["n3", "n5"]], atMs: 2_000, healMs: 9_000 },
+    });
+  });
+
   it.each<[ParsedOptions, RegExp]>([
     [{ seed: "9..1" }, /--seed must be a seed or a range/],
     [{ seed: "1..2", html: "f" }, /--html requires --seed with one seed/],
@@ -41,6 +51,15 @@ describe("the options of quorate sim", () => {
     [{ nodes: "4" }, /--nodes must be one of 3, 5, 7, but is "4"/],
     [{ profile: "floods" }, /--profile must be one of swarm, healthy/],
     [{ replay: "f", nodes: "3" }, /--nodes cannot be used with --replay/],
+    [{ trace: true }, /--trace requires --seed with one seed/],
+    [{ heal: "2s" }, /--heal requires --partition/],
+    [{ partition: "n1", profile: "disks" }, /--profile cannot be used with --partition/],
+    [{ partition: "n6" }, /--partition must name some of the nodes n1 to n5/],
+    [{ partition: "n1/n1" }, /--partition must name/],
+    [{ partition: "n1," }, /--partition must name/],
+    [{ partition: "n1,n2,n3", nodes: "3" }, /--partition must name/],
+    [{ partition: "n1", at: "3s", heal: "2s" }, /--heal counts from the start/],
+    [{ partition: "n1", time: "4s" }, /heals at 5000 ms, so --time must be longer/],
   ])("%j are refused", (options, message) => {
     expect(() => parse(options)).toThrow(message);
   });

@@ -40,22 +40,21 @@ describe("quorate sim", () => {
     expect(objects[1]?.traceHash).toBe(traceHash);
   });
 
-  it("replays a schedule with one line per event and the same trace hash", async () => {
+  it("replays a schedule as a story or a trace, with the same trace hash", async () => {
     const { schedule, traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     const file = join(folder, "run.json");
     await writeFile(file, writeSchedule(schedule));
-    const lines = await linesOf(["--replay", file]);
-    expect(lines.length).toBeGreaterThan(50);
-    expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
+    const [trace, story] = [await linesOf(["--replay", file, "--trace"]), await linesOf(["--replay", file])];
+    expect(trace.length).toBeGreaterThan(500);
+    expect(story.length).toBeLessThan(25);
+    for (const lines of [trace, story]) expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
   });
 
   it("writes an HTML timeline without changing the trace hash", async () => {
     const lines = await linesOf(["--seed", "5", "--nodes", "3", "--time", "500ms", "--html", "run.html"]);
     const { traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
-    expect(lines.join("\n")).toMatch(
-      /^FAULTS .*\n.* (reads|writes) +\d+ +\| Raft safety +1\n[\s\S]* linearizability +1\n/,
-    );
+    expect(lines.join("\n")).toMatch(/^TIME .*\nChecked: Raft safety, .*linearizability/s);
     expect(await readFile(join(folder, "run.html"), "utf8")).toContain("<title>Run of seed 5</title>");
   });
 

@@ -62,6 +62,7 @@ export { haveLeader } from "./phases/liveness/pending.ts";
 export { RunRecorder } from "./recorder.ts";
 export { minSeedsForProbes, requiredProbes, requiredProbesFor } from "./requiredProbes.ts";
 export { faultSchema, partialLink, readSchedule, writeSchedule } from "./schedule/json.ts";
+export { partitionSchedule, type ScriptedPartition } from "./schedule/partition.ts";
 export {
   type Layer,
   layers,
@@ -80,6 +81,7 @@ export {
   simulate,
   violationError,
 } from "./simulate.ts";
+export { type StoryLine, simulateWithStory } from "./story.ts";
 export { type RunSummary, summarize } from "./summary.ts";
 export type { RecordedStep } from "./viewer/browser/recording.ts";
 export { renderPage } from "./viewer/renderPage.ts";

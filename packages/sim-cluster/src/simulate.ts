@@ -51,9 +51,14 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   return runPhases(openSimulation(settings), settings);
 }
 
-export async function runPhases(simulation: Simulation, settings: Settings): Promise<SimulationResult> {
+export async function runPhases(
+  simulation: Simulation,
+  settings: Settings,
+  afterSafetyPhase?: () => void,
+): Promise<SimulationResult> {
   const { cluster, history, profile } = simulation;
   const { durationMs, operations } = await runSafetyPhase(simulation, settings);
+  afterSafetyPhase?.();
   const checksLiveness = settings.checksLiveness ?? true;
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.

@@ -1,83 +1,84 @@
 /** `quorate sim` runs a range of seeds or replays a schedule (the saved faults and operations of a run). */
-import type { ReplayOptions, SimulationOptions } from "@quorate/sim/internal";
+import type * as Sim from "@quorate/sim/internal";
 import { exitCodes } from "../errors.ts";
 import { readOptionFile } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { requireBuiltInOperations, type SimOptions, simOptions } from "./options.ts";
-import { listLines, reportFailure, SimTally, writeTimeline } from "./report.ts";
+import { listLines, reportFailure, SimTally, storyLines, writeTimeline } from "./report.ts";
 import { runSeeds } from "./seedPool.ts";
 import { runSeed, type SeedFailure, type SeedOutcome, type SeedTask } from "./seedRun.ts";
 
 export async function runSim(options: ParsedOptions): Promise<number> {
   const sim = await import("@quorate/sim/internal");
   if (options.list) {
-    process.stdout.write(`${listLines(sim, options.json === true, options.probes === true).join("\n")}\n`);
+    print(listLines(sim, options.json === true, options.probes === true));
     return exitCodes.done;
   }
   const settings = simOptions(options, sim.profileNames);
-  return settings.replay === undefined ? runRange(settings) : replay(settings, settings.replay);
-}
-
-async function runRange(settings: SimOptions): Promise<number> {
-  const { requiredProbesFor } = await import("@quorate/sim/internal");
-  const { from, to, nodes, layer, durationMs, profile } = settings;
-  const tasks = Array.from(
-    { length: to - from + 1 },
-    (_, at): SeedTask => ({ seed: from + at, nodes, layer, durationMs, profile }),
-  );
-  const tally = new SimTally(() => performance.now());
-  const showsProgress = process.stderr.isTTY && !settings.json;
-  let failure: SeedFailure | undefined;
-  const report = (outcome: SeedOutcome): void => {
-    tally.add(outcome);
-    failure = outcome.failure;
-    if (settings.json) process.stdout.write(`${JSON.stringify(outcomeAsJson(outcome))}\n`);
-    if (showsProgress) process.stderr.write(`\r\u001b[K${tally.progress(tasks.length)}`);
-  };
+  const tasks = tasksOf(sim, settings);
   const [only, ...more] = tasks;
-  if (only !== undefined && more.length === 0) report(await runSeed(only));
-  else await runSeeds(tasks, report);
-  if (showsProgress) process.stderr.write("\r\u001b[K");
-  if (only !== undefined) await show(failure, only, settings);
-  const required = requiredProbesFor({ seeds: tasks.length, profile, layer, nodes });
-  const missing = failure === undefined ? tally.missing(required) : [];
-  if (missing.length > 0) {
-    process.stderr.write(`quorate: No seed reached these required probes: ${missing.join(", ")}\n`);
-  }
-  conclude(tally, settings);
-  return failure === undefined && missing.length === 0 ? exitCodes.done : exitCodes.failed;
+  const tally = new SimTally(() => performance.now());
+  const isPassed =
+    only !== undefined && more.length === 0
+      ? await runOne(only, settings, tally)
+      : await runRange(sim, tasks, settings, tally);
+  print(settings.json ? [JSON.stringify(tally.summary(settings.probes))] : tally.lines(settings.probes));
+  return isPassed ? exitCodes.done : exitCodes.failed;
 }
 
-async function replay(settings: SimOptions, file: string): Promise<number> {
-  const { readSchedule } = await import("@quorate/sim/internal");
-  const schedule = readSchedule(readOptionFile(file, "--replay"), file);
-  requireBuiltInOperations(schedule, file);
-  const onLine = (line: string): void => {
-    process.stdout.write(`${line}\n`);
-  };
-  const tally = new SimTally(() => performance.now());
-  const outcome = await runSeed({ schedule, keptLines: 0, ...(settings.json ? {} : { onLine }) });
+function tasksOf(sim: typeof Sim, settings: SimOptions): readonly SeedTask[] {
+  const { from, to, nodes, layer, durationMs, profile, partition, replay } = settings;
+  if (replay !== undefined) {
+    const schedule = sim.readSchedule(readOptionFile(replay, "--replay"), replay);
+    requireBuiltInOperations(schedule, replay);
+    return [{ schedule }];
+  }
+  const seeds = Array.from({ length: to - from + 1 }, (_, at) => from + at);
+  if (partition === undefined) return seeds.map((seed) => ({ seed, nodes, layer, durationMs, profile }));
+  const schedule = sim.partitionSchedule(from, partition, durationMs);
+  return seeds.map((seed) => ({ schedule: { ...schedule, seed } }));
+}
+
+async function runOne(task: SeedTask, settings: SimOptions, tally: SimTally): Promise<boolean> {
+  const { html, json, trace } = settings;
+  const outcome = await runSeed(trace ? { ...task, keptLines: 0, onLine: (line) => print([line]) } : task);
   const { failure } = outcome;
   tally.add(outcome);
-  await show(failure, { schedule }, settings);
-  conclude(tally, settings);
-  return failure === undefined ? exitCodes.done : exitCodes.failed;
+  if (json) print([JSON.stringify(outcomeAsJson(outcome))]);
+  else if (!trace) print(storyLines(outcome.story));
+  const saved = failure && (await reportFailure(failure, settings));
+  // After a violation, the timeline shows the saved schedule, which may be minimized.
+  if (html !== undefined) await writeTimeline(saved ? { schedule: saved } : task, html);
+  return failure === undefined;
 }
 
-/** Reports any violation and writes the HTML timeline. After a violation, the timeline shows the saved schedule. */
-async function show(
-  failure: SeedFailure | undefined,
-  run: SimulationOptions | ReplayOptions,
+async function runRange(
+  sim: typeof Sim,
+  tasks: readonly SeedTask[],
   settings: SimOptions,
-): Promise<void> {
-  const written = failure === undefined ? undefined : await reportFailure(failure, settings);
-  if (settings.html !== undefined) {
-    await writeTimeline(written === undefined ? run : { schedule: written }, settings.html);
+  tally: SimTally,
+): Promise<boolean> {
+  const { json, layer, nodes, profile } = settings;
+  const showsProgress = process.stderr.isTTY && !json;
+  let failure: SeedFailure | undefined;
+  await runSeeds(tasks, (outcome) => {
+    tally.add(outcome);
+    failure = outcome.failure;
+    if (json) print([JSON.stringify(outcomeAsJson(outcome))]);
+    if (showsProgress) process.stderr.write(`\r\u001b[K${tally.progress(tasks.length)}`);
+  });
+  if (showsProgress) process.stderr.write("\r\u001b[K");
+  if (failure !== undefined) {
+    await reportFailure(failure, settings);
+    return false;
   }
+  const missing = tally.missing(sim.requiredProbesFor({ seeds: tasks.length, profile, layer, nodes }));
+  if (missing.length > 0)
+    process.stderr.write(`quorate: No seed reached these required probes: ${missing.join(", ")}\n`);
+  return missing.length === 0;
 }
 
-function conclude(tally: SimTally, { json, probes }: SimOptions): void {
-  const lines = json ? [JSON.stringify(tally.summary(probes))] : tally.lines(probes);
+function print(lines: readonly string[]): void {
   process.stdout.write(`${lines.join("\n")}\n`);
 }
 

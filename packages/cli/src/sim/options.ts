@@ -1,4 +1,4 @@
-import type { Layer, ProfileName, Schedule } from "@quorate/sim/internal";
+import type { Layer, ProfileName, Schedule, ScriptedPartition } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { choiceOption, durationOption, textOption } from "../optionValues.ts";
@@ -11,7 +11,9 @@ export interface SimOptions {
   readonly profile: ProfileName;
   readonly layer: Layer;
   readonly durationMs: number;
+  readonly partition: ScriptedPartition | undefined;
   readonly replay: string | undefined;
+  readonly trace: boolean;
   readonly minimize: boolean;
   readonly html: string | undefined;
   readonly probes: boolean;
@@ -20,30 +22,69 @@ export interface SimOptions {
 
 const lastSeed = 0xffff_ffff;
 
+const conflicts: Readonly<Partial<Record<OptionName, readonly OptionName[]>>> = {
+  replay: ["seed", "nodes", "profile", "layer", "time", "partition"],
+  partition: ["profile", "layer"],
+  json: ["trace"],
+};
+
 /** `profiles` lists the valid profile names. */
 export function simOptions(options: ParsedOptions, profiles: readonly ProfileName[]): SimOptions {
-  if (options.replay !== undefined) {
-    const decided: OptionName[] = ["seed", "nodes", "profile", "layer", "time"];
-    const given = decided.find((name) => options[name] !== undefined);
-    if (given !== undefined) throw new UsageError(`--${given} cannot be used with --replay.`);
+  for (const [name, others] of Object.entries(conflicts)) {
+    const given = name in options && others.find((other) => other in options);
+    if (given) throw new UsageError(`--${given} cannot be used with --${name}.`);
   }
-  const [from, to] = seedRange(textOption(options, "seed") ?? "1..100");
-  if (options.html !== undefined && from !== to && options.replay === undefined) {
-    throw new UsageError("--html requires --seed with one seed, or --replay.");
+  const nodes = Number(choiceOption(options, "nodes", ["3", "5", "7"]) ?? 5);
+  const partition = partitionOption(options, nodes);
+  const [from, to] = seedRange(textOption(options, "seed") ?? (partition ? "1" : "1..100"));
+  const forOneRun = ["html", "trace"].find((name) => name in options);
+  if (forOneRun !== undefined && from !== to && options.replay === undefined) {
+    throw new UsageError(`--${forOneRun} requires --seed with one seed, or --replay.`);
   }
+  const durationMs = durationOption(options, "time") ?? (partition ? partition.healMs + 3_000 : 8_000);
+  if (partition && partition.healMs >= durationMs)
+    throw new UsageError(
+      `The partition heals at ${partition.healMs} ms, so --time must be longer than that.`,
+    );
   return {
     from,
     to,
-    nodes: Number(choiceOption(options, "nodes", ["3", "5", "7"]) ?? 5),
-    profile: choiceOption(options, "profile", profiles) ?? "swarm",
+    nodes,
+    profile: choiceOption(options, "profile", profiles) ?? (partition ? "healthy" : "swarm"),
     layer: choiceOption(options, "layer", ["store", "raft"]) ?? "store",
-    durationMs: durationOption(options, "time") ?? 8_000,
+    durationMs,
+    partition,
     replay: textOption(options, "replay"),
+    trace: options.trace === true,
     minimize: options.minimize === true,
     html: textOption(options, "html"),
     probes: options.probes === true,
     json: options.json === true,
   };
+}
+
+/** Parses sides such as `n1,n2/n3`. The nodes that the option omits are one more side. */
+function partitionOption(options: ParsedOptions, count: number): ScriptedPartition | undefined {
+  const text = textOption(options, "partition");
+  if (text === undefined) {
+    const given = ["at", "heal"].find((name) => name in options);
+    if (given !== undefined) throw new UsageError(`--${given} requires --partition.`);
+    return undefined;
+  }
+  const nodes = Array.from({ length: count }, (_, at) => `n${at + 1}`);
+  const named = text.split("/").map((side) => side.split(","));
+  const all = named.flat();
+  const rest = nodes.filter((node) => !all.includes(node));
+  const sides = rest.length > 0 ? [...named, rest] : named;
+  if (sides.length < 2 || all.length + rest.length !== count) {
+    throw new UsageError(
+      `--partition must name some of the nodes n1 to n${count}, each once, such as n1,n2 or n1/n2, but is "${text}".`,
+    );
+  }
+  const atMs = durationOption(options, "at") ?? 2_000;
+  const healMs = durationOption(options, "heal") ?? atMs + 3_000;
+  if (healMs > atMs) return { sides, atMs, healMs };
+  throw new UsageError(`--heal counts from the start of the run, so it must be after --at (${atMs} ms).`);
 }
 
 /** Rejects a schedule for a custom state machine, because the file does not contain that machine's code. */

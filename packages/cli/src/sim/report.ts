@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type * as Sim from "@quorate/sim/internal";
-import type { ReplayOptions, Schedule, SimulationOptions } from "@quorate/sim/internal";
+import type { ReplayOptions, Schedule, SimulationOptions, StoryLine } from "@quorate/sim/internal";
 import { textTable } from "../textTable.ts";
 import type { SimOptions } from "./options.ts";
 import type { SeedFailure, SeedOutcome } from "./seedRun.ts";
@@ -46,9 +46,28 @@ export function failureLines(
     ...lastLines.slice(-shownLines),
     "",
     `seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}`,
-    ...(settings.replay === undefined ? [`Rerun the seed: ${again}`] : []),
-    `Print the full trace: quorate sim --replay ${file}`,
+    ...((settings.replay ?? settings.partition) ? [] : [`Rerun the seed: ${again}`]),
+    `Print the full trace: quorate sim --replay ${file} --trace`,
     ...(settings.minimize ? [] : [`Shrink the schedule: quorate sim --replay ${file} --minimize`]),
+  ];
+}
+
+/** Formats a story as a table, with a column for the clients of each node that has any, and one for the others. */
+export function storyLines(story: readonly StoryLine[]): readonly string[] {
+  const clients = [...new Set(story.flatMap(({ calls }) => Object.keys(calls)))].sort();
+  const rows = story.map(({ atMs, calls, text }) => [
+    (atMs / 1_000).toFixed(2),
+    ...clients.map((client) => (calls[client] ? `${calls[client].succeeded}/${calls[client].ended}` : "")),
+    text,
+  ]);
+  return [
+    ...textTable(["TIME", ...clients, "EVENT"], rows),
+    "",
+    "TIME is in virtual seconds. 3/5 means that 5 reads and writes ended before the next line, and 3 succeeded.",
+    "A node's column is for the client inside that node. l1, l2, … are clients that compete for leases.",
+    ...(clients.includes("remote")
+      ? ["Remote clients can use any node, and make some calls fail on purpose."]
+      : []),
   ];
 }
 
@@ -123,8 +142,19 @@ export class SimTally {
   }
 
   lines(withProbes: boolean = false): readonly string[] {
-    const { seeds, events, eventsPerS, violations, faults, operations, invariants, traceHash } =
-      this.summary();
+    const { seeds, events, eventsPerS, violations, invariants, traceHash } = this.summary();
+    const verdict = violations === 0 ? "no violation" : "a violation";
+    return [
+      ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.counts.probes).sort()), ""] : []),
+      // One seed has a story instead of counts.
+      ...(seeds === 1 ? [`Checked: ${Object.keys(invariants).join(", ")}`] : [...this.table(), ""]),
+      `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
+      `trace hash ${traceHash}`,
+    ];
+  }
+
+  private table(): readonly string[] {
+    const { faults, operations, invariants } = this.counts;
     const columns = [faults, operations, invariants].map(rowsOf);
     const length = Math.max(...columns.map((column) => column.length));
     const rows = Array.from({ length }, (_, at) =>
@@ -133,14 +163,7 @@ export class SimTally {
         return [place === 0 ? name : `| ${name}`, count];
       }),
     );
-    const verdict = violations === 0 ? "no violation" : "a violation";
-    return [
-      ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.counts.probes).sort()), ""] : []),
-      ...textTable(["FAULTS", "INJECTED", "| OPERATIONS", "RUN", "| INVARIANTS CHECKED", "SEEDS"], rows),
-      "",
-      `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
-      `trace hash ${traceHash}`,
-    ];
+    return textTable(["FAULTS", "INJECTED", "| OPERATIONS", "RUN", "| INVARIANTS CHECKED", "SEEDS"], rows);
   }
 
   /** Returns the required probes that no seed reached. */

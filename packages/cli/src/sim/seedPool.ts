@@ -43,6 +43,7 @@ export async function runSeeds(
 }
 
 function runOnWorker(worker: Worker, task: SeedTask): Promise<SeedOutcome> {
+  const { seed } = "schedule" in task ? task.schedule : task;
   return new Promise((resolve, reject) => {
     const settle = (): void => {
       worker.off("message", succeed);
@@ -55,7 +56,7 @@ function runOnWorker(worker: Worker, task: SeedTask): Promise<SeedOutcome> {
     };
     const fail = (error: Error): void => {
       settle();
-      reject(new Error(`Seed ${task.seed} could not be run: ${error.message}`, { cause: error }));
+      reject(new Error(`Seed ${seed} could not be run: ${error.message}`, { cause: error }));
     };
     const exit = (code: number): void => fail(new Error(`the worker thread exited with code ${code}`));
     worker.on("message", succeed);

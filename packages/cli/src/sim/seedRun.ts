@@ -1,6 +1,12 @@
-import type { ReplayOptions, RunSummary, SimulationOptions, Violation } from "@quorate/sim/internal";
+import type {
+  ReplayOptions,
+  RunSummary,
+  SimulationOptions,
+  StoryLine,
+  Violation,
+} from "@quorate/sim/internal";
 
-export type SeedTask = SimulationOptions;
+export type SeedTask = SimulationOptions | ReplayOptions;
 
 /** The result of simulating one seed. It is plain data, so that it can be sent between threads. */
 export interface SeedOutcome extends RunSummary {
@@ -8,6 +14,7 @@ export interface SeedOutcome extends RunSummary {
   readonly events: number;
   readonly traceHash: string;
   readonly probes: readonly string[];
+  readonly story: readonly StoryLine[];
   /** The first violation, with the data that is needed to reproduce it. */
   readonly failure: SeedFailure | undefined;
 }
@@ -19,9 +26,9 @@ export interface SeedFailure {
   readonly lastLines: readonly string[];
 }
 
-export async function runSeed(task: SeedTask | ReplayOptions): Promise<SeedOutcome> {
-  const { simulate, summarize, writeSchedule } = await import("@quorate/sim/internal");
-  const result = await simulate(task);
+export async function runSeed(task: SeedTask): Promise<SeedOutcome> {
+  const { simulateWithStory, summarize, writeSchedule } = await import("@quorate/sim/internal");
+  const result = await simulateWithStory(task);
   const violation = result.violations[0];
   return {
     seed: result.seed,
@@ -29,6 +36,7 @@ export async function runSeed(task: SeedTask | ReplayOptions): Promise<SeedOutco
     traceHash: result.traceHash,
     probes: [...result.probes.keys()],
     ...summarize(result),
+    story: result.story,
     failure:
       violation === undefined
         ? undefined

@@ -57,6 +57,12 @@ export class Trace {
     this.observer?.faulted({ label, message });
   }
 
+  /** Adds a line that also belongs to the story of the run. */
+  tell(who: string, what: string): void {
+    this.note(who, what);
+    this.observer?.noted?.(who === "##" ? what : `${who} ${what}`);
+  }
+
   private keep(atMs: number, who: string, what: string | TraceLine): void {
     const place = this.ring[this.count % this.kept];
     if (place === undefined) this.ring.push({ atMs, who, what });
@@ -110,6 +116,8 @@ export interface RunObserver {
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
   faulted(fault: Omit<RecordedFault, "atMs">): void;
+  /** Receives the lines of `Trace.tell`. */
+  noted?(text: string): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;
 }

@@ -365,8 +365,7 @@ export function faultLabel(fault: Fault): string {
 function summarize(fault: Fault): string {
   switch (fault.kind) {
     case "partition":
-      if ("groups" in fault) return `partition ${fault.groups.map((group) => group.join(" ")).join(" | ")}`;
-      return `partition${fault.shape ? ` (${fault.shape})` : ""} ${fault.cuts.map(([from, to]) => `${from}↛${to}`).join(" ")}`;
+      return `partition ${describePartition(fault)}`;
     case "lossyPath":
       return `${fault.from}→${fault.to} loses ${Math.round(fault.loss * 100)} %`;
     case "slowLink":
@@ -422,6 +421,30 @@ function summarize(fault: Fault): string {
     default:
       return summarizeOperation(fault);
   }
+}
+
+/** Describes the cut paths, such as `n1 n2 | n3`. */
+export function describePartition(fault: FaultOf<"partition">): string {
+  if ("groups" in fault) return fault.groups.map((group) => group.join(" ")).join(" | ");
+  const { cuts, shape } = fault;
+  const hosts = [...new Set(cuts.flat())].sort();
+  const isCut = (from: string, to: string): boolean => cuts.some((cut) => cut[0] === from && cut[1] === to);
+  const [first] = cuts;
+  if (first === undefined) return "that cuts no path";
+  const senders = hosts.filter((host) => isCut(host, first[1]));
+  const receivers = hosts.filter((host) => isCut(first[0], host));
+  const paths = senders.flatMap((from) => receivers.map((to): Path => [from, to]));
+  const isBridged = shape === "bridge" || shape === "chain";
+  if (paths.every(([from, to]) => isCut(from, to))) {
+    if (cuts.length === paths.length) return `one way from ${senders.join(" ")} to ${receivers.join(" ")}`;
+    if (cuts.length === 2 * paths.length && paths.every(([from, to]) => isCut(to, from)))
+      return `${senders.join(" ")} | ${receivers.join(" ")}${isBridged ? " (others reach both)" : ""}`;
+  }
+  if (shape !== "ring" && shape !== "chain") return cuts.map(([from, to]) => `${from}↛${to}`).join(" ");
+  const links = hosts.flatMap((from) =>
+    hosts.filter((to) => from < to && !isCut(from, to)).map((to) => `${from}-${to}`),
+  );
+  return `to a ${shape} of ${links.join(" ")}`;
 }
 
 function summarizeOperation(fault: DeploymentFault | TransferFault | MembershipFault): string {

@@ -20,6 +20,7 @@ import type {
   ProcessFault,
   TransferFault,
 } from "./fault.ts";
+import { describePartition } from "./fault.ts";
 import { cutsBetween } from "./partitions.ts";
 
 export interface FaultContext {
@@ -55,7 +56,7 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
       for (const { name } of hosts) separate(name, fault.forMs);
       forEachClient(context, fault.forMs, separate);
     }
-    context.later(fault.forMs, () => world.trace.note("##", "the partition heals"));
+    context.later(fault.forMs, () => world.trace.tell("##", `partition ${describePartition(fault)} heals`));
   },
 
   lossyPath({ cluster, hold }, { from, to, loss, forMs }) {

@@ -21,6 +21,8 @@ export interface Profile {
   readonly spares: number;
   /** The number of clients that acquire leases, 0 to 3. Default: 0. */
   readonly leaseClients?: number;
+  /** If true, the own client of each node also reads and writes, as in embedded replicas. Default: false. */
+  readonly nodeClients?: boolean;
   /** The workloads that run beside the reads, writes and leases of the store layer. */
   readonly workloads?: readonly WorkloadName[];
   /** Replaces sizes of the store, such as the number of keys from which it packs them. */
@@ -290,7 +292,14 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   },
   partitions: {
     about: "partitions of every shape on an otherwise healthy network",
-    profile: { link: healthyLink, faults: { partition: 1 }, meanFaultGapMs: 500 },
+    profile: {
+      link: healthyLink,
+      faults: { partition: 1 },
+      meanFaultGapMs: 500,
+      leaseClients: 2,
+      nodeClients: true,
+      smallRevisions: true,
+    },
   },
   disks: {
     about:

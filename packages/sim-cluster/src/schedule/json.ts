@@ -98,7 +98,7 @@ export function requireSchedule(value: unknown, where: string = "the schedule"):
     const { nodes, profile, durationMs, faults, operations } = parseOptions(head, value, "a schedule");
     const names = nodeNames(nodes + (profile.spares ?? 0));
     const lists = fields(
-      { faults: events("fault", faultSchema(names)) },
+      { faults: events("fault", faultSchema(names, ["l1", "l2", "l3"])) },
       { operations: events("operation", tagged("kind", operationFields(names))) },
     );
     parseOptions(lists, { faults, operations }, "a schedule");
@@ -305,6 +305,7 @@ export const profile: OptionSet<Partial<Profile>> = optionSet({
   ) as AnySchema<never>,
   spares: integer(0, 7),
   leaseClients: number(0, 3),
+  nodeClients: boolean,
   workloads: listOf(oneOf(workloadNames)),
   thresholds: fields(
     {},

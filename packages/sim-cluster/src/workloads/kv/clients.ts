@@ -45,11 +45,13 @@ const watchTimeoutMs = 60_000;
  * of a lease operation can take a whole TTL to appear.
  */
 const meanLeaseGapMs = 120;
+const meanNodeCallGapMs = 20;
 
 /** See `Profile`. */
 interface StoreSettings {
   readonly readShare: number;
   readonly leaseClients?: number;
+  readonly nodeClients?: boolean;
   readonly workloads?: readonly WorkloadName[];
 }
 
@@ -102,12 +104,16 @@ export class StoreWorkload implements Workload {
   readonly leases: LeaseClients;
   readonly streams: OperationStream[];
 
-  constructor(cluster: SimulatedCluster, { readShare, leaseClients = 0, workloads = [] }: StoreSettings) {
+  constructor(
+    cluster: SimulatedCluster,
+    { readShare, leaseClients = 0, nodeClients, workloads = [] }: StoreSettings,
+  ) {
     this.reference = new ReferenceStore(cluster.checks.history);
     this.features = new Features(cluster, this.reference.store);
     this.streams = workloads.map((name) => this.features.stream(name));
     if (leaseClients > 0)
       this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
+    if (nodeClients) this.streams.push(nodeCalls(cluster));
     this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
       void this.send(name, client, { kind: "put", key, fence });
     });
@@ -157,6 +163,7 @@ export class StoreWorkload implements Workload {
   perform(operation: ClientOperation): void {
     if (isLeaseOperation(operation)) this.leases.perform(operation);
     if ("action" in operation) this.features.perform(operation, this.clientAt(operation.client));
+    if (operation.kind === "read" || operation.kind === "write") this.callAtNode(operation);
     if (operation.kind !== "get" && operation.kind !== "put" && operation.kind !== "leave") return;
     const place = operation.client;
     if (operation.kind === "leave") {
@@ -170,6 +177,15 @@ export class StoreWorkload implements Workload {
     if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
     else if (this.bursting.happens(burstShare)) void this.burst(client, key);
     else void this.send(client.name, client.cluster, { kind, key, client });
+  }
+
+  private callAtNode({ kind, node, timeoutMs }: Extract<ClientOperation, { node: string }>): void {
+    const host = this.cluster.hosts.find(({ name }) => name === node);
+    const store = host?.isPaused ? undefined : host?.running?.store;
+    if (store === undefined) return;
+    const key = this.random.pick(keys);
+    if (kind === "read") void this.get(node, store, { key, timeoutMs });
+    else void this.send(node, store, { kind: "put", key, timeoutMs });
   }
 
   /** Sends writes of mixed kinds in one turn. Some time out early, or are aborted before or after they are sent. */
@@ -441,6 +457,16 @@ export class StoreWorkload implements Workload {
       return false;
     }
   }
+}
+
+function nodeCalls({ hosts, world }: SimulatedCluster): OperationStream {
+  const random = world.random("node clients");
+  const generate = (): ClientOperation => ({
+    kind: random.pick(["read", "write"] as const),
+    node: random.pick(hosts).name,
+    timeoutMs: 300,
+  });
+  return { name: "node clients", meanGapMs: meanNodeCallGapMs, generate };
 }
 
 function isCompacted(error: QuorateError): error is CompactedError {

@@ -52,6 +52,8 @@ export class LeaseClients implements LeaseLiveness {
   private readonly slots: number;
   private readonly write: FencedWrite;
   private readonly clients: (LeaseClient | undefined)[] = [];
+  /** The holder of each lease according to the story, which omits releases and further grants to the same client. */
+  private readonly toldHolders = new Map<string, string>();
   private clientCount = 0;
 
   constructor(cluster: SimulatedCluster, slots: number, write: FencedWrite) {
@@ -233,14 +235,18 @@ export class LeaseClients implements LeaseLiveness {
   private acquired(client: LeaseClient, lease: Lease, ttlMs: number): void {
     const { checks, world } = this.cluster;
     const { name, process } = client;
-    world.trace.note(name, `acquired ${lease.names.join(" and ")} with term ${lease.term}`);
+    const what = `lease ${lease.names.join(" and ")} with term ${lease.term}`;
+    const isNews = lease.names.some((each) => this.toldHolders.get(each) !== name);
+    for (const each of lease.names) this.toldHolders.set(each, name);
+    world.trace[isNews ? "tell" : "note"](name, `acquires ${what}`);
     client.last = lease;
     const onLost = (): void => {
       const { reason } = lease.signal.reason as { readonly reason: string };
-      world.trace.note(
-        name,
-        `no longer holds ${lease.names.join(" and ")} with term ${lease.term}: ${reason}`,
-      );
+      if (reason === "released") world.trace.note(name, `releases ${what}`);
+      else {
+        world.trace.tell(name, `loses ${what}: ${reason}`);
+        for (const each of lease.names) this.toldHolders.delete(each);
+      }
       checks.history.probe(`lease lost: ${reason}`);
     };
     if (lease.signal.aborted) onLost();

@@ -16,7 +16,7 @@ export async function readAt(
   const { history } = cluster.checks;
   // The read must see every entry that was committed or acknowledged when the read began.
   const committed = history.commitIndex;
-  const ended = cluster.world.trace.observer?.operated(`at ${host.name}`, "read", "read index");
+  const ended = cluster.world.trace.observer?.operated(host.name, "read", "read index");
   const abort = abortAfter(cluster, host, timeoutMs);
   try {
     const { index, asLeader } = await host.running.raft.readIndex({ signal: abort.signal });

@@ -76,7 +76,7 @@ export class SerialWorkload implements Workload {
     if (list === undefined) return false;
     this.lastSerial += 1;
     const serial = this.lastSerial;
-    const ended = this.cluster.world.trace.observer?.operated(`at ${host.name}`, "write", `${serial}`);
+    const ended = this.cluster.world.trace.observer?.operated(host.name, "write", `${serial}`);
     const call = this.recorder.call(host.name, { kind: "increment" });
     this.writes.set(serial, call);
     const abort = abortAfter(this.cluster, host, timeoutMs);

@@ -1,0 +1,63 @@
+import { healthyProfile } from "../faults/profile.ts";
+import type { ClientOperation, ScheduledOperation } from "../workloads/operation.ts";
+import { type Schedule, scheduleVersion } from "./schedule.ts";
+
+export interface ScriptedPartition {
+  /** At least two groups, which together contain every node. */
+  readonly sides: readonly (readonly string[])[];
+  readonly atMs: number;
+  readonly healMs: number;
+}
+
+const callGapMs = 100;
+const callTimeoutMs = 300;
+/** Close to the shortest TTL, so that the lease can move within a short partition. */
+const leaseTtlMs = 1_400;
+
+/**
+ * Returns a schedule whose only fault is `partition`. The client of each node writes and reads at a steady rate. The
+ * client `l1` on the smallest side acquires a lease, for which `l2` on the largest side then waits.
+ */
+export function partitionSchedule(
+  seed: number,
+  { sides, atMs, healMs }: ScriptedPartition,
+  durationMs: number,
+): Schedule {
+  const nodes = sides.flat().sort();
+  const bySize = sides.toSorted((one, other) => one.length - other.length);
+  const groups = sides.map((side) => [
+    ...side,
+    ...(side === bySize[0] ? ["l1"] : side === bySize.at(-1) ? ["l2"] : []),
+  ]);
+  const lease = { names: ["x"], timeoutMs: durationMs, holdMs: durationMs, ttlMs: leaseTtlMs };
+  const acquire = (client: number): ClientOperation => ({
+    kind: "acquire",
+    client,
+    ...lease,
+    priority: 0,
+    lockDelayMs: 0,
+  });
+  const operations: ScheduledOperation[] = [
+    { atMs: 0, operation: acquire(0) },
+    { atMs, operation: acquire(1) },
+  ];
+  for (
+    let call = Math.ceil(Math.min(atMs / 2, 1_000) / callGapMs);
+    call * callGapMs < durationMs;
+    call += 1
+  ) {
+    const kind = call % 2 === 0 ? "read" : "write";
+    for (const node of nodes)
+      operations.push({ atMs: call * callGapMs, operation: { kind, node, timeoutMs: callTimeoutMs } });
+  }
+  return {
+    version: scheduleVersion,
+    seed,
+    nodes: nodes.length,
+    layer: "store",
+    profile: { ...healthyProfile, leaseClients: 2, noSnapshotShare: 1 },
+    durationMs,
+    faults: [{ atMs, fault: { kind: "partition", groups, forMs: healMs - atMs } }],
+    operations,
+  };
+}
