@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { commandTable } from "../../packages/cli/src/commandTable.ts";
-import { exitCodeMeanings } from "../../packages/cli/src/errors.ts";
+import { exitCodesOf } from "../../packages/cli/src/help.ts";
 import { parseConfig } from "../../packages/cli/src/node/configFile.ts";
 import { nodeFlags } from "../../packages/cli/src/node/flags.ts";
 import { optionTable } from "../../packages/cli/src/optionTable.ts";
@@ -26,9 +26,10 @@ describe("the command's reference page", () => {
   });
 
   it("documents every exit code", () => {
-    for (const [code, meaning] of exitCodeMeanings) {
-      expect(page.replaceAll("`", "")).toContain(`| ${code} | ${meaning} |`);
-    }
+    const commands = commandTable.flatMap((spec) => spec.subcommands ?? spec);
+    const codes = new Set(commands.flatMap((spec) => Object.keys(exitCodesOf(spec))));
+    const table = /^## Exit codes.*?^## /ms.exec(page)?.[0];
+    expect(new Set(table?.match(/(?<=^\| )\d+/gm))).toEqual(codes);
   });
 
   it("shows a valid config file", () => {

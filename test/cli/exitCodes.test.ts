@@ -5,7 +5,6 @@ import {
   CommandFailure,
   errorCodeOf,
   errorMessage,
-  exitCodeMeanings,
   exitCodeOf,
   outcomeOf,
   UsageError,
@@ -58,15 +57,31 @@ describe("exit codes", () => {
     expect(exitCodeOf(new CommandFailure(5, "x"))).toBe(5);
   });
 
-  it("are explained by --help of every command", () => {
-    expect(exitCodeMeanings.map(([code]) => code)).toEqual([0, 1, 2, 3, 4, 5, 6, 70, 120, 121, 125]);
-    for (const command of [undefined, "put", "node", "cluster"] as const) {
-      for (const [, meaning] of exitCodeMeanings) expect(helpText(command)).toContain(meaning);
-    }
+  it.each([
+    ["list", [0, 1, 2, 3]],
+    ["get", [0, 1, 2, 3, 5]],
+    ["put", [0, 1, 2, 3, 4]],
+    ["queue cancel", [0, 1, 2, 3, 5]],
+    ["cert ca", [0, 1, 2]],
+    ["sim", [0, 1, 2]],
+    ["node", [0, 1, 2, 3, 6, 70]],
+    ["lock", [0, 120, 121, 125, 126, 127]],
+  ])("in the help of %s are %j", (command, codes) => {
+    const [, listed = ""] = helpText(command).split("Exit codes:");
+    expect(listed.match(/^ +\d+/gm)?.map(Number)).toEqual(codes);
   });
 });
 
 describe("--help", () => {
+  it("lists the first steps first, and each command under one task", () => {
+    const [, first, ...others] = helpText(undefined)
+      .split(/\n\n(?=Options|First|Read|Examples)/)
+      .slice(1);
+    expect(first).toMatch(/^First steps:\n {2}cluster /);
+    const listed = [first, ...others.slice(0, -1)].join("\n").match(/(?<=^ {2})\w+/gm);
+    expect(listed?.sort()).toEqual([...commandTable.map(({ usage }) => usage.split(" ")[0]), "help"].sort());
+  });
+
   it("separates each command's usage from its description", () => {
     expect(helpText("session list")).toMatch(/--limit <N> .*default: all/);
     expect(helpText("lease list")).toMatch(/--limit <N> .*default: 1000/);

@@ -9,8 +9,10 @@ export interface CommandSpec {
   /** Option descriptions that replace those in `optionTable`. */
   readonly optionDescriptions?: Readonly<Partial<Record<OptionName, string>>>;
   readonly notes?: string;
-  /** Example arguments. A group shows the examples of its subcommands. */
+  /** Example arguments, one example per line. A group shows the examples of its subcommands. */
   readonly example?: string;
+  /** The exit codes of this command, besides those that `exitCodesOf` adds. */
+  readonly exitCodes?: Readonly<Record<number, string>>;
   readonly subcommands?: readonly CommandSpec[];
 }
 
@@ -42,10 +44,17 @@ const connection: readonly OptionName[] = [
 
 const issuing: readonly OptionName[] = ["certs-dir", "days", "json"];
 
+const conditionFailed = "the condition did not hold";
+const unknownWrite = "the cluster is unavailable or the command timed out; the write may have taken effect";
+const storageFault = "a storage fault, or data that a newer release wrote";
+const noSchedule = { 5: "the schedule does not exist" };
+const notHeld = { 5: "the lease is not held" };
+
 export const commandTable: readonly CommandSpec[] = [
   {
     usage: "cluster",
     about: "Run a local cluster",
+    exitCodes: { 70: storageFault },
     options: [
       "nodes",
       "base-port",
@@ -63,6 +72,12 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "node",
     about: "Run one node",
+    exitCodes: {
+      2: "invalid usage or unsafe options",
+      3: "the node could not join in time",
+      6: "the node was removed from the cluster",
+      70: storageFault,
+    },
     // See `flagsOf` for the other flags.
     options: ["config", "log-level", "leave-on-stop"],
     example: "--id a --listen ws://127.0.0.1:7101 --data-dir data",
@@ -71,6 +86,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "put <KEY> <VALUE>",
     about: "Write a value and print the new revision",
+    exitCodes: { 3: unknownWrite, 4: conditionFailed },
     options: ["format", "if-revision", "if-absent", "ttl", ...connection],
     optionDescriptions: {
       ttl: "delete the key after this time, such as 30s or 14d, or never (default: keep its expiry)",
@@ -83,12 +99,14 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "get <KEY>",
     about: "Print the value of a key",
+    exitCodes: { 5: "the key does not exist" },
     options: ["revision", ...connection],
     example: "greeting",
   },
   {
     usage: "delete [KEY]",
     about: "Delete a key, or all keys with a prefix",
+    exitCodes: { 3: unknownWrite, 4: conditionFailed, 5: "the key does not exist" },
     options: ["prefix", "all", "if-revision", ...connection],
     example: "--prefix jobs/",
     notes:
@@ -110,10 +128,11 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "txn <FILE>",
     about: "Run a transaction from a JSON file",
+    exitCodes: { 3: unknownWrite, 4: "the else branch ran" },
     options: connection,
     example: "txn.json",
     notes:
-      'If FILE is -, reads standard input. Exits with code 4 if the else branch runs. Format:\n{"if": [{"key": "a", "version": 0}], "then": [{"put": "a", "value": 1}], "else": [{"get": "a"}]}',
+      'If FILE is -, reads standard input. Format:\n{"if": [{"key": "a", "version": 0}], "then": [{"put": "a", "value": 1}], "else": [{"get": "a"}]}',
   },
   {
     usage: "limits",
@@ -141,6 +160,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "redrive <NAME> [ID]",
         about: "Make one or all dead letters ready again",
+        exitCodes: { 5: "the dead letter does not exist" },
         options: ["all", ...connection],
         optionDescriptions: { all: "select every dead letter, in place of an ID" },
         example: "mail --all",
@@ -148,6 +168,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "send <NAME> <BODY>",
         about: "Send a message and print its ID",
+        exitCodes: { 3: unknownWrite },
         options: ["at", "delay", "ordering-key", "deduplication-id", ...connection],
         optionDescriptions: { at: "deliver at this date and time, such as 2030-01-31T03:00Z" },
         example: "mail 42 --delay 10m",
@@ -156,9 +177,9 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "cancel <NAME> <ID>",
         about: "Delete a message",
+        exitCodes: { 5: "the message is in flight or does not exist" },
         options: connection,
         example: "mail 42",
-        notes: "Exits with code 5 if the message is in flight or does not exist.",
       },
       { usage: "pause <NAME>", about: "Stop delivering messages", options: connection, example: "mail" },
       { usage: "resume <NAME>", about: "Deliver messages again", options: connection, example: "mail" },
@@ -173,19 +194,21 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "status",
     about: "Show the status of each node",
+    exitCodes: { 3: "no node responds, or there is no leader" },
     options: connection,
     example: "--json",
-    notes: "Exits with code 3 if there is no leader.",
   },
   {
     usage: "health",
     about: "Check that a node is ready and has a quorum",
+    exitCodes: { 3: "no node is ready, or there is no quorum" },
     options: connection,
     example: "--endpoints localhost:7101",
   },
   {
     usage: "transfer [NODE]",
     about: "Transfer leadership",
+    exitCodes: { 3: "the cluster is unavailable, or NODE did not take over" },
     options: connection,
     example: "b",
     notes: "NODE defaults to the most up-to-date voter.",
@@ -193,6 +216,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "upgrade",
     about: "Raise the cluster version",
+    exitCodes: { 3: "the cluster is unavailable, or a member has an older release" },
     options: connection,
     example: "--endpoints localhost:7101",
     notes: "Run this after every member has the new release. You cannot roll back afterwards.",
@@ -355,18 +379,21 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "save <FILE>",
         about: "Back up a running cluster or, with --data-dir, a node's directory",
+        exitCodes: { 70: storageFault },
         options: ["data-dir", ...connection],
         example: "backup.snapshot",
       },
       {
         usage: "inspect <FILE>",
         about: "Verify and describe a backup",
+        exitCodes: { 70: storageFault },
         options: ["json"],
         example: "backup.snapshot",
       },
       {
         usage: "restore <FILE>",
         about: "Create a one-node cluster from a backup",
+        exitCodes: { 70: storageFault },
         options: ["data-dir", "id", "listen", "skip-grace-period", "min-revision", "json"],
         example: "backup.snapshot --data-dir data --id a --listen ws://127.0.0.1:7101",
         notes:
@@ -382,6 +409,10 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "etcd <ENDPOINT>",
         about: "Copy keys at one revision, and raise the store's revision above etcd's",
+        exitCodes: {
+          3: "either cluster is unavailable, or the import was interrupted",
+          4: "keys conflict with those in the store",
+        },
         options: ["prefix", "dry-run", "overwrite", "min-revision", ...source, ...connection],
         example: "http://127.0.0.1:2379 --prefix /app/ --dry-run",
         notes: "Skips keys that have a lease. If the import is interrupted, run it again.",
@@ -395,6 +426,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "rebuild <DIR>",
     about: "Rebuild a cluster from one node after permanent quorum loss",
+    exitCodes: { 70: storageFault },
     options: ["confirm", "dismiss-rollback", "listen", "skip-grace-period", "min-revision", "json"],
     example: "data --confirm a",
     notes: "Without --confirm, only reports which data could be lost. The old data is kept.",
@@ -402,12 +434,21 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "doctor <DIR>",
     about: "Check a data directory without changing it",
+    exitCodes: { 1: "the directory has a problem, or the check failed" },
     options: ["json"],
     example: "quorate-data",
   },
   {
     usage: "lock <NAME> <CMD...>",
     about: "Run a command while holding a lease",
+    exitCodes: {
+      0: "CMD succeeded. Any other code of CMD is passed on too",
+      120: "the lease was not acquired",
+      121: "the lease was lost, or CMD was stopped for a handover",
+      125: "invalid usage, or quorate itself failed",
+      126: "CMD cannot be run",
+      127: "CMD was not found",
+    },
     options: ["ttl", "try", "wait", "reacquire", ...connection],
     example: "nightly -- ./job",
     notes:
@@ -451,6 +492,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "show <NAME>",
         about: "Show a schedule and its latest results",
+        exitCodes: noSchedule,
         options: ["limit", ...connection],
         example: "backup",
         optionDescriptions: { limit: "number of results, 1 to 10000 (default: 20)" },
@@ -458,6 +500,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "trigger <NAME>",
         about: "Request an extra run and print its ID",
+        exitCodes: noSchedule,
         options: ["wait", ...connection],
         example: "backup --wait 10m",
         optionDescriptions: { wait: "wait this long for the result; exit with 1 unless the run completes" },
@@ -465,24 +508,28 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "cancel <NAME> <RUN>",
         about: "Cancel an active or requested run",
+        exitCodes: { 5: "the schedule or the run does not exist" },
         options: connection,
         example: "backup manual-42",
       },
       {
         usage: "pause <NAME>",
         about: "Skip all occurrences until the schedule is resumed",
+        exitCodes: noSchedule,
         options: connection,
         example: "backup",
       },
       {
         usage: "resume <NAME>",
         about: "Resume a paused schedule",
+        exitCodes: noSchedule,
         options: connection,
         example: "backup",
       },
       {
         usage: "remove <NAME>",
         about: "Delete a schedule whose replicas have stopped",
+        exitCodes: noSchedule,
         options: connection,
         example: "backup",
       },
@@ -496,6 +543,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "show <NAME>",
         about: "Show the members and their data",
+        exitCodes: { 5: "the group has no members" },
         options: connection,
         example: "api",
       },
@@ -508,12 +556,14 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "release <NAME>",
         about: "Ask the holder to release a lease",
+        exitCodes: notHeld,
         options: connection,
         example: "nightly",
       },
       {
         usage: "show <NAME>",
         about: "Show the holder, waiters and history",
+        exitCodes: { 5: "the lease was not held at the time of --at" },
         options: ["at", ...connection],
         example: "nightly --at 03:00",
         notes: "Without a zone, TIME is local. Without a date, it is the most recent such time of day.",
@@ -522,6 +572,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "break <NAME>",
         about: "Revoke a lease",
+        exitCodes: notHeld,
         options: ["delay", "force", ...connection],
         example: "nightly --delay 30s",
         optionDescriptions: { delay: "time to give the holder to finish (default: none)" },
@@ -529,6 +580,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "skip-grace-period",
         about: "End the grace period of a restored cluster",
+        exitCodes: { 5: "there is no grace period" },
         options: connection,
         example: "--endpoints localhost:7101",
         notes: "This is safe only if all lease holders of the old cluster have stopped.",
@@ -538,6 +590,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "shards <NAME>",
     about: "Show the workers and owners of a shard set",
+    exitCodes: { 5: "the shard set does not exist" },
     options: connection,
     example: "orders",
   },
@@ -555,6 +608,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "close [ID]",
         about: "Close a session and delete its attached keys, or close the sessions of a user",
+        exitCodes: { 5: "there is no such session" },
         options: ["user", "force", ...connection],
         example: "4711",
         optionDescriptions: {
@@ -566,22 +620,30 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "sim",
     about: "Simulate clusters with injected faults",
+    exitCodes: { 1: "an invariant was violated, or the run failed" },
     options: [
       "seed",
       "nodes",
       "profile",
+      "partition",
+      "at",
+      "heal",
       "layer",
       "time",
       "replay",
+      "trace",
       "minimize",
       "html",
       "probes",
       "json",
       "list",
     ],
-    example: "--seed 1..20 --profile partitions",
+    example: "--partition n1,n2 --at 2s --heal 5s\n--seed 7 --profile partitions\n--seed 1..20",
     notes: "A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
-    optionDescriptions: { nodes: "number of nodes: 3, 5 or 7 (default: 5)" },
+    optionDescriptions: {
+      nodes: "number of nodes: 3, 5 or 7 (default: 5)",
+      at: "start the partition at this virtual time (default: 2s)",
+    },
   },
   {
     usage: "demo <STORY>",

@@ -38,24 +38,6 @@ export const exitCodes: {
   runnerFailed: 125,
 };
 
-/** Shown by `--help` and in docs/reference/command.md. */
-export const exitCodeMeanings: readonly (readonly [code: number, meaning: string])[] = [
-  [exitCodes.done, "success"],
-  [exitCodes.failed, "failure, or a check found a problem (doctor, sim)"],
-  [exitCodes.usage, "invalid usage or unsafe options"],
-  [exitCodes.unavailable, "unavailable or timed out; a write's outcome may be unknown"],
-  [exitCodes.conflict, "conflict: the condition of a write did not hold"],
-  [exitCodes.notFound, "the key, lease, session or recipe does not exist"],
-  [exitCodes.removed, "node: removed from the cluster"],
-  [exitCodes.storageFault, "stopped by a storage fault, or by data that a newer release wrote"],
-  [exitCodes.notAcquired, "lock: the lease was not acquired"],
-  [exitCodes.leaseLost, "lock: the lease was lost, or the command was stopped for a handover"],
-  [
-    exitCodes.runnerFailed,
-    "lock: invalid usage, or quorate itself failed (126: cannot run CMD; 127: CMD not found)",
-  ],
-];
-
 const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
   ABORTED: exitCodes.unavailable,
   CLOSED: exitCodes.unavailable,

@@ -14,11 +14,12 @@ const packagesOf: Readonly<Record<string, readonly string[]>> = {
 export function requireOptionalPackages(command: string): void {
   const missing = packagesOf[command]?.filter((name) => !isInstalled(name)) ?? [];
   if (missing.length === 0) return;
-  const sources = missing.map((name) => (name === "@quorate/sim" ? `./quorate-sim-${release}.tgz` : name));
+  const sources = missing.map((name) => (name === "@quorate/sim" ? `${name}@${release}` : name));
+  const tarball = `\nIf quorate came from a tarball, run instead: npm install ./quorate-sim-${release}.tgz`;
   throw new CommandFailure(
     exitCodes.failed,
     `The ${command} command requires ${missing.join(" and ")}. ` +
-      `In the project that has quorate, run: npm install ${sources.join(" ")}`,
+      `In the project that has quorate, run: npm install ${sources.join(" ")}${command === "sim" ? tarball : ""}`,
   );
 }
 

@@ -4,7 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Command, CommanderError } from "commander";
 import { type CommandSpec, commandTable, flagsOf } from "./commandTable.ts";
-import { exitCodeMeanings, UsageError } from "./errors.ts";
+import { UsageError } from "./errors.ts";
+import { commandsByTask, exitCodeLines } from "./help.ts";
 import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
 
 /** Maps each given option to its value, or to `true` if the option takes no value. */
@@ -73,6 +74,9 @@ function commandFirst(args: readonly string[], nodeFlags: Flags): readonly strin
   ];
 }
 
+const firstExamples =
+  "\nExamples:\n  quorate cluster\n  quorate put greeting hello\n  quorate sim --partition n1,n2";
+
 /** Parses the arguments without running the command. Throws `UsageError` if they are invalid. */
 export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}): Invocation {
   let text = "";
@@ -80,7 +84,6 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
   const write = (part: string): void => {
     text += part;
   };
-  const codes = exitCodeMeanings.map(([code, meaning]) => `${String(code).padStart(5)}  ${meaning}`);
   const program = new Command("quorate")
     .description("A linearizable key-value store with leases, replicated by Raft.")
     .version("", "--version", "print the version")
@@ -90,12 +93,12 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
     .configureHelp({
       subcommandTerm: (command) => `${command.name()} ${command.usage().replace(/\[options\] ?/, "")}`,
     })
-    .addHelpText("after", "\nExamples:\n  quorate cluster\n  quorate put greeting hello")
-    .addHelpText("afterAll", ({ error }) => (error ? "" : `\nExit codes:\n${codes.join("\n")}`));
-  for (const spec of commandTable)
-    addCommand(program, spec, args, nodeFlags, (parsed) => {
+    .addHelpText("after", firstExamples);
+  for (const [heading, spec] of commandsByTask())
+    addCommand(program.commandsGroup(heading), spec, args, nodeFlags, (parsed) => {
       invocation = parsed;
     });
+  program.helpCommand("help [command]", "Show the options, examples and exit codes of a command");
   try {
     program.parse(commandFirst(args, nodeFlags), { from: "user" });
   } catch (error) {
@@ -138,9 +141,8 @@ function hintFor({ code }: CommanderError, [command = "", ...rest]: readonly str
 function examplesOf(parent: string, spec: CommandSpec): readonly string[] {
   const path = `${parent} ${spec.usage.split(" ")[0]}`;
   return (
-    spec.subcommands?.flatMap((child) => examplesOf(path, child)) ?? [
-      `  ${path} ${spec.example ?? ""}`.trimEnd(),
-    ]
+    spec.subcommands?.flatMap((child) => examplesOf(path, child)) ??
+    (spec.example ?? "").split("\n").map((example) => `  ${path} ${example}`.trimEnd())
   );
 }
 
@@ -164,6 +166,7 @@ function addCommand(
   command.showHelpAfterError(`${usage}${notes.trimEnd()}`);
   command.addHelpText("after", `${notes}\nExamples:\n${examplesOf(prefix, spec).join("\n")}`);
   if (spec.subcommands) return;
+  command.addHelpText("after", `\nExit codes:\n${exitCodeLines(spec).join("\n")}`);
   command.action(() => {
     // Require `--` directly before CMD. Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
     if (runsProgram && args.indexOf("--") + 1 !== args.length - command.args.length + own.length) {
