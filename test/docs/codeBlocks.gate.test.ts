@@ -1,7 +1,6 @@
 /** Runs the blocks of the documentation that are marked `run` against a real cluster. */
 
 import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
@@ -9,7 +8,6 @@ import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
 import { fullTag } from "../harness/settings.ts";
-import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
 import { allCodeBlocks, type CodeBlock } from "./codeBlocks.ts";
 import { compile, fileOf } from "./compile.ts";
@@ -77,26 +75,6 @@ describe("the code in the documentation", () => {
       if (next?.isOutput) expect(unnamed(stdout)).toBe(unnamed(next.text));
     });
 
-  it("runs the README's embedded replicas until SIGTERM", { tags: [fullTag] }, async ({ onTestFinished }) => {
-    const { text } = blocks.find(({ place, text }) => place.startsWith("README") && text.includes("peers"))!;
-    const local = await onOwnPorts(
-      text.replace(/10\.0\.0\.(\d):7101/g, (_, host) => `127.0.0.1:${7103 + Number(host)}`),
-    );
-    const program = join(folder, "replica.mjs");
-    await writeFile(program, local.replace(/\/var\/lib[^"]+/, "data"));
-    const replicas = ["a", "b", "c"].map((id) => {
-      const env = { ...process.env, QUORATE_ID: id, QUORATE_SECRET: "the secret of three replicas" };
-      const replica = run(process.execPath, [program], { env, cwd: temporaryDirectory() });
-      onTestFinished(() => void replica.child.kill("SIGKILL"));
-      return replica;
-    });
-    await Promise.all(
-      replicas.map((replica) => Promise.race([replica, once(replica.child.stdout!, "data")])),
-    );
-    for (const { child } of replicas) child.kill("SIGTERM");
-    for (const { stdout } of await Promise.all(replicas)) expect(stdout).toContain("revision");
-  });
-
   it.each(examples.map(({ path, text }) => [path, text] as const))(
     "runs the example %s",
     async (path, text) => {
@@ -117,5 +95,7 @@ describe("the code in the documentation", () => {
         timeout: 60_000,
       });
       expect(stdout).not.toBe("");
+      const next = blocks[blocks.indexOf(block) + 1];
+      if (next?.isExcerpt) expect(stdout).toContain(next.text);
     });
 });

@@ -7,7 +7,7 @@
  *
  * A `run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
  * A `js file=NAME` block is a file beside the blocks that run.
- * A `text output` block is what the block before it prints.
+ * A `text output` block is what the block before it prints, and a `text excerpt` block is a part of that.
  * The `typescript` blocks of the NestJS pages are files of the project in test/packaging/nestProject.ts.
  */
 import { readFileSync } from "node:fs";
@@ -22,6 +22,7 @@ export interface CodeBlock {
   readonly endsBy: "itself" | "SIGTERM";
   readonly text: string;
   readonly isOutput?: true;
+  readonly isExcerpt?: true;
   readonly file?: string | undefined;
 }
 
@@ -43,6 +44,7 @@ export function codeBlocksOf(path: string, markdown: string): CodeBlock[] {
         text,
         file: /\bfile=(\S+)/.exec(open.info)?.[1],
         ...(words.includes("output") && { isOutput: true }),
+        ...(words.includes("excerpt") && { isExcerpt: true }),
       });
       open = undefined;
     }

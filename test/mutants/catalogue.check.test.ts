@@ -15,9 +15,9 @@ describe("the catalogue", () => {
     expect(new Set(mutants.map(({ id }) => id)).size).toBe(mutants.length);
   });
 
-  it("has a mutant for every guarantee in the README", () => {
-    const section = /^## Guarantees\n(.*?)^## /ms.exec(readFileSync(`${root}/README.md`, "utf8"))?.[1] ?? "";
-    const guarantees = [...section.matchAll(/^- \**([^.*\n]+)/gm)].map(([, name]) => name);
+  it("has a mutant for every guarantee in docs/guarantees.md", () => {
+    const page = readFileSync(`${root}/docs/guarantees.md`, "utf8");
+    const guarantees = [...page.matchAll(/^- \**([^.*\n]+)/gm)].map(([, name]) => name);
     expect(Object.keys(mutantByGuarantee)).toEqual(guarantees);
     expect(mutants.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.values(mutantByGuarantee)));
   });

@@ -1,4 +1,4 @@
-/** Runs one mutant for each guarantee in the README. `pnpm mutants` runs all mutants. */
+/** Runs one mutant for each guarantee in docs/guarantees.md. `pnpm mutants` runs all mutants. */
 import { describe } from "vitest";
 import { mutantByGuarantee, mutants } from "./catalogue.ts";
 import { itKills } from "./itKills.ts";
