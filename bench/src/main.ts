@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { Command, InvalidArgumentError } from "commander";
 import { peerSpecs } from "./compare/peers.ts";
 import { Child, root, script } from "./compare/processes.ts";
-import { cell, writeEmbedded, writeReadme, writeReport } from "./compare/report.ts";
+import { cell, writeEmbedded, writeOverview, writeReport, writeTables } from "./compare/report.ts";
 import type { Result, Results } from "./compare/results.ts";
 import { Runner } from "./compare/runner.ts";
 import { type Sizes, scenarios } from "./compare/scenarios.ts";
@@ -152,5 +152,8 @@ if (options.readme) {
   if (Object.values(results).some(({ group }) => group === "embedded"))
     writeEmbedded(rowsOf(["embedded"]), root);
   // The group "embedded" has its own tables, so it can be updated alone.
-  if (names.join() !== "embedded") writeReadme(rowsOf(mainGroups), root);
+  if (names.join() !== "embedded") {
+    writeTables(rowsOf(mainGroups), root);
+    writeOverview(results, root);
+  }
 }

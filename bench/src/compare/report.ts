@@ -13,6 +13,25 @@ const conditionsOf = (rows: Result[]): string =>
     .map((line) => `- ${line}`)
     .join("\n");
 const ownPeers = ["quorate", "connection", "no-witness", "embedded", "+connection", "+process"];
+const etcdLabels = { quorate: "Quorate", etcd: "etcd, Go client", etcd3: "etcd, npm client" };
+/** The panels of the README's plot, by scenario. Each has a title and labels that need no other page. */
+const overview: Record<string, [title: string, labels: Record<string, string>]> = {
+  "put-64": ["Writes, 64 at a time", etcdLabels],
+  "get-64": ["Linearizable reads, 64 at a time", etcdLabels],
+  "put-latency": ["Median time of one write", etcdLabels],
+  "put-64k": ["Writes of 64 KiB, 16 at a time", etcdLabels],
+  "lock-each": ["Lock and unlock, 64 locks at a time", { ...etcdLabels, redlock: "Redis (Redlock)" }],
+  "killed-lock": [
+    "Takeover from a killed holder, TTL 3 s",
+    {
+      quorate: "Quorate, node on its host",
+      "no-witness": "Quorate, no node on its host",
+      etcd: "etcd",
+      redlock: "Redis (Redlock)",
+      postgresql: "PostgreSQL, one server",
+    },
+  ],
+};
 const legend =
   "Cells show the median and the quartiles of the runs. " +
   "A bold ratio is the median of Quorate's result divided by that peer's in the same round, with its quartiles. " +
@@ -44,17 +63,18 @@ function table(rows: Result[], peers = peersOf(rows)): string {
 }
 
 /** Draws one panel of bars per scenario. Each panel has its own linear scale from zero. */
-function plot(rows: Result[], peers = peersOf(rows)): string {
+function plot(rows: Result[]): string {
   const { document } = parseHTML("<html></html>");
   const [width, height] = [440, 150];
+  const marginLeft = 20 + 6 * Math.max(...peersOf(rows).map((peer) => peer.length));
   const panels = rows.map((row, index) => {
-    const bars = peers
+    const bars = peersOf([row])
       .filter((peer) => peer in row.samples || cell(row, peer) === "never")
       .map((peer) => {
         const [min, value, max] = [0.25, 0.5, 0.75].map((at) => quantile(valuesOf(row, peer), at) || 0);
         return { peer, value, min, max };
       });
-    const title = `${row.title} (${row.unit}${row.unit === "ops/s" ? "" : ", less is better"})`;
+    const title = `${row.title} (${row.unit === "ops/s" ? "per second, more" : `${row.unit}, less`} is better)`;
     const panel = Plot.plot({
       ...{
         document,
@@ -62,17 +82,23 @@ function plot(rows: Result[], peers = peersOf(rows)): string {
         height: 30 + 19 * bars.length,
         marginTop: 30,
         marginBottom: 0,
-        marginLeft: 75,
+        marginLeft,
         marginRight: 60,
       },
       x: { axis: null },
       y: { domain: bars.map(({ peer }) => peer), label: null, tickSize: 0 },
       marks: [
-        Plot.text([title], { frameAnchor: "top-left", dx: -65, dy: -16, fontSize: 11, fontWeight: "bold" }),
+        Plot.text([title], {
+          frameAnchor: "top-left",
+          dx: 10 - marginLeft,
+          dy: -16,
+          fontSize: 11,
+          fontWeight: "bold",
+        }),
         Plot.barX(bars, {
           x: "value",
           y: "peer",
-          fill: ({ peer }) => (ownPeers.includes(peer) ? "#4c8bf5" : "#c3c8cf"),
+          fill: ({ peer }) => (ownPeers.includes(peer) || peer.startsWith("Quorate") ? "#4c8bf5" : "#c3c8cf"),
         }),
         Plot.ruleY(bars, { x1: "min", x2: "max", y: "peer" }),
         Plot.text(bars, {
@@ -115,13 +141,9 @@ export function writeReport(results: Results, directory: string): string {
   return report;
 }
 
-/**
- * Replaces the table in docs/performance.md, and the plot that the README also shows. Both always show every
- * scenario of the groups "takeover" and "table".
- */
-export function writeReadme(rows: Result[], root: string): void {
+/** Replaces the tables in docs/performance.md, which have every scenario of the groups "takeover" and "table". */
+export function writeTables(rows: Result[], root: string): void {
   const peers = peersOf(rows).filter((peer) => peer !== "baseline" && peer !== "control");
-  const image = "images/benchmark.svg";
   const conditions = conditionsOf(rows).replace(/\n- (baseline|control):.*/g, "");
   const tables = unique(rows.map(({ group }) => group)).map((name) => {
     const some = rows.filter(({ group }) => group === name);
@@ -130,9 +152,20 @@ export function writeReadme(rows: Result[], root: string): void {
       peersOf(some).filter((peer) => peers.includes(peer)),
     );
   });
-  const text = [`![Benchmark results](${image})`, ...tables, legend, conditions].join("\n\n");
-  replaceSection("bench", text, root);
-  writeFileSync(`${root}/docs/${image}`, plot(rows, peers));
+  replaceSection("bench", [...tables, legend, conditions].join("\n\n"), root);
+}
+
+/** Replaces the plot of the README. */
+export function writeOverview(results: Results, root: string): void {
+  const rows = Object.entries(overview).map(([id, [title, labels]]): Result => {
+    const result = results[id];
+    if (result === undefined) throw new Error(`The README needs a result for ${id}.`);
+    const samples = Object.entries(labels).flatMap(([peer, label]) =>
+      peer in result.samples ? [[label, result.samples[peer]]] : [],
+    );
+    return { ...result, title, samples: Object.fromEntries(samples), problems: {} };
+  });
+  writeFileSync(`${root}/docs/images/benchmark.svg`, plot(rows));
 }
 
 /** Replaces the tables of the group "embedded" in docs/performance.md: first takeovers, and then calls. */
