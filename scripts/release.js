@@ -11,13 +11,22 @@ const packages = readdirSync("packages").map((name) => {
   return { directory, manifest: JSON.parse(read(`${directory}/package.json`)) };
 });
 
+function replace(paths, pattern, text) {
+  const files = execFileSync("git", ["ls-files", "-z", "--", ...paths], { encoding: "utf8" });
+  for (const file of files.split("\0").filter(Boolean))
+    writeFileSync(file, read(file).replace(pattern, text));
+}
+
+/** Makes the instructions install from the registry. The files in `deploy` keep using a tarball of the checkout. */
+function replaceTarballs() {
+  replace(["*.md"], /^<!-- unpublished:start -->$.*?^<!-- unpublished:end -->\n+/gms, "");
+  replace(["*.md"], /(?<= )\.\/quorate(?:-([a-z]+))?-\d[\w.-]*\.tgz/g, (_, name) =>
+    name ? `@quorate/${name}` : "quorate",
+  );
+}
+
 /** Updates the version outside the manifests. Each pattern has context, because a library may have the same version. */
 function replaceVersion(version) {
-  const replace = (paths, pattern, text) => {
-    const files = execFileSync("git", ["ls-files", "-z", "--", ...paths], { encoding: "utf8" });
-    for (const file of files.split("\0").filter(Boolean))
-      writeFileSync(file, read(file).replace(pattern, text));
-  };
   const pastReleases = ["CHANGELOG.md", "docs/reference/compatibility.md", "test/golden"];
   const pages = ["*.md", "deploy", ...pastReleases.map((path) => `:!${path}`)];
   const old = packages[0].manifest.version.replaceAll(".", "\\.");
@@ -36,6 +45,7 @@ function prepare(version, url) {
   if (!unreleased.test(changelog)) throw new Error("CHANGELOG.md has no unreleased section.");
   const date = new Date().toISOString().slice(0, 10);
   writeFileSync("CHANGELOG.md", changelog.replace(unreleased, `## ${version}, ${date}`));
+  replaceTarballs();
   replaceVersion(version);
   for (const { directory, manifest } of packages) {
     manifest.version = version;
@@ -51,21 +61,17 @@ function blockers(version) {
   const [, clusterVersion] = /latestClusterVersion: number = (\d+)/.exec(
     read("packages/protocol/src/commands/table.ts"),
   );
-  const named = (problem, test) => {
-    const names = packages.filter(test).map(({ manifest }) => manifest.name);
-    return names.length > 0 && `${problem}: ${names.join(", ")}.`;
-  };
+  const others = packages.map(({ manifest }) => manifest).filter((manifest) => manifest.version !== version);
   return [
     execFileSync("git", ["status", "--porcelain"]).length > 0 && "There are uncommitted changes.",
-    !read("CHANGELOG.md").includes(`\n## ${version}, 2`) && `CHANGELOG.md has no date for ${version}.`,
+    !read("CHANGELOG.md").includes(`\n## ${version}, 2`) &&
+      `CHANGELOG.md has no date for ${version}. pnpm release --prepare adds it.`,
     !existsSync(`test/golden/frozen/${clusterVersion}`) &&
       `Cluster version ${clusterVersion} is not frozen. Run pnpm freeze.`,
-    named(`The version is not ${version}`, ({ manifest }) => manifest.version !== version),
+    others.length > 0 && `The version is not ${version}: ${others.map(({ name }) => name).join(", ")}.`,
     // The registry does not serve the pages in a tarball, so a README must link to the repository.
-    named("The repository is not set", ({ manifest }) => manifest.repository === undefined),
-    named('The README says "not published yet"', ({ directory }) =>
-      /not published yet/.test(read(`${directory}/README.md`)),
-    ),
+    packages.some(({ manifest }) => manifest.repository === undefined) &&
+      `The repository's URL is not set. Run pnpm release --prepare ${version} --repository URL.`,
   ].filter(Boolean);
 }
 

@@ -54,7 +54,7 @@ async function unpack(copy: string): Promise<{ directory: string; linked: string
 
 const isRelative = (link: string): boolean => !/^\w+:/.test(link);
 
-it("--prepare leaves the old version only in the records of past releases", async () => {
+it("--prepare leaves the old version only in the records of past releases, and no guide installs a tarball", async () => {
   const copy = await preparedCopy();
   const [full, minor] = [3, 2].map((parts) => release.split(".", parts).join("\\."));
   // Addresses and the version ranges of libraries do not count.
@@ -66,6 +66,9 @@ it("--prepare leaves the old version only in the records of past releases", asyn
   expect(read(copy, "packages/base/src/release.ts")).toContain(`"${next}"`);
   expect(read(copy, "README.md")).toContain("at version 98.76");
   for (const file of records) expect(read(copy, file), file).toContain(history);
+  const pages = files.filter((file) => file.endsWith(".md") && !file.startsWith("deploy"));
+  expect(pages.filter((file) => /not published|\.tgz/.test(read(copy, file)))).toEqual([]);
+  expect(read(copy, "README.md")).toContain("\nnpm install quorate @quorate/sim fast-check\n");
 });
 
 it("without a repository, the links in a tarball lead to files in it", async () => {
