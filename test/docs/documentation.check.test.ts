@@ -53,7 +53,27 @@ describe("the documentation", () => {
   it("has no TypeScript on the pages that a new user pastes from", () => {
     const pages = /^(README|packages\/quorate\/README|docs\/guide\/getting-started)\.md/;
     const languages = allCodeBlocks().flatMap(({ place, language }) => (pages.test(place) ? [language] : []));
-    expect(new Set(languages)).toEqual(new Set(["js", "sh"]));
+    expect(new Set(languages)).toEqual(new Set(["js", "sh", "text"]));
+  });
+
+  it("leads from each common task to a section with an example that runs", () => {
+    const read = (path: string): string => readFileSync(join(root, "docs", path), "utf8");
+    const links = [
+      ...(/^## Common tasks.*?^## /ms.exec(read("README.md"))?.[0] ?? "").matchAll(/\((\S+)#(\S+)\)/g),
+    ];
+    expect(links.length).toBeGreaterThan(10);
+    const anchorOf = (section: string) =>
+      section
+        .split("\n", 1)[0]
+        ?.toLowerCase()
+        .replace(/[^\w ]/g, "")
+        .replaceAll(" ", "-");
+    for (const [link, path, anchor] of links) {
+      const section = read(path!)
+        .split(/^#+ /m)
+        .find((each) => anchorOf(each) === anchor);
+      expect(section, link).toMatch(/^```[jt]s run/m);
+    }
   });
 
   it("lists every excuse of the liveness checks", () => {

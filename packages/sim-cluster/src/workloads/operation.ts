@@ -2,8 +2,8 @@
  * A client operation as plain data, so that a run can be saved, replayed and shrunk.
  *
  * The `raft` layer uses `write` and `read`. A custom state machine uses `command` and `read`. The key-value
- * store uses all kinds but `command`. An operation is skipped if its node or client is unavailable, which can happen in an
- * edited schedule.
+ * store uses all kinds but `command`. An operation is skipped if its node or client is unavailable, which can happen in
+ * an edited schedule.
  */
 export type ClientOperation =
   | { readonly kind: "write"; readonly node: string; readonly timeoutMs: number }
