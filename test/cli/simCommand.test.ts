@@ -59,6 +59,7 @@ describe("the options of quorate sim", () => {
     [{ partition: "n1," }, /--partition must name/],
     [{ partition: "n1,n2,n3", nodes: "3" }, /--partition must name/],
     [{ partition: "n1", at: "3s", heal: "2s" }, /--heal counts from the start/],
+    [{ partition: "n1", at: "100ms" }, /--at must be at least 1s/],
     [{ partition: "n1", time: "4s" }, /heals at 5000 ms, so --time must be longer/],
   ])("%j are refused", (options, message) => {
     expect(() => parse(options)).toThrow(message);

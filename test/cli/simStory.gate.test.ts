@@ -10,6 +10,7 @@ import { expect, it } from "vitest";
 import { storyLines } from "../../packages/cli/src/sim/report.ts";
 import { describePartition, type Path } from "../../packages/sim-cluster/src/faults/fault.ts";
 import {
+  intervalKinds,
   outcomes,
   type RunRecording,
   roles,
@@ -112,6 +113,28 @@ it("tells every fault, healing, election, holder and call of a random run, on on
   }
 });
 
+it("shows when each node was really down, although some crashes come late or never", async () => {
+  const { recording, rows, schedule } = await tell({
+    seed: 1,
+    nodes: 5,
+    profile: "crashes",
+    layer: "raft",
+    durationMs: 4_000,
+  });
+  const { endMs, kind, node, startMs } = recording.intervals;
+  const downs = startMs.flatMap((fromMs, row) => {
+    if (intervalKinds[kind[row]!] !== "down" || fromMs >= schedule.durationMs) return [];
+    const hasEnded = endMs[row]! >= 0 && endMs[row]! < schedule.durationMs;
+    return `${seconds(fromMs)} ${recording.nodes[node[row]!]} is down${hasEnded ? ` for ${Math.round(endMs[row]! - fromMs)} ms` : ""}`;
+  });
+  expect(downs.length).toBeGreaterThan(5);
+  expect(
+    rows
+      .map(({ TIME, EVENT }) => `${TIME} ${EVENT}`)
+      .filter((row) => / is down|killed at|during a write/.test(row)),
+  ).toEqual(downs);
+});
+
 it("shows that the minority of a scripted partition serves nothing, and loses its lease", async () => {
   const sides = [
     ["n1", "n2"],
@@ -141,7 +164,7 @@ it.each([
   ["halves", "12 21 13 31", "n1 | n2 n3"],
   ["leader out only", "21 31", "one way from n2 n3 to n1"],
   ["bridge", "12 21", "n1 | n2 (others reach both)"],
-  ["chain", "13 31 14 41 24 42", "to a chain of n1-n2 n2-n3 n3-n4"],
+  ["chain", "13 31 14 41 24 42", "that leaves the chain n1-n2 n2-n3 n3-n4"],
   [undefined, "12 23", "n1↛n2 n2↛n3"],
 ] as const)("describes the cuts of the shape %s", (shape, paths, text) => {
   const cuts = paths.split(" ").map(([from, to]): Path => [`n${from}`, `n${to}`]);

@@ -56,7 +56,7 @@ describe("the documentation", () => {
     expect(new Set(languages)).toEqual(new Set(["js", "sh", "text"]));
   });
 
-  it("leads from each common task to a section with an example that runs", () => {
+  it("leads from each common task to a section with an example in JavaScript that runs", () => {
     const read = (path: string): string => readFileSync(join(root, "docs", path), "utf8");
     const links = [
       ...(/^## Common tasks.*?^## /ms.exec(read("README.md"))?.[0] ?? "").matchAll(/\((\S+)#(\S+)\)/g),
@@ -72,7 +72,7 @@ describe("the documentation", () => {
       const section = read(path!)
         .split(/^#+ /m)
         .find((each) => anchorOf(each) === anchor);
-      expect(section, link).toMatch(/^```[jt]s run/m);
+      expect(section, link).toMatch(/^```js run/m);
     }
   });
 

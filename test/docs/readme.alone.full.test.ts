@@ -110,7 +110,9 @@ it("tells the story of a partition", async () => {
 it("passes the property, and fails it without the marked line", async () => {
   const program = take("checkSafety");
   expect(await node(program)).toBe("The account was never overdrawn.\n");
-  await expect(node(program.replace(/.*Delete this line.*\n/, ""))).rejects.toThrow("INVARIANT_VIOLATED");
+  await expect(node(program.replace(/.*Delete this line.*\n/, ""))).rejects.toSatisfy(
+    ({ message }) => message.includes("The smallest case found") && message.split("\n").length < 45,
+  );
 });
 
 it("has no other code block", () => {

@@ -46,7 +46,8 @@ const issuing: readonly OptionName[] = ["certs-dir", "days", "json"];
 
 const conditionFailed = "the condition did not hold";
 const unknownWrite = "the cluster is unavailable or the command timed out; the write may have taken effect";
-const storageFault = "a storage fault, or data that a newer release wrote";
+const newerData = "the data has a newer cluster version";
+const storageFault = `a write or sync failed, data is lost, or ${newerData}`;
 const noSchedule = { 5: "the schedule does not exist" };
 const notHeld = { 5: "the lease is not held" };
 
@@ -128,7 +129,11 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "txn <FILE>",
     about: "Run a transaction from a JSON file",
-    exitCodes: { 3: unknownWrite, 4: "the else branch ran" },
+    exitCodes: {
+      3: unknownWrite,
+      4: "the else branch ran",
+      5: "a put with keepValue or keepSession found no key",
+    },
     options: connection,
     example: "txn.json",
     notes:
@@ -386,7 +391,7 @@ export const commandTable: readonly CommandSpec[] = [
       {
         usage: "inspect <FILE>",
         about: "Verify and describe a backup",
-        exitCodes: { 70: storageFault },
+        exitCodes: { 70: newerData },
         options: ["json"],
         example: "backup.snapshot",
       },
@@ -434,7 +439,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "doctor <DIR>",
     about: "Check a data directory without changing it",
-    exitCodes: { 1: "the directory has a problem, or the check failed" },
+    exitCodes: { 1: "the directory has a problem, or the check failed", 70: newerData },
     options: ["json"],
     example: "quorate-data",
   },

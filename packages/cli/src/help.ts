@@ -27,11 +27,13 @@ export function commandsByTask(): readonly (readonly [heading: string, spec: Com
 export function exitCodesOf({ exitCodes, options, usage }: CommandSpec): Readonly<Record<number, string>> {
   // The low codes of `lock` are those of its child. See `runnerExitCodeOf`.
   if (usage.startsWith("lock ")) return exitCodes ?? {};
+  // A command that runs a child waits for the cluster without a time limit.
+  const canTimeOut = options?.includes("endpoints") && !usage.endsWith("<CMD...>");
   return {
     0: "success",
     1: "failure",
     2: "invalid usage",
-    ...(options?.includes("endpoints") && { 3: "the cluster is unavailable, or the command timed out" }),
+    ...(canTimeOut && { 3: "the cluster is unavailable, or the command timed out" }),
     ...exitCodes,
   };
 }

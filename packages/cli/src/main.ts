@@ -140,8 +140,9 @@ async function main(args: readonly string[]): Promise<void> {
   if (errorContext.command !== "lock" && errorContext.command !== "schedule") process.umask(0o077);
   process.once("exit", detachClosedTerminal);
   // Handle output errors, so that a closed pipe (as with `| head`) does not count as a failure.
-  process.stdout.on("error", onOutputError);
-  process.stderr.on("error", onOutputError);
+  const failureCode = errorContext.command === "lock" ? exitCodes.runnerFailed : exitCodes.failed;
+  for (const output of [process.stdout, process.stderr])
+    output.on("error", (error) => onOutputError(error, failureCode));
   // The library's timers do not keep the process alive. This timer keeps the process running until the command
   // finishes.
   const alive = setInterval(() => {}, 60_000);
@@ -190,14 +191,14 @@ function setProcessTitle(words: readonly string[]): void {
  * Exits if the output cannot be written, for example because the disk is full. The command may already have taken
  * effect.
  */
-function onOutputError(error: NodeJS.ErrnoException): void {
+function onOutputError(error: NodeJS.ErrnoException, exitCode: number): void {
   if (error.code === "EPIPE" || error.code === "EIO") return;
   try {
     writeSync(2, `quorate: Cannot write the output (${error.message}). The command may have taken effect.\n`);
   } catch {
     // Standard error is not writable, so only the exit code reports the failure.
   }
-  process.exit(exitCodes.failed);
+  process.exit(exitCode);
 }
 
 void main(process.argv.slice(2));

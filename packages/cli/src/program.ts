@@ -105,7 +105,9 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
     if (!(error instanceof CommanderError)) throw error;
     if (error.code === "commander.version") return { kind: "version" };
     if (error.code === "commander.help" && error.exitCode !== 0) text = `No command given.\n\n${text}`;
-    text += hintFor(error, commandFirst(args, nodeFlags));
+    const hint = hintFor(error, commandFirst(args, nodeFlags));
+    // Commander suggests a command with a similar spelling, which would contradict an equivalent.
+    text = (hint.startsWith("Use ") ? text.replace(/^\(Did you mean.*\n/m, "") : text) + hint;
     if (error.exitCode !== 0) throw new UsageError(text.replace(/^error: /, "").trimEnd());
   }
   return invocation ?? { kind: "help", text };

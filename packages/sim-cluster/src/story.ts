@@ -4,7 +4,7 @@ import type { RunObserver } from "./environment/trace.ts";
 import type { ReplayOptions, SimulationOptions } from "./options.ts";
 import { openSimulation, type Simulation } from "./setup.ts";
 import { resolveSettings, runPhases, type SimulationResult } from "./simulate.ts";
-import type { Outcome, RecordedFault } from "./viewer/browser/recording.ts";
+import type { IntervalKind, Outcome, RecordedFault } from "./viewer/browser/recording.ts";
 
 export interface CallCount {
   succeeded: number;
@@ -13,7 +13,7 @@ export interface CallCount {
 
 export interface StoryLine {
   readonly atMs: number;
-  readonly text: string;
+  text: string;
   /**
    * The reads and writes that ended between this line and the next. The key is the node whose own client made them, or
    * `remote` for the clients on other hosts.
@@ -37,6 +37,8 @@ class StoryObserver implements RunObserver {
   readonly lines: StoryLine[] = [];
   readonly #simulation: Simulation;
   readonly #electedTerms = new Set<number>();
+  /** The lines of the nodes that are down. Each gets its duration when the node starts again. */
+  readonly #downs = new Map<string, StoryLine>();
   #isOver = false;
 
   constructor(simulation: Simulation) {
@@ -48,8 +50,22 @@ class StoryObserver implements RunObserver {
     if (!this.#isOver) this.lines.push({ atMs: this.#simulation.world.scheduler.nowMs, text, calls: {} });
   }
 
+  /** A crash may come later than its fault or never, so the story has the times at which nodes are down instead. */
   faulted({ message }: Omit<RecordedFault, "atMs">): void {
-    this.noted(message);
+    if (!this.#simulation.nemesis.injected.at(-1)?.fault.kind.startsWith("crash")) this.noted(message);
+  }
+
+  began(kind: IntervalKind, node: string): void {
+    if (kind !== "down" || this.#isOver) return;
+    this.noted(`${node} is down`);
+    this.#downs.set(node, this.lines.at(-1) as StoryLine);
+  }
+
+  ended(kind: IntervalKind, node: string): void {
+    const line = this.#downs.get(node);
+    if (kind !== "down" || line === undefined || this.#isOver) return;
+    line.text += ` for ${Math.round(this.#simulation.world.scheduler.nowMs - line.atMs)} ms`;
+    this.#downs.delete(node);
   }
 
   stepped(node: string, { role, currentTerm }: RaftState): void {
@@ -70,15 +86,13 @@ class StoryObserver implements RunObserver {
   }
 
   sent(): void {}
-  began(): void {}
-  ended(): void {}
 
   end(): void {
     const { cluster, history } = this.#simulation;
     const [violation] = history.violations;
     if (violation !== undefined) this.noted(`"${violation.invariant}" is violated`);
     else if (cluster.isLost) this.noted("the cluster has lost its data, and must report that");
-    else this.noted("recovery is checked, while any remaining faults heal in steps");
+    else this.noted("no further faults: the run heals the cluster, which must recover");
     this.#isOver = true;
   }
 }

@@ -82,6 +82,8 @@ function partitionOption(options: ParsedOptions, count: number): ScriptedPartiti
     );
   }
   const atMs = durationOption(options, "at") ?? 2_000;
+  if (atMs < 1_000)
+    throw new UsageError("--at must be at least 1s, because a new cluster needs all its nodes to form.");
   const healMs = durationOption(options, "heal") ?? atMs + 3_000;
   if (healMs > atMs) return { sides, atMs, healMs };
   throw new UsageError(`--heal counts from the start of the run, so it must be after --at (${atMs} ms).`);

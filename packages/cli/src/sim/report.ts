@@ -64,9 +64,12 @@ export function storyLines(story: readonly StoryLine[]): readonly string[] {
     ...textTable(["TIME", ...clients, "EVENT"], rows),
     "",
     "TIME is in virtual seconds. 3/5 means that 5 reads and writes ended before the next line, and 3 succeeded.",
-    "A node's column is for the client inside that node. l1, l2, … are clients that compete for leases.",
+    ...(clients.includes("n1") ? ["A node's column is for the client inside that node."] : []),
     ...(clients.includes("remote")
       ? ["Remote clients can use any node, and make some calls fail on purpose."]
+      : []),
+    ...(story.some(({ text }) => text.includes("acquires"))
+      ? ["l1, l2, … are clients that compete for leases. Their releases are omitted."]
       : []),
   ];
 }

@@ -116,7 +116,7 @@ export interface RunObserver {
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
   faulted(fault: Omit<RecordedFault, "atMs">): void;
-  /** Receives the lines of `Trace.tell`. */
+  /** Receives a line for the story of the run. */
   noted?(text: string): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;

@@ -352,7 +352,8 @@ export const replacementKinds: Readonly<Record<ReplacementKind, string>> = {
 
 /** Describes a fault for the trace and the viewer. */
 export function describeFault(fault: Fault): string {
-  return Number.isFinite(fault.forMs) ? `${summarize(fault)} for ${fault.forMs} ms` : summarize(fault);
+  if (!Number.isFinite(fault.forMs)) return summarize(fault);
+  return `${summarize(fault)} ${fault.kind === "clockBump" ? "by" : "for"} ${fault.forMs} ms`;
 }
 
 /** Returns a short label for the viewer's timeline, such as `crash n1`. */
@@ -391,7 +392,7 @@ function summarize(fault: Fault): string {
     case "starvation":
       return `${fault.node} is starved of CPU (${fault.eventMs} ms per event)`;
     case "changedTimeouts":
-      return `${fault.node} gets election timeouts of ${fault.electionTimeoutMs.min} to ${fault.electionTimeoutMs.max} ms and stays down`;
+      return `${fault.node} is killed, gets election timeouts of ${fault.electionTimeoutMs.min} to ${fault.electionTimeoutMs.max} ms and stays down`;
     case "clockRate":
       return `the clock of ${fault.node} runs at ${fault.rate}`;
     case "clockBump":
@@ -444,7 +445,7 @@ export function describePartition(fault: FaultOf<"partition">): string {
   const links = hosts.flatMap((from) =>
     hosts.filter((to) => from < to && !isCut(from, to)).map((to) => `${from}-${to}`),
   );
-  return `to a ${shape} of ${links.join(" ")}`;
+  return `that leaves the ${shape} ${links.join(" ")}`;
 }
 
 function summarizeOperation(fault: DeploymentFault | TransferFault | MembershipFault): string {

@@ -9,6 +9,8 @@ export interface ScriptedPartition {
   readonly healMs: number;
 }
 
+/** The cluster has formed by then. */
+const firstCallMs = 1_000;
 const callGapMs = 100;
 const callTimeoutMs = 300;
 /** Close to the shortest TTL, so that the lease can move within a short partition. */
@@ -41,11 +43,7 @@ export function partitionSchedule(
     { atMs: 0, operation: acquire(0) },
     { atMs, operation: acquire(1) },
   ];
-  for (
-    let call = Math.ceil(Math.min(atMs / 2, 1_000) / callGapMs);
-    call * callGapMs < durationMs;
-    call += 1
-  ) {
+  for (let call = firstCallMs / callGapMs; call * callGapMs < durationMs; call += 1) {
     const kind = call % 2 === 0 ? "read" : "write";
     for (const node of nodes)
       operations.push({ atMs: call * callGapMs, operation: { kind, node, timeoutMs: callTimeoutMs } });

@@ -39,13 +39,14 @@ export class CounterexampleError extends QuorateError {
     brandErrorClass(CounterexampleError, "CounterexampleError");
   }
 
-  readonly counterexample: Counterexample;
+  declare readonly counterexample: Counterexample;
 
   constructor(counterexample: Counterexample) {
     const { cause } = counterexample.violation;
     super("INVARIANT_VIOLATED", formatCounterexample(counterexample), cause === undefined ? {} : { cause });
     this.name = "CounterexampleError";
-    this.counterexample = counterexample;
+    // If it were enumerable, Node.js would print a screen of it below the message.
+    Object.defineProperty(this, "counterexample", { value: counterexample });
   }
 
   /**

@@ -273,19 +273,24 @@ export class LeaseClients implements LeaseLiveness {
     }
   }
 
+  /** The story has a client's fault only if it can cost a lease. */
+  private tellOfHolder({ name, last }: LeaseClient, fault: string): void {
+    if (last?.signal.aborted === false) this.cluster.world.trace.observer?.noted?.(`${name} ${fault}`);
+  }
+
   private leave(client: LeaseClient, { client: place, graceful, silent }: OperationOf<"leaseLeave">): void {
     this.clients[place] = undefined;
+    if (!graceful) this.tellOfHolder(client, "is killed");
     depart(this.cluster, client, "lease client", graceful, silent);
   }
 
-  private stall(
-    { name, process }: LeaseClient,
-    { forMs, suspended, timersFirst }: OperationOf<"leaseStall">,
-  ): void {
+  private stall(client: LeaseClient, { forMs, suspended, timersFirst }: OperationOf<"leaseStall">): void {
+    const { name, process } = client;
     const { checks, world } = this.cluster;
     if (process.isPaused) return;
     world.trace.note(name, suspended ? "suspended" : "paused");
     checks.history.probe(suspended ? "lease client suspended" : "lease client paused");
+    this.tellOfHolder(client, `is paused for ${forMs} ms`);
     if (suspended) process.suspend();
     else process.pause();
     world.scheduler.schedule(forMs, undefined, () => {
@@ -294,9 +299,11 @@ export class LeaseClients implements LeaseLiveness {
     });
   }
 
-  private cut({ name, process }: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
+  private cut(client: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
+    const { name, process } = client;
     const { checks, hosts, world } = this.cluster;
     world.trace.note(name, `cut off, loses ${lost}`);
+    this.tellOfHolder(client, `is cut off for ${forMs} ms`);
     checks.history.probe(`lease client cut off: ${lost}`);
     const paths = hosts.flatMap((host): (readonly [string, string])[] => [
       ...(lost === "replies" ? [] : [[name, host.name] as const]),
