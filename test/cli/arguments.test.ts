@@ -95,6 +95,7 @@ describe("the command line", () => {
     [["sim", "--minimize=f.json"], "Shrink it with --replay FILE --minimize."],
     [["get", "k", "--json=yes"], "unknown option '--json=yes'"],
     [["get", "k", "--json", "--json"], "--json is given twice"],
+    [["set", "k", "v"], "unknown command 'set'\nUse quorate put."],
   ])("rejects %j with an explanation", (args, message) => {
     expect(() => parse(...args)).toThrow(UsageError);
     expect(() => parse(...args)).toThrow(message);

@@ -1,5 +1,5 @@
 /** A node and a cluster serve requests and stop on SIGTERM although their output cannot be written. */
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, constants, openSync, readdirSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -48,4 +48,12 @@ describe.each(["node", "cluster"])("quorate %s", (command) => {
     const paths = readdirSync(root, { recursive: true, encoding: "utf8" });
     expect(paths.filter((path) => statSync(join(root, path)).mode & 0o077)).toEqual([]);
   });
+});
+
+it("quorate lock exits with its own code if it cannot write an error", () => {
+  const full = openSync("/dev/full", "w");
+  onTestFinished(() => closeSync(full));
+  expect(
+    spawnSync(process.execPath, [quorateCommand, "lock"], { stdio: ["ignore", full, full] }).status,
+  ).toBe(125);
 });

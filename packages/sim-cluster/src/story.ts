@@ -43,21 +43,21 @@ class StoryObserver implements RunObserver {
 
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
-    this.noted("the nodes start");
+    this.told("the nodes start");
   }
 
-  noted(text: string): void {
+  told(text: string): void {
     if (!this.#isOver) this.lines.push({ atMs: this.#simulation.world.scheduler.nowMs, text, calls: {} });
   }
 
   /** A crash may come later than its fault or never, so the story has the times at which nodes are down instead. */
   faulted({ message }: Omit<RecordedFault, "atMs">): void {
-    if (!this.#simulation.nemesis.injected.at(-1)?.fault.kind.startsWith("crash")) this.noted(message);
+    if (!this.#simulation.nemesis.injected.at(-1)?.fault.kind.startsWith("crash")) this.told(message);
   }
 
   began(kind: IntervalKind, node: string): void {
     if (kind !== "down" || this.#isOver) return;
-    this.noted(`${node} is down`);
+    this.told(`${node} is down`);
     this.#downs.set(node, this.lines.at(-1) as StoryLine);
   }
 
@@ -71,7 +71,7 @@ class StoryObserver implements RunObserver {
   stepped(node: string, { role, currentTerm }: RaftState): void {
     if (role !== "leader" || this.#electedTerms.has(currentTerm)) return;
     this.#electedTerms.add(currentTerm);
-    this.noted(`${node} is elected in Raft term ${currentTerm}`);
+    this.told(`${node} is elected in Raft term ${currentTerm}`);
   }
 
   operated(client: string): (outcome: Outcome) => void {
@@ -90,9 +90,9 @@ class StoryObserver implements RunObserver {
   end(): void {
     const { cluster, history } = this.#simulation;
     const [violation] = history.violations;
-    if (violation !== undefined) this.noted(`"${violation.invariant}" is violated`);
-    else if (cluster.isLost) this.noted("the cluster has lost its data, and must report that");
-    else this.noted("no further faults: the run heals the cluster, which must recover");
+    if (violation !== undefined) this.told(`"${violation.invariant}" is violated`);
+    else if (cluster.isLost) this.told("the cluster has lost its data, and must report that");
+    else this.told("no further faults: the run heals the cluster, which must recover");
     this.#isOver = true;
   }
 }

@@ -246,7 +246,7 @@ export class SupervisedTask<Context = never> {
     if (node === undefined || limitMs === 0) return false;
     using waiting = new AbortScope(signal);
     waiting.onEnd(this.clock.after(limitMs, () => waiting.abort()));
-    const message = `A node is down, and this work may have crashed it. The work resumes when that node is back, or after ${Math.ceil(limitMs / 1_000)} s.`;
+    const message = `A node is down, and this work may have crashed it. The work resumes when that node is back, or within ${Math.ceil(limitMs / 1_000)} s.`;
     let hasWaited = false;
     while (!waiting.ended && (await within(node.isQuorumAtRisk(), waiting))) {
       hasWaited = true;

@@ -57,10 +57,9 @@ export class Trace {
     this.observer?.faulted({ label, message });
   }
 
-  /** Adds a line that also belongs to the story of the run. */
-  tell(who: string, what: string): void {
-    this.note(who, what);
-    this.observer?.noted?.(who === "##" ? what : `${who} ${what}`);
+  /** Adds a line to the story of the run, which is not part of the trace. */
+  tell(text: string): void {
+    this.observer?.told?.(text);
   }
 
   private keep(atMs: number, who: string, what: string | TraceLine): void {
@@ -116,8 +115,7 @@ export interface RunObserver {
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
   faulted(fault: Omit<RecordedFault, "atMs">): void;
-  /** Receives a line for the story of the run. */
-  noted?(text: string): void;
+  told?(text: string): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;
 }

@@ -56,7 +56,10 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
       for (const { name } of hosts) separate(name, fault.forMs);
       forEachClient(context, fault.forMs, separate);
     }
-    context.later(fault.forMs, () => world.trace.tell("##", `partition ${describePartition(fault)} heals`));
+    context.later(fault.forMs, () => {
+      world.trace.note("##", "the partition heals");
+      world.trace.tell(`partition ${describePartition(fault)} heals`);
+    });
   },
 
   lossyPath({ cluster, hold }, { from, to, loss, forMs }) {

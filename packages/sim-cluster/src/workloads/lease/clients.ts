@@ -236,18 +236,18 @@ export class LeaseClients implements LeaseLiveness {
     const { checks, world } = this.cluster;
     const { name, process } = client;
     const what = `lease ${lease.names.join(" and ")} with term ${lease.term}`;
-    const isNews = lease.names.some((each) => this.toldHolders.get(each) !== name);
+    world.trace.note(name, `acquires ${what}`);
+    if (lease.names.some((each) => this.toldHolders.get(each) !== name))
+      world.trace.tell(`${name} acquires ${what}`);
     for (const each of lease.names) this.toldHolders.set(each, name);
-    world.trace[isNews ? "tell" : "note"](name, `acquires ${what}`);
     client.last = lease;
     const onLost = (): void => {
       const { reason } = lease.signal.reason as { readonly reason: string };
-      if (reason === "released") world.trace.note(name, `releases ${what}`);
-      else {
-        world.trace.tell(name, `loses ${what}: ${reason}`);
-        for (const each of lease.names) this.toldHolders.delete(each);
-      }
+      world.trace.note(name, `no longer holds ${what}: ${reason}`);
       checks.history.probe(`lease lost: ${reason}`);
+      if (reason === "released") return;
+      world.trace.tell(`${name} loses ${what}: ${reason}`);
+      for (const each of lease.names) this.toldHolders.delete(each);
     };
     if (lease.signal.aborted) onLost();
     else lease.signal.addEventListener("abort", onLost, { once: true });
@@ -275,7 +275,7 @@ export class LeaseClients implements LeaseLiveness {
 
   /** The story has a client's fault only if it can cost a lease. */
   private tellOfHolder({ name, last }: LeaseClient, fault: string): void {
-    if (last?.signal.aborted === false) this.cluster.world.trace.observer?.noted?.(`${name} ${fault}`);
+    if (last?.signal.aborted === false) this.cluster.world.trace.tell(`${name} ${fault}`);
   }
 
   private leave(client: LeaseClient, { client: place, graceful, silent }: OperationOf<"leaseLeave">): void {
