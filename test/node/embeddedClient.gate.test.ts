@@ -56,6 +56,16 @@ describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies wi
       await metWithin(world, 7_000, () => starts.length === 2);
     }));
 
+  if (kind === "leader")
+    it("says how long it waits", () =>
+      withJob(kind, 60_000, async (world, starts) => {
+        world.crash(starts[0]!);
+        await world.sleep(5_000);
+        const survivors = world.nodes.filter((name) => name !== starts[0]);
+        const health = await Promise.all(survivors.map((name) => world.node(name).health()));
+        expect(JSON.stringify(health)).toMatch(/resumes when that node is back, or within (9|10) s/);
+      }));
+
   it("moves at once if it had worked for 10 s", () =>
     withJob(kind, 60_000, async (world, starts) => {
       await world.sleep(10_000);

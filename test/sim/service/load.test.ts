@@ -40,10 +40,10 @@ it("aims faults at requests, and shows them at the line of the service", () =>
         while (!(await fetch("/1").catch(() => {}))) await sleep(1_000);
       },
     }),
-  ).rejects.toThrow(/with 1 fault(.* {2}POST bank.example\/charges\/1[^\n]* load.test.ts:15){2}/s));
+  ).rejects.toThrow(/with 1 fault(.* {2}POST bank.example\/charges\/1[^\n]* load.test.ts:16){2}/s));
 
 it.each<[RegExp, ServiceOptions<string[]>]>([
-  [/connected to the unknown host bank.example:80 at load.test.ts:15\. Add "bank.example"/, { hosts: {} }],
+  [/connected to the unknown host bank.example:80 at load.test.ts:16\. Add "bank.example"/, { hosts: {} }],
   [/must be named like "db"/, { hosts: { "http://bank.example": Response.error } }],
   [/must be a function from Request to Response/, { hosts: { db: {} as never } }],
   [/A fetch\(\) of load.* was rejected.*catch the error/, { load: ({ fetch }) => fetch("/1") }],
