@@ -54,7 +54,8 @@ describe("a candidate", () => {
   });
 
   it("retries transient rejections with backoff", async () => {
-    expectWarnings(/"x" cannot work: 10,000 wait for the lease/);
+    // The fake cluster also rejects the request with which a waiting recipe checks for a quorum.
+    expectWarnings(/"x" cannot work: 10,000 wait for the lease/, /"x" cannot work: Failed with MEMBERSHIP/);
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     let refusals = 0;
