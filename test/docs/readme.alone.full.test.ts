@@ -43,7 +43,7 @@ function start(command: string, cwd: string) {
 }
 
 beforeAll(async () => {
-  basePort = await freePortBlock(6);
+  basePort = await freePortBlock(8);
   // A prepared release has no such block, and its packages are not in the registry yet.
   const pack =
     take("pnpm@12 tarballs") ||
