@@ -111,6 +111,19 @@ describe("a voter that the quorum needs", () => {
     }));
 });
 
+describe("a cluster with two spares whose nodes all stop at once", () => {
+  // The delay changes the order in which the requests reach the leader.
+  it.each([3, 8, 20, 700])("waits only once for a plain client (after %i ms)", (delayMs) =>
+    withReplicas({ nodes: "12345", members: "123+45", ...patient }, async (fleet, world) => {
+      await fleet.lead("n1");
+      await world.sleep(delayMs);
+      const startMs = world.nowMs;
+      await Promise.all(fleet.running.map((cluster) => cluster.close()));
+      expect(world.nowMs - startMs).toBeLessThan(3_500);
+    }),
+  );
+});
+
 describe("QUORUM_AT_RISK", () => {
   async function riskOf(fleet: Replicas): Promise<string | undefined> {
     const { warnings } = await fleet.node("n1").health();

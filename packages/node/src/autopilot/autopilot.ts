@@ -182,8 +182,9 @@ export class Autopilot {
     const stays = (one: MemberId): boolean =>
       isConnected(status, one) && !isStopping(configuration, one, bootCountOf(status, one));
     if (hasQuorum(configuration, stays)) return false;
-    const mayHaveClients =
-      sparesOf(configuration).length >= maxSpares && this.#quietChecks < plainClientChecks;
+    // The leader stops last. Otherwise, the other voters would elect a leader that starts the wait again.
+    const checks = plainClientChecks + Number(id === status.member);
+    const mayHaveClients = sparesOf(configuration).length >= maxSpares && this.#quietChecks < checks;
     const changes = handOverChanges(this.#view(status, configuration), id, (spare) => stays(spare.id));
     return mayHaveClients || changes.length > 0;
   }
@@ -339,8 +340,9 @@ async function waitUntil(
   }
 }
 
+/** The error is not retryable, so that it reaches the stopping node, which checks for a quorum before it asks again. */
 function postponed(message: string): QuorateError {
-  return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable: true });
+  return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
 }
 
 function bootCountOf({ member: self, bootCount, peers }: NodeStatus, id: MemberId): number | undefined {
