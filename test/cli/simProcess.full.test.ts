@@ -40,6 +40,13 @@ describe("quorate sim", () => {
     expect(objects[1]?.traceHash).toBe(traceHash);
   });
 
+  it("prints counts instead of a story for a range of seeds", async () => {
+    const lines = await linesOf(["--seed", "1..2", "--nodes", "3", "--time", "500ms"]);
+    expect(lines[0]).toMatch(/^FAULTS +INJECTED +\| OPERATIONS +RUN +\| INVARIANTS CHECKED +SEEDS$/);
+    expect(lines[1]).toMatch(/\| Raft safety +2$/);
+    expect(lines.at(-2)).toMatch(/^2 seeds, .*: no violation$/);
+  });
+
   it("replays a schedule as a story or a trace, with the same trace hash", async () => {
     const { schedule, traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     const file = join(folder, "run.json");

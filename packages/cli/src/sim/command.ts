@@ -41,11 +41,13 @@ function tasksOf(sim: typeof Sim, settings: SimOptions): readonly SeedTask[] {
 
 async function runOne(task: SeedTask, settings: SimOptions, tally: SimTally): Promise<boolean> {
   const { html, json, trace } = settings;
-  const outcome = await runSeed(trace ? { ...task, keptLines: 0, onLine: (line) => print([line]) } : task);
+  const withStory = !json && !trace;
+  const tracing = trace ? { keptLines: 0, onLine: (line: string) => print([line]) } : {};
+  const outcome = await runSeed({ ...task, ...tracing }, withStory);
   const { failure } = outcome;
   tally.add(outcome);
   if (json) print([JSON.stringify(outcomeAsJson(outcome))]);
-  else if (!trace) print(storyLines(outcome.story));
+  if (withStory) print(storyLines(outcome.story));
   const saved = failure && (await reportFailure(failure, settings));
   // After a violation, the timeline shows the saved schedule, which may be minimized.
   if (html !== undefined) await writeTimeline(saved ? { schedule: saved } : task, html);

@@ -14,6 +14,7 @@ export interface SeedOutcome extends RunSummary {
   readonly events: number;
   readonly traceHash: string;
   readonly probes: readonly string[];
+  /** Empty unless it was requested. */
   readonly story: readonly StoryLine[];
   /** The first violation, with the data that is needed to reproduce it. */
   readonly failure: SeedFailure | undefined;
@@ -26,9 +27,9 @@ export interface SeedFailure {
   readonly lastLines: readonly string[];
 }
 
-export async function runSeed(task: SeedTask): Promise<SeedOutcome> {
-  const { simulateWithStory, summarize, writeSchedule } = await import("@quorate/sim/internal");
-  const result = await simulateWithStory(task);
+export async function runSeed(task: SeedTask, withStory: boolean = false): Promise<SeedOutcome> {
+  const { simulate, simulateWithStory, summarize, writeSchedule } = await import("@quorate/sim/internal");
+  const result = withStory ? await simulateWithStory(task) : { ...(await simulate(task)), story: [] };
   const violation = result.violations[0];
   return {
     seed: result.seed,

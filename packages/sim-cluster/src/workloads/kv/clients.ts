@@ -435,14 +435,19 @@ export class StoreWorkload implements Workload {
   ): Promise<boolean> {
     const { firstRevision, observedRevision } = this.oracle;
     const revision = firstRevision + 1 + ((this.getsBegun * 7_919) % (observedRevision - firstRevision));
+    const ended = this.cluster.world.trace.observer?.operated(name, "read", `${key} at revision ${revision}`);
     try {
       const pair = await cluster.kv.get(key, { revision, timeoutMs });
       this.stats.reads += 1;
+      ended?.("ok");
       this.oracle.checkHistoricalRead(name, key, revision, pair?.value);
       return true;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
+      // The cluster has served a read that it answers with COMPACTED.
+      ended?.(isCompacted(error) ? "ok" : outcomeOf(error));
       if (isCompacted(error)) {
+        this.stats.reads += 1;
         const { history } = this.cluster.checks;
         history.probe("historical read compacted");
         history.require(
