@@ -42,6 +42,8 @@ function start(command: string, cwd: string) {
   return terminal;
 }
 
+type Terminal = ReturnType<typeof start>;
+
 beforeAll(async () => {
   basePort = await freePortBlock(8);
   // A prepared release has no such block, and its packages are not in the registry yet.
@@ -75,11 +77,13 @@ it("rejects the write of a replaced holder", async () => {
   expect(await node(take("billed by A"))).toBe("STALE_TERM\nbilled by B true\n");
 });
 
-it("bills each invoice once in three replicas, and continues with a higher term", async () => {
+it("bills each invoice once in three replicas, through a stop of the leader and a restart of all", async () => {
   writeFileSync(`${project}/replica.mjs`, take("peers"));
-  const replicas = new Map(["a", "b", "c"].map((id) => [id, start(`node replica.mjs ${id}`, project)]));
+  const startAll = () => new Map(["a", "b", "c"].map((id) => [id, start(`node replica.mjs ${id}`, project)]));
+  const replicas = startAll();
+  const terminals = [...replicas.values()];
   const bills = () =>
-    [...replicas.values()]
+    terminals
       .flatMap(({ output }) => [...output.matchAll(/^(\w) billed invoice (\d+) in term (\d+)$/gm)])
       .map(([, id, invoice, term]) => ({ id: id!, invoice: Number(invoice), term: Number(term) }))
       .sort((one, other) => one.invoice - other.invoice);
@@ -87,18 +91,23 @@ it("bills each invoice once in three replicas, and continues with a higher term"
   const first = bills()[0]!;
   expect(bills()).toEqual(bills().map((_, at) => ({ ...first, invoice: at + 1 })));
 
-  const stop = async (id: string): Promise<void> => {
-    replicas.get(id)?.signal("SIGINT");
-    expect(await replicas.get(id)?.closed, replicas.get(id)?.output).toEqual([0, null]);
+  const stop = async (terminal: Terminal, signal: string): Promise<void> => {
+    terminal.signal(signal);
+    expect(await terminal.closed, terminal.output).toEqual([0, null]);
   };
-  await stop(first.id);
+  await stop(replicas.get(first.id)!, "SIGINT");
   await until("another replica bills twice", () => bills().filter(({ id }) => id !== first.id).length >= 2);
-  for (const id of replicas.keys()) if (id !== first.id) await stop(id);
+  for (const [id, terminal] of replicas) if (id !== first.id) await stop(terminal, "SIGINT");
+
+  const last = bills().at(-1)!;
+  const restarted = [...startAll().values()];
+  terminals.push(...restarted);
+  await until("billing continues", () => bills().at(-1)!.term > last.term, { withinMs: 60_000 });
+  await Promise.all(restarted.map((terminal) => stop(terminal, "SIGTERM")));
   for (const [at, { id, invoice, term }] of bills().entries()) {
     const previous = bills()[at - 1] ?? { ...first, invoice: 0 };
     expect(invoice).toBeGreaterThan(previous.invoice);
-    if (id === previous.id) expect(term).toBe(previous.term);
-    else expect(term).toBeGreaterThan(previous.term);
+    expect(term).toBeGreaterThanOrEqual(previous.term + Number(id !== previous.id));
   }
 });
 
