@@ -14,6 +14,7 @@ export {
   type Entry,
   type Event,
   type Index,
+  type MemberChange,
   type MemberId,
   type NodeEvent,
   type RaftStatus,
@@ -21,4 +22,4 @@ export {
   type Term,
 } from "@quorate/raft";
 export { createCore, type RaftCore, type RaftCoreOptions } from "./raft/core.ts";
-export { type MemberChange, type RaftNode, type RaftNodeOptions, startNode } from "./raft/node.ts";
+export { type RaftNode, type RaftNodeOptions, startNode } from "./raft/node.ts";

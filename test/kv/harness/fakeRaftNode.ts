@@ -9,9 +9,9 @@ import {
   type ChangeOptions,
   type Configuration,
   type ConfigurationAt,
+  type ConfigurationChange,
   type Index,
   type LowDisk,
-  type MemberChange,
   type NodeEvent,
   type NodeId,
   type NodeStatus,
@@ -39,7 +39,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   onPropose: () => Promise<void> | undefined = () => undefined;
   onRead: () => Promise<void> | undefined = () => undefined;
   onChange: () => Promise<void> | undefined = () => undefined;
-  readonly changes: { readonly changes: readonly MemberChange[]; readonly ifIndex: Index | undefined }[] = [];
+  readonly changes: {
+    readonly changes: readonly ConfigurationChange[];
+    readonly ifIndex: Index | undefined;
+  }[] = [];
   configuration: Configuration | undefined;
   leaderAddress: string | undefined;
   candidateAddress: string | undefined;
@@ -116,7 +119,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   }
 
   async changeMembers(
-    changes: readonly MemberChange[],
+    changes: readonly ConfigurationChange[],
     { ifIndex }: ChangeOptions = {},
   ): Promise<ConfigurationAt> {
     this.changes.push({ changes, ifIndex });

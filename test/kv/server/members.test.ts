@@ -2,7 +2,7 @@ import {
   asIndex,
   asTerm,
   type Configuration,
-  type MemberChange,
+  type ConfigurationChange,
   memberId,
   type NodeId,
   type NodeStatus,
@@ -22,7 +22,7 @@ const request = {
 };
 
 function leader(configuration: Configuration, info: { configurationIndex: number; commitIndex: number }) {
-  const calls: (readonly MemberChange[])[] = [];
+  const calls: (readonly ConfigurationChange[])[] = [];
   const index = asIndex(info.configurationIndex);
   const status = {
     peers: [],
@@ -37,7 +37,7 @@ function leader(configuration: Configuration, info: { configurationIndex: number
     calls,
     status: () => status,
     readIndex: async () => ({ index, term: asTerm(1), asLeader: true }),
-    changeMembers: async (changes: readonly MemberChange[]) => {
+    changeMembers: async (changes: readonly ConfigurationChange[]) => {
       calls.push(changes);
       return { index, configuration };
     },

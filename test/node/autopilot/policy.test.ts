@@ -2,11 +2,11 @@ import { silentLogger } from "@quorate/base";
 import { resolveAutopilot } from "@quorate/node/internal";
 import {
   type Configuration,
+  type ConfigurationChange,
   decodeConfiguration,
   encodeConfiguration,
   isMember,
   isVoter,
-  type MemberChange,
   memberId,
   type NodeId,
   type NodeStatus,
@@ -118,7 +118,7 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
     ...[{}, {}, d, e][at],
   }));
   const status = { member: members[0]!.id, configuration, configurationIndex: 5, commitIndex: 5, peers };
-  const made: MemberChange[] = [];
+  const made: ConfigurationChange[] = [];
   const autopilot = new Autopilot(
     {
       node: {

@@ -1,4 +1,10 @@
-import { type Configuration, hasQuorum, type MemberChange, reachedByQuorum, votersOnly } from "@quorate/raft";
+import {
+  type Configuration,
+  type ConfigurationChange,
+  hasQuorum,
+  reachedByQuorum,
+  votersOnly,
+} from "@quorate/raft";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
@@ -20,48 +26,47 @@ const withLearner: Configuration = {
   ...abc,
   learners: [{ ...memberNamed("d"), promotes: false, replaces: undefined }],
 };
-const add = (name: string, promotes = true): MemberChange => ({
+const add = (name: string, promotes = true): ConfigurationChange => ({
   kind: "add",
   member: memberNamed(name),
   promotes,
 });
 
 describe("changing a configuration", () => {
-  const refused: readonly (readonly [what: string, from: Configuration, MemberChange[], refusal: string])[] =
+  const refused: readonly (readonly [
+    what: string,
+    from: Configuration,
+    ConfigurationChange[],
+    refusal: string,
+  ])[] = [
+    ["nothing", abc, [], "unchanged"],
+    ["adding a member", abc, [add("b")], "isMember"],
+    ["adding a learner again", withLearner, [add("d")], "isMember"],
     [
-      ["nothing", abc, [], "unchanged"],
-      ["adding a member", abc, [add("b")], "isMember"],
-      ["adding a learner again", withLearner, [add("d")], "isMember"],
-      [
-        "adding another incarnation of a member",
-        abc,
-        [{ kind: "add", member: { id: "b.00000000000000b2" as never, address: "ws://b:1" }, promotes: true }],
-        "nameTaken",
-      ],
-      ["promoting a voter", abc, [{ kind: "promote", id: idOf("a") }], "unchanged"],
-      ["promoting a non-member", abc, [{ kind: "promote", id: idOf("z") }], "unknownMember"],
-      ["demoting a permanent learner", withLearner, [{ kind: "demote", id: idOf("d") }], "unchanged"],
-      ["removing a non-member", abc, [{ kind: "remove", id: idOf("z") }], "unknownMember"],
-      [
-        "replacing a non-member",
-        abc,
-        [{ kind: "replace", id: idOf("z"), by: memberNamed("y") }],
-        "unknownMember",
-      ],
-      [
-        "moving to the same address",
-        abc,
-        [{ kind: "move", id: idOf("a"), address: "ws://a:1" }],
-        "unchanged",
-      ],
-      [
-        "removing the last voter",
-        votersOnly([memberNamed("a")]),
-        [{ kind: "remove", id: idOf("a") }],
-        "noVoterLeft",
-      ],
-      ["an eighth voter", configurationFor(names.slice(0, 7)), [add("h")], "tooManyMembers"],
-    ];
+      "adding another incarnation of a member",
+      abc,
+      [{ kind: "add", member: { id: "b.00000000000000b2" as never, address: "ws://b:1" }, promotes: true }],
+      "nameTaken",
+    ],
+    ["promoting a voter", abc, [{ kind: "promote", id: idOf("a") }], "unchanged"],
+    ["promoting a non-member", abc, [{ kind: "promote", id: idOf("z") }], "unknownMember"],
+    ["demoting a permanent learner", withLearner, [{ kind: "demote", id: idOf("d") }], "unchanged"],
+    ["removing a non-member", abc, [{ kind: "remove", id: idOf("z") }], "unknownMember"],
+    [
+      "replacing a non-member",
+      abc,
+      [{ kind: "replace", id: idOf("z"), by: memberNamed("y") }],
+      "unknownMember",
+    ],
+    ["moving to the same address", abc, [{ kind: "move", id: idOf("a"), address: "ws://a:1" }], "unchanged"],
+    [
+      "removing the last voter",
+      votersOnly([memberNamed("a")]),
+      [{ kind: "remove", id: idOf("a") }],
+      "noVoterLeft",
+    ],
+    ["an eighth voter", configurationFor(names.slice(0, 7)), [add("h")], "tooManyMembers"],
+  ];
 
   it.each(refused)("rejects %s", (_, from, changes, refusal) => {
     expect(changeMembers(from, changes)).toBe(refusal);

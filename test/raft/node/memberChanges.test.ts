@@ -1,6 +1,6 @@
 /** Tests membership changes on complete in-memory nodes. */
 import { QuorateError } from "@quorate/base";
-import { asIndex, type LogStore, type MemberChange, memberId, nodeIdOf } from "@quorate/raft";
+import { asIndex, type ConfigurationChange, type LogStore, memberId, nodeIdOf } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { addressOf, clock, openMemoryLog, type Running, runNode, untilWithin } from "./memoryNode.ts";
@@ -47,7 +47,7 @@ function becomes(running: Running, voters: string): Promise<true> {
 }
 
 /** Retries while an earlier change, such as a promotion, is uncommitted. */
-async function change(nodes: readonly Running[], changes: readonly MemberChange[]): Promise<Running> {
+async function change(nodes: readonly Running[], changes: readonly ConfigurationChange[]): Promise<Running> {
   for (;;) {
     const leader = await leaderOf(nodes);
     try {
@@ -67,7 +67,7 @@ async function joinTo(world: World, nodes: readonly Running[], name: string): Pr
   const member = { id: memberId(nodeId, incarnation), address: addressOf(name) };
   const leader = await leaderOf(nodes);
   const twin = leader.node.status().configuration?.voters.find((voter) => nodeIdOf(voter.id) === nodeId);
-  const addition: MemberChange =
+  const addition: ConfigurationChange =
     twin === undefined
       ? { kind: "add", member, promotes: true }
       : { kind: "replace", id: twin.id, by: member };

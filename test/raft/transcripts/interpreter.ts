@@ -30,9 +30,9 @@
 import {
   asIndex,
   asTerm,
+  type ConfigurationChange,
   type CoreOptions,
   configurationOf,
-  type MemberChange,
   type MemberId,
   type Message,
   type RaftState,
@@ -274,7 +274,7 @@ function forge(interpreter: Interpreter, cluster: Cluster, [link = "", ...number
   deliverAndShow(interpreter, cluster, { from, to, message });
 }
 
-function parseChange(text: string): MemberChange {
+function parseChange(text: string): ConfigurationChange {
   const [kind, name = "", by = ""] = text.split(" ");
   if (kind === "add" || kind === "add-learner")
     return { kind: "add", member: memberNamed(name), promotes: kind === "add" };

@@ -10,12 +10,12 @@ import { type Logger, QuorateError, sleep } from "@quorate/base";
 import { type TermScope, targetVoters } from "@quorate/kv";
 import {
   type Configuration,
+  type ConfigurationChange,
   type Features,
   hasQuorum,
   isJoint,
   isVoter,
   type Member,
-  type MemberChange,
   type MemberId,
   maxPriority,
   type NodeStatus,
@@ -152,7 +152,7 @@ export class Autopilot {
         ifIndex: current.index,
       });
     }
-    const changesAt = (index: number): readonly MemberChange[] => {
+    const changesAt = (index: number): readonly ConfigurationChange[] => {
       const now = node.status();
       const hasStored = (spare: Member): boolean =>
         now.peers.some(

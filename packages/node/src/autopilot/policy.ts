@@ -10,9 +10,9 @@ import { targetVoters } from "@quorate/kv";
 import {
   admission,
   type Configuration,
+  type ConfigurationChange,
   type Directives,
   type Member,
-  type MemberChange,
   type MemberId,
   maxLearners,
   maxVoters,
@@ -88,7 +88,7 @@ function bestSpare(view: ClusterView, isUsable: (spare: Member) => boolean): Mem
  *
  * A stalled voter is demoted but not removed. Its process still runs, and it catches up if its disk recovers.
  */
-export function nextChanges(view: ClusterView, settings: AutopilotSettings): readonly MemberChange[] {
+export function nextChanges(view: ClusterView, settings: AutopilotSettings): readonly ConfigurationChange[] {
   const { configuration, healthOf, leader } = view;
   const { voters, learners } = configuration;
   const target = targetVoters(view);
@@ -134,7 +134,11 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
  * Returns the change that records that a member is stopping. The configuration holds this fact, because the leader
  * changes often while several members stop.
  */
-export function announcement(configuration: Configuration, id: MemberId, bootCount: number): MemberChange {
+export function announcement(
+  configuration: Configuration,
+  id: MemberId,
+  bootCount: number,
+): ConfigurationChange {
   const { directives = noDirectives } = configuration;
   const others = membersOf(configuration).filter((member) => member.id !== id);
   const kept = directives.stopping.filter((item) =>
@@ -151,7 +155,7 @@ export function handOverChanges(
   view: ClusterView,
   id: MemberId,
   isUsable: (spare: Member) => boolean,
-): readonly MemberChange[] {
+): readonly ConfigurationChange[] {
   const { configuration } = view;
   if (!configuration.voters.some((voter) => voter.id === id) || pinOf(configuration, id) === "voter")
     return [];
@@ -167,7 +171,7 @@ export function handOverChanges(
  * Either the list of changes needed to add a node, or the reason for refusing the node. The list of changes is empty if
  * the node is already a member or is not needed.
  */
-export type Admission = readonly MemberChange[] | "idInUse" | "removed" | "unlisted";
+export type Admission = readonly ConfigurationChange[] | "idInUse" | "removed" | "unlisted";
 
 export interface AdmissionRules {
   readonly replaceAfterMs: number;
@@ -234,8 +238,8 @@ export type Command =
 export function commandChanges(
   configuration: Configuration,
   commands: readonly Command[],
-): readonly MemberChange[] {
-  const changes = commands.flatMap((command): MemberChange[] => {
+): readonly ConfigurationChange[] {
+  const changes = commands.flatMap((command): ConfigurationChange[] => {
     if (command.kind === "setTargetVoters") return [];
     if (command.kind === "move") return [command];
     const { kind, id } = command;

@@ -36,12 +36,12 @@ import {
   tuning,
 } from "@quorate/node/raftMachine";
 import {
-  type MemberChange as AnyMemberChange,
   type ChangeOptions,
   isMemberId,
   isNodeId,
   type LogStore,
   type Member,
+  type MemberChange,
   type MemberId,
   type NodeId,
   type RaftNode as NodeOnPorts,
@@ -87,9 +87,6 @@ export interface RaftNodeOptions<Result> extends CredentialOptions, TuningOption
   /** Cancels the start. Has no effect once the node has started. */
   readonly signal?: AbortSignal | undefined;
 }
-
-/** A change of the members. Each `id` is a member id, such as `node.member`, and not the id of a node. */
-export type MemberChange = Exclude<AnyMemberChange, { readonly kind: "setDirectives" }>;
 
 export interface RaftNode<Result> extends RaftRequests<Result, MemberChange>, AsyncDisposable {
   status(): RaftStatus;

@@ -19,6 +19,7 @@ import {
   nodeIdOf,
 } from "./types.ts";
 
+/** A change of the members. Each `id` is a member id, such as `node.member`, and not the id of a node. */
 export type MemberChange =
   /** Adds a learner. If `promotes` is true, the learner becomes a voter once it has caught up. */
   | { readonly kind: "add"; readonly member: Member; readonly promotes: boolean }
@@ -31,7 +32,10 @@ export type MemberChange =
   | { readonly kind: "replace"; readonly id: MemberId; readonly by: Member }
   /** Makes the learner `by` a voter and the voter `id` a learner, at once. `by` must have caught up already. */
   | { readonly kind: "swap"; readonly id: MemberId; readonly by: MemberId }
-  | { readonly kind: "move"; readonly id: MemberId; readonly address: string }
+  | { readonly kind: "move"; readonly id: MemberId; readonly address: string };
+
+export type ConfigurationChange =
+  | MemberChange
   /** Used by autopilot. */
   | { readonly kind: "setDirectives"; readonly directives: Directives };
 
@@ -55,7 +59,7 @@ interface Draft {
 /** Applies all changes atomically. Neither the input nor the result is a joint configuration. */
 export function changeMembers(
   configuration: Configuration,
-  changes: readonly MemberChange[],
+  changes: readonly ConfigurationChange[],
 ): Configuration | MemberChangeRefusal {
   const draft: Draft = {
     ...configuration,
@@ -74,7 +78,7 @@ export function changeMembers(
   return { ...draft, outgoing: [] };
 }
 
-function applyChange(draft: Draft, change: MemberChange): MemberChangeRefusal | undefined {
+function applyChange(draft: Draft, change: ConfigurationChange): MemberChangeRefusal | undefined {
   switch (change.kind) {
     case "add":
       return add(draft, { ...plain(change.member), promotes: change.promotes, replaces: undefined });
@@ -181,7 +185,7 @@ export function admission(
   configuration: Configuration,
   member: Member,
   promotes: boolean,
-): MemberChange | undefined {
+): ConfigurationChange | undefined {
   const members = membersOf(configuration);
   const known = members.find(({ id }) => id === member.id);
   if (known?.address === member.address) return undefined;

@@ -7,7 +7,7 @@
  * that the required write is durable. `Effects.send` therefore contains only messages that are safe to send
  * immediately.
  */
-import type { MemberChange, MemberChangeRefusal } from "./configuration.ts";
+import type { ConfigurationChange, MemberChangeRefusal } from "./configuration.ts";
 import type { Message, SnapshotChunk } from "./messages.ts";
 import type {
   ConfigurationAt,
@@ -119,7 +119,7 @@ export type Event =
   | {
       readonly kind: "membershipRequested";
       readonly id: number;
-      readonly changes: readonly MemberChange[];
+      readonly changes: readonly ConfigurationChange[];
       readonly ifIndex: Index | undefined;
     }
   /** Requests a read index. `Effects.reads` eventually reports exactly one outcome with the same `id`. */

@@ -17,6 +17,7 @@ import type { Entry, Index } from "./types.ts";
 
 export {
   admission,
+  type ConfigurationChange,
   decodeConfiguration,
   encodeConfiguration,
   type MemberChange,

@@ -8,10 +8,10 @@
  */
 
 import {
+  type ConfigurationChange,
   changeMembers,
   encodeConfiguration,
   leaveJoint,
-  type MemberChange,
   nextConfiguration,
   promote,
 } from "./configuration.ts";
@@ -30,7 +30,7 @@ import type { Configuration, Index, Learner, Member, MemberId } from "./types.ts
 export function requestMembership(
   state: RaftState,
   id: number,
-  changes: readonly MemberChange[],
+  changes: readonly ConfigurationChange[],
   ifIndex: Index | undefined,
 ): void {
   const next = admitChange(state, changes, ifIndex);
@@ -44,7 +44,7 @@ export function requestMembership(
 
 function admitChange(
   state: RaftState,
-  changes: readonly MemberChange[],
+  changes: readonly ConfigurationChange[],
   ifIndex: Index | undefined,
 ): Configuration | MembershipRefusal {
   const { leaderState, log, commitIndex } = state;

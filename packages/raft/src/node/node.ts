@@ -17,9 +17,9 @@ import {
 } from "@quorate/base";
 import {
   type ConfigurationAt,
+  type ConfigurationChange,
   isMember,
   isVoter,
-  type MemberChange,
   type MemberId,
   type MembershipView,
   memberId,
@@ -189,7 +189,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   changeMembers(
-    changes: readonly MemberChange[],
+    changes: readonly ConfigurationChange[],
     { signal, ifIndex }: ChangeOptions = {},
   ): Promise<ConfigurationAt> {
     const driver = this.#readyDriver();

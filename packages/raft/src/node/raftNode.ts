@@ -1,7 +1,7 @@
 /** The interface of a node, as returned by `startNode`. */
 
 import type { Latencies, Notice, Scheduler, Standing } from "@quorate/base";
-import type { MemberChange } from "../core/configuration.ts";
+import type { ConfigurationChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
 import type {
   Configuration,
@@ -178,7 +178,7 @@ export type NodeEvent =
   | { readonly kind: "peerLost"; readonly peer: NodeId; readonly reason: string };
 
 /** The part of a node that `quorate/raft` makes public. */
-export interface RaftRequests<Result, Change = MemberChange> {
+export interface RaftRequests<Result, Change = ConfigurationChange> {
   readonly member: MemberId;
   /**
    * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`

@@ -6,7 +6,7 @@
 import { invalidArgument, QuorateError } from "@quorate/base";
 import type { MembershipChange } from "@quorate/client";
 import type { AutopilotOptions } from "@quorate/node/internal";
-import { type LogStore, type MemberChange, type MemberId, maxVoters } from "@quorate/raft";
+import { type ConfigurationChange, type LogStore, type MemberId, maxVoters } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../environment/disk/directory.ts";
 import type { SimulatedProcess } from "../environment/process.ts";
 import type { DeterministicRandom } from "../environment/random.ts";
@@ -31,7 +31,7 @@ function peersOption(hosts: readonly SimulatedHost[]): Readonly<Record<string, s
   return Object.fromEntries(hosts.map(({ name, address }) => [name, address]));
 }
 
-function actionsOf(change: MemberChange): readonly MembershipChange[] {
+function actionsOf(change: ConfigurationChange): readonly MembershipChange[] {
   const isAction = change.kind === "remove" || change.kind === "promote" || change.kind === "demote";
   return isAction ? [{ kind: change.kind, member: change.id }] : [];
 }
@@ -297,7 +297,7 @@ export class SimulatedCluster {
   }
 
   /** Sends the node one request that contains all of `changes`. A probe records the result. */
-  changeMembers(host: SimulatedHost, changes: readonly MemberChange[]): void {
+  changeMembers(host: SimulatedHost, changes: readonly ConfigurationChange[]): void {
     const { history } = this.checks;
     // Only a client's request is recorded as an operator's decision, which autopilot must not undo.
     const changed: Promise<unknown> | undefined =

@@ -9,10 +9,10 @@ import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
   admission,
+  type ConfigurationChange,
   type LogStore,
   type MachinePort,
   type Member,
-  type MemberChange,
   memberId,
   membersOf,
   nodeIdOf,
@@ -296,7 +296,7 @@ async function requestAdmission(
   if (admitting === undefined) return status.configurationIndex <= status.commitIndex ? clusterId : undefined;
   const replaced =
     admitting.kind === "add" && membersOf(configuration).find(({ id }) => nodeIdOf(id) === plan.replaces);
-  const change: MemberChange = replaced ? { kind: "replace", id: replaced.id, by: member } : admitting;
+  const change: ConfigurationChange = replaced ? { kind: "replace", id: replaced.id, by: member } : admitting;
   const changed = raft.changeMembers([change]).then(
     () => clusterId,
     (error: unknown) => {

@@ -1,4 +1,4 @@
-import { isPending, type Member, type MemberChange, membersOf, nodeIdOf } from "@quorate/raft";
+import { type ConfigurationChange, isPending, type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { areQuorum, isRemoved } from "../cluster/membership.ts";
@@ -371,7 +371,7 @@ export const memberInjectors: Injectors<MembershipFault["kind"]> = {
   member(context, { steps, crashAt, forMs }) {
     const { cluster } = context;
     if (crashAt !== "never") crashLeaderAt(context, crashAt, forMs);
-    const changes = steps.flatMap((step): readonly MemberChange[] => {
+    const changes = steps.flatMap((step): readonly ConfigurationChange[] => {
       const change = begin(context, cluster.host(step.node), step, forMs);
       return change === undefined ? [] : [change];
     });
@@ -386,7 +386,7 @@ function begin(
   host: SimulatedHost,
   step: MemberStep,
   forMs: number,
-): MemberChange | undefined {
+): ConfigurationChange | undefined {
   const { cluster, hold } = context;
   const joins = (replaces: string | undefined): void => {
     const votes = step.action !== "addLearner";

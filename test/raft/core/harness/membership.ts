@@ -1,9 +1,9 @@
 /** Helpers for membership tests. */
 import {
   type Configuration,
+  type ConfigurationChange,
   configurationOf,
   type Index,
-  type MemberChange,
   type MembershipOutcome,
   nodeIdOf,
 } from "@quorate/raft";
@@ -29,7 +29,7 @@ export function leaderOf(cluster: Cluster): string {
 
 export function request(
   cluster: Cluster,
-  changes: readonly MemberChange[],
+  changes: readonly ConfigurationChange[],
   ifIndex?: Index,
 ): MembershipOutcome {
   const name = leaderOf(cluster);
@@ -39,16 +39,16 @@ export function request(
 }
 
 /** Requests a change and waits for it to complete. */
-export function change(cluster: Cluster, ...changes: MemberChange[]): void {
+export function change(cluster: Cluster, ...changes: ConfigurationChange[]): void {
   expect(request(cluster, changes)).toMatchObject({ kind: "appended" });
   advance(cluster, 400);
 }
 
-export function add(name: string): MemberChange {
+export function add(name: string): ConfigurationChange {
   return { kind: "add", member: memberNamed(name), promotes: true };
 }
 
-export function remove(name: string): MemberChange {
+export function remove(name: string): ConfigurationChange {
   return { kind: "remove", id: idOf(name) };
 }
 
