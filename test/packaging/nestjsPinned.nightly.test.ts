@@ -42,7 +42,8 @@ it.for(["dist/main.js", "src/main.ts"])("passes checkService with the entry file
     state: () => ({ healthy: 0 }),
     async load({ fetch, signal, state }) {
       while (!signal.aborted) {
-        if ((await fetch("/health").catch(() => {}))?.ok) state.healthy += 1;
+        const responses = await Promise.allSettled([fetch("/health"), fetch("/health")]);
+        if (responses.some(({ value }) => value?.ok)) state.healthy += 1;
         await new Promise((resolve) => setTimeout(resolve, 1_000));
       }
     },
