@@ -444,10 +444,10 @@ export class StoreWorkload implements Workload {
       return true;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // The cluster has served a read that it answers with COMPACTED.
-      ended?.(isCompacted(error) ? "ok" : outcomeOf(error));
       if (isCompacted(error)) {
+        // The cluster has served a read that it answers with COMPACTED.
         this.stats.reads += 1;
+        ended?.("ok");
         const { history } = this.cluster.checks;
         history.probe("historical read compacted");
         history.require(
@@ -459,6 +459,7 @@ export class StoreWorkload implements Workload {
         return true;
       }
       this.stats.readsFailed += 1;
+      ended?.(outcomeOf(error));
       return false;
     }
   }
