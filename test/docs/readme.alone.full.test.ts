@@ -84,8 +84,14 @@ it("bills each invoice once in three replicas, through a stop of the leader and 
   const terminals = [...replicas.values()];
   const bills = () =>
     terminals
-      .flatMap(({ output }) => [...output.matchAll(/^(\w) billed invoice (\d+) in term (\d+)$/gm)])
-      .map(([, id, invoice, term]) => ({ id: id!, invoice: Number(invoice), term: Number(term) }))
+      .flatMap(({ output }, terminal) =>
+        [...output.matchAll(/^(\w) billed invoice (\d+) in term (\d+)$/gm)].map(([, id, invoice, term]) => ({
+          terminal,
+          id: id!,
+          invoice: Number(invoice),
+          term: Number(term),
+        })),
+      )
       .sort((one, other) => one.invoice - other.invoice);
   await until("three invoices are billed", () => bills().length >= 3);
   const first = bills()[0]!;
@@ -104,10 +110,11 @@ it("bills each invoice once in three replicas, through a stop of the leader and 
   terminals.push(...restarted);
   await until("billing continues", () => bills().at(-1)!.term > last.term, { withinMs: 60_000 });
   await Promise.all(restarted.map((terminal) => stop(terminal, "SIGTERM")));
-  for (const [at, { id, invoice, term }] of bills().entries()) {
+  for (const [at, { terminal, invoice, term }] of bills().entries()) {
     const previous = bills()[at - 1] ?? { ...first, invoice: 0 };
     expect(invoice).toBeGreaterThan(previous.invoice);
-    expect(term).toBeGreaterThanOrEqual(previous.term + Number(id !== previous.id));
+    if (terminal === previous.terminal) expect(term).toBe(previous.term);
+    else expect(term).toBeGreaterThan(previous.term);
   }
 });
 
