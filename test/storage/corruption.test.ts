@@ -358,15 +358,18 @@ describe("Opening a data directory", () => {
     const path = join(directory, "identity.json");
     writeFileSync(path, readFileSync(path, "utf8").replace('"format": 1', '"format": 2'));
     const before = fingerprint(directory);
-    await expect(open(directory)).rejects.toThrow(/format 2; this version reads up to format 1/);
+    await expect(open(directory)).rejects.toMatchObject({
+      code: "UNSUPPORTED_VERSION",
+      message: expect.stringContaining("format 2; this version reads up to format 1"),
+    });
     expect(fingerprint(directory)).toBe(before);
   });
 
   it.each([
-    [17, /format 17; this version reads up to format 16/],
-    [1, /written by a pre-release build/],
-    [13, /written by a pre-release build/],
-  ])("rejects a superblock with format %i before it opens the database", async (format, message) => {
+    [17, "UNSUPPORTED_VERSION", /format 17; this version reads up to format 16/],
+    [1, "WRONG_DIRECTORY", /written by a pre-release build/],
+    [13, "WRONG_DIRECTORY", /written by a pre-release build/],
+  ])("rejects a superblock with format %i before it opens the database", async (format, code, message) => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "superblock");
     const superblock = readFileSync(path);
@@ -378,7 +381,7 @@ describe("Opening a data directory", () => {
     }
     writeFileSync(path, superblock);
     const before = fingerprint(directory);
-    await expect(open(directory)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
+    await expect(open(directory)).rejects.toMatchObject({ code });
     await expect(open(directory)).rejects.toThrow(message);
     expect(fingerprint(directory)).toBe(before);
   });

@@ -46,7 +46,7 @@ const issuing: readonly OptionName[] = ["certs-dir", "days", "json"];
 
 const conditionFailed = "the condition did not hold";
 const unknownWrite = "the cluster is unavailable or the command timed out; the write may have taken effect";
-const newerData = "the data has a newer cluster version";
+const newerData = "the data needs a newer release";
 const storageFault = `a write or sync failed, data is lost, or ${newerData}`;
 const noSchedule = { 5: "the schedule does not exist" };
 const notHeld = { 5: "the lease is not held" };

@@ -27,7 +27,7 @@ export const recordFormat = 16;
  */
 export const magic = "quorate";
 
-/** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
+/** Throws `WRONG_DIRECTORY` if an intact record has an older format, and `UNSUPPORTED_VERSION` if a newer one. */
 export function assertFormat(record: Fields, supported: number): void {
   if (record.magic !== magic || Number(record.format) < supported) throw preReleaseFormat();
   if (record.format !== supported) throw newerFormat(record.format, supported);
@@ -109,7 +109,7 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
 /** Returns the error for data that a later version of Quorate wrote. */
 export function newerFormat(format: unknown, known: number): QuorateError {
   return new QuorateError(
-    "WRONG_DIRECTORY",
+    "UNSUPPORTED_VERSION",
     `The data has format ${String(format)}; this version reads up to format ${known}. ` +
       "Use the version that wrote the data. Nothing was changed.",
   );

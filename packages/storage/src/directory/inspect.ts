@@ -94,8 +94,8 @@ const readAttempts = 10;
  * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing. The directory
  * can be inspected while its node is running. A block that stays unreadable counts as corrupt.
  *
- * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if the directory's
- * format is unsupported or a restore was interrupted. For `supportedVersion`, see `openDirectory`.
+ * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if it has a
+ * pre-release format or a restore was interrupted. For `UNSUPPORTED_VERSION`, see `openDirectory`.
  */
 export async function inspectDirectory(directory: string, supportedVersion?: number): Promise<Report> {
   return withInspection(directory, supportedVersion, async ({ report }) => report);

@@ -91,8 +91,8 @@ export interface DirectoryOptions extends Pick<LogOptions, "storedIndex"> {
  * Opens the data directory of node `nodeId`, and creates it if necessary. Rejects with:
  *
  * - `IN_USE` if the directory is already open.
- * - `WRONG_DIRECTORY` if the directory belongs to another node or kind of node, or has an unsupported format.
- * - `UNSUPPORTED_VERSION` if the data needs a version above `supportedVersion`.
+ * - `WRONG_DIRECTORY` if the directory belongs to another node or kind of node, or has a pre-release format.
+ * - `UNSUPPORTED_VERSION` if the data has a newer format, or needs a version above `supportedVersion`.
  * - `DATA_LOST` if the term or vote may have been lost, or if a sole voter has lost entries.
  * - `STORAGE_FAILED` if the disk fails.
  */

@@ -66,7 +66,8 @@ export interface LogOptions extends Stores, Pick<Sources, "storedIndex"> {
  * Rejects with:
  *
  * - `DATA_LOST` if the term or vote may have been lost, or if a sole voter has lost entries.
- * - `WRONG_DIRECTORY` if the data belongs to another node or has an unsupported format.
+ * - `WRONG_DIRECTORY` if the data belongs to another node or has a pre-release format.
+ * - `UNSUPPORTED_VERSION` if the data has a newer format.
  * - `STORAGE_FAILED` if a read or write fails.
  */
 export function openLog(options: LogOptions): Promise<LogStore> {
