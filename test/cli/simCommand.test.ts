@@ -1,10 +1,13 @@
 import { EventEmitter } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Worker } from "node:worker_threads";
 import * as sim from "@quorate/sim/internal";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { ParsedOptions } from "../../packages/cli/src/program.ts";
 import { requireBuiltInOperations, simOptions } from "../../packages/cli/src/sim/options.ts";
-import { failureLines, listLines, SimTally } from "../../packages/cli/src/sim/report.ts";
+import { failureLines, listLines, reportFailure, SimTally } from "../../packages/cli/src/sim/report.ts";
 import { runSeeds } from "../../packages/cli/src/sim/seedPool.ts";
 import type { SeedOutcome } from "../../packages/cli/src/sim/seedRun.ts";
 
@@ -109,6 +112,25 @@ describe("a violation", () => {
     expect(lines).toContain('seed 7 violates "commit rule" at 12 ms: a commits too much');
     expect(lines).toContain("quorate sim --seed 7 --nodes 5 --profile swarm --layer store --time 8000ms");
     expect(lines).toContain("quorate sim --replay quorate-sim-7.json --minimize");
+  });
+
+  it("is reported even if its schedule cannot be saved", async () => {
+    const [before, folder] = [process.cwd(), mkdtempSync(join(tmpdir(), "quorate-sim-"))];
+    const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    onTestFinished(() => {
+      stderr.mockRestore();
+      process.chdir(before);
+      rmSync(folder, { recursive: true });
+    });
+    // A directory in the file's place also stops root, unlike a missing permission.
+    mkdirSync(join(folder, "quorate-sim-7.json"));
+    process.chdir(folder);
+    const partition = { sides: [["n1"], ["n2", "n3"]], atMs: 1_000, healMs: 1_100 };
+    const schedule = sim.writeSchedule(sim.partitionSchedule(7, partition, 1_200));
+    await expect(reportFailure({ ...failure, schedule }, parse({ seed: "7" }))).rejects.toThrow(
+      "quorate-sim-7.json",
+    );
+    expect(stderr).toHaveBeenCalledWith(expect.stringContaining('seed 7 violates "commit rule"'));
   });
 });
 

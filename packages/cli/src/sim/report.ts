@@ -12,10 +12,11 @@ const shownLines = 40;
 export async function reportFailure(failure: SeedFailure, settings: SimOptions): Promise<Schedule> {
   const { readSchedule, writeSchedule } = await import("@quorate/sim/internal");
   const found = readSchedule(failure.schedule);
-  const schedule = settings.minimize ? await minimizeFailure(failure) : found;
   const file = `quorate-sim-${found.seed}${settings.minimize ? "-minimal" : ""}.json`;
-  writeFileSync(file, writeSchedule(schedule));
+  // Print first, so that a failed write or an interrupted minimization does not lose the violation.
   process.stderr.write(`${failureLines(failure, settings, found.seed, file).join("\n")}\n`);
+  const schedule = settings.minimize ? await minimizeFailure(failure) : found;
+  writeFileSync(file, writeSchedule(schedule));
   return schedule;
 }
 
