@@ -65,6 +65,14 @@ describe("quorate sim", () => {
     expect(await readFile(join(folder, "run.html"), "utf8")).toContain("<title>Run of seed 5</title>");
   });
 
+  it.each(["missing/run.html", "."])("rejects --html %s before the run", async (file) => {
+    await expect(linesOf(["--seed", "5", "--html", file])).rejects.toMatchObject({
+      code: 2,
+      stdout: "",
+      stderr: expect.stringContaining(`--html: cannot write ${file}`),
+    });
+  });
+
   it("rejects an invalid schedule with exit code 2", async () => {
     const file = join(folder, "wrong.json");
     await writeFile(

@@ -1,6 +1,6 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
-import { accessSync, constants, readFileSync } from "node:fs";
+import { accessSync, appendFileSync, constants, readFileSync } from "node:fs";
 import { errorText, readVariable } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
@@ -93,6 +93,15 @@ export function readOptionFile(path: string, source: string): string {
     return readFileSync(path, "utf8");
   } catch (error) {
     throw new UsageError(`${source}: cannot read ${path} (${errorText(error)}).`);
+  }
+}
+
+/** Creates an output file if it is missing, so that a wrong path fails before the work that fills the file. */
+export function requireWritableFile(path: string, source: string): void {
+  try {
+    appendFileSync(path, "");
+  } catch (error) {
+    throw new UsageError(`${source}: cannot write ${path} (${errorText(error)}).`);
   }
 }
 

@@ -1,7 +1,7 @@
 /** `quorate sim` runs a range of seeds or replays a schedule (the saved faults and operations of a run). */
 import type * as Sim from "@quorate/sim/internal";
 import { exitCodes } from "../errors.ts";
-import { readOptionFile } from "../optionValues.ts";
+import { readOptionFile, requireWritableFile } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { requireBuiltInOperations, type SimOptions, simOptions } from "./options.ts";
 import { listLines, reportFailure, SimTally, storyLines, writeTimeline } from "./report.ts";
@@ -41,6 +41,7 @@ function tasksOf(sim: typeof Sim, settings: SimOptions): readonly SeedTask[] {
 
 async function runOne(task: SeedTask, settings: SimOptions, tally: SimTally): Promise<boolean> {
   const { html, json, trace } = settings;
+  if (html !== undefined) requireWritableFile(html, "--html");
   const withStory = !json && !trace;
   const tracing = trace ? { keptLines: 0, onLine: (line: string) => print([line]) } : {};
   const outcome = await runSeed({ ...task, ...tracing }, withStory);
