@@ -1,6 +1,5 @@
 import { EventEmitter } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Worker } from "node:worker_threads";
 import * as sim from "@quorate/sim/internal";
@@ -10,6 +9,7 @@ import { requireBuiltInOperations, simOptions } from "../../packages/cli/src/sim
 import { failureLines, listLines, reportFailure, SimTally } from "../../packages/cli/src/sim/report.ts";
 import { runSeeds } from "../../packages/cli/src/sim/seedPool.ts";
 import type { SeedOutcome } from "../../packages/cli/src/sim/seedRun.ts";
+import { testDirectory } from "../harness/real/example.ts";
 
 function parse(options: ParsedOptions): ReturnType<typeof simOptions> {
   return simOptions(options, sim.profileNames);
@@ -115,13 +115,10 @@ describe("a violation", () => {
   });
 
   it("is reported even if its schedule cannot be saved", async () => {
-    const [before, folder] = [process.cwd(), mkdtempSync(join(tmpdir(), "quorate-sim-"))];
-    const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-    onTestFinished(() => {
-      stderr.mockRestore();
-      process.chdir(before);
-      rmSync(folder, { recursive: true });
-    });
+    const before = process.cwd();
+    const folder = testDirectory();
+    using stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    onTestFinished(() => process.chdir(before));
     // A directory in the file's place also stops root, unlike a missing permission.
     mkdirSync(join(folder, "quorate-sim-7.json"));
     process.chdir(folder);

@@ -8,7 +8,7 @@ import type { EnvironmentOptions, JoinOptions, NodeCluster } from "@quorate/node
  * Resolves once this node is running, even if its peers are not. While there is no leader, a request waits until a
  * leader is elected or the request times out.
  *
- * Rejects with `INVALID_ARGUMENT`, `IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or
+ * Rejects with `INVALID_ARGUMENT`, `IN_USE`, `WRONG_DIRECTORY`, `UNSUPPORTED_VERSION`, `DATA_LOST` or
  * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
  * `UNAVAILABLE`.
  */

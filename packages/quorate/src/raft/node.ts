@@ -127,8 +127,8 @@ const hintFor = (name: string): string | undefined =>
 
 /**
  * Starts a Raft node that replicates `machine`. Resolves once the node listens, even if its peers do not. Rejects with
- * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `DATA_LOST`, `STORAGE_FAILED`, `ABORTED` or
- * `STATE_MACHINE_FAILED`.
+ * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `UNSUPPORTED_VERSION`, `DATA_LOST`,
+ * `STORAGE_FAILED`, `ABORTED` or `STATE_MACHINE_FAILED`.
  *
  * The only member of a cluster first contacts its other `peers` once, which can take 2 s, in case a backup was restored
  * on several nodes.
