@@ -98,9 +98,9 @@ describe("a refusal", () => {
   };
   const wrong: Record<string, [Hello, string, RegExp]> = {
     "an unknown protocol version": [
-      { protocol: "7-9" },
+      { protocol: "8-9" },
       "VERSION",
-      /versions 7-9, but this node supports versions 6-6/,
+      /versions 8-9, but this node supports versions 7-7/,
     ],
     "a malformed version": [{ protocol: "one" }, "VERSION", /an invalid version range/],
     "a reversed version range": [{ protocol: "9-1" }, "VERSION", /an invalid version range/],

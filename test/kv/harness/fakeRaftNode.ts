@@ -131,6 +131,8 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return [];
   }
 
+  markUsed(): void {}
+
   logWrites(): Latencies {
     return new Histogram().read();
   }

@@ -1,5 +1,5 @@
 /** Clusters that were restored from one backup, and that meet. They run in virtual time. */
-import { type Network, sleep, successorId } from "@quorate/base";
+import { type Network, successorId } from "@quorate/base";
 import { type LogStore, memberId, type NodeId, type RaftNode, startNode, votersOnly } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { createTransport, memoryNetwork } from "@quorate/transport/links";
@@ -18,7 +18,9 @@ class Hosts {
   readonly leaders = new Set<string>();
   readonly errors = new Map<string, unknown>();
   isReachable = (_from: string, _to: string): boolean => true;
-  dialMs = 0;
+  /** Each node gets a request while it starts. */
+  hasEagerClients = false;
+  readonly logs = new Map<string, LogStore>();
   readonly #network = memoryNetwork();
   readonly #random = countingRandom();
   readonly #disks = new Map<string, { batches: MemoryBatchStore; slots: MemorySlotFile }>();
@@ -55,15 +57,14 @@ class Hosts {
     for (const id of ids) {
       const network: Network = {
         listen: (at, accept) => this.#network.listen(at, accept),
-        dial: async (to, ...more) => {
-          if (this.dialMs > 0) await sleep(this.clock, this.dialMs);
-          return this.#network.dial(this.isReachable(id, to) ? to : addressOf("nowhere"), ...more);
-        },
+        dial: (to, ...more) =>
+          this.#network.dial(this.isReachable(id, to) ? to : addressOf("nowhere"), ...more),
       };
       const ports = { network, clock: this.clock, random: this.#random };
       const transport = createTransport(ports);
       const listener = await network.listen(addressOf(id), (hello) => transport.accept(hello));
       const log = await this.open(id);
+      this.logs.set(id, log);
       const node = startNode({
         ...ports,
         nodeId: id,
@@ -78,12 +79,28 @@ class Hosts {
       );
       void node.closed.catch((error: unknown) => this.errors.set(id, error)).then(() => listener.close());
       this.#nodes.set(id, node);
+      if (this.hasEagerClients) node.markUsed();
     }
     await this.clock.pass(2_000);
   }
 
   async write(id: string, count: number): Promise<void> {
+    this.#nodes.get(id)!.markUsed();
     for (let at = 0; at < count; at += 1) await this.#nodes.get(id)!.propose(Uint8Array.of(at));
+  }
+
+  /** Proposes what a node proposes by itself. */
+  async tick(id: string): Promise<void> {
+    await this.#nodes.get(id)!.propose(Uint8Array.of(0));
+  }
+
+  get alarmed(): string {
+    const isAlarmed = (id: string) =>
+      this.#nodes
+        .get(id)!
+        .status()
+        .warnings.some(({ code }) => code === "OTHER_CLUSTER");
+    return [...this.#nodes.keys()].filter(isAlarmed).join("");
   }
 
   get ready(): string {
@@ -117,11 +134,14 @@ describe("Of several nodes that were restored from one backup", () => {
     expect(Object.fromEntries(hosts.errors)).toMatchObject({ a: advice, c: advice });
   });
 
-  it("only one ever leads if they start at once", async () => {
-    const hosts = await restoredOn("abc");
-    await hosts.start("cba");
-    expect([hosts.ready.length, hosts.leaders.size, hosts.errors.size]).toEqual([1, 1, 2]);
-  });
+  it.each([false, true])(
+    "only one ever leads if they start at once (with requests: %s)",
+    async (hasEagerClients) => {
+      const hosts = Object.assign(await restoredOn("abc"), { hasEagerClients });
+      await hosts.start("cba");
+      expect([hosts.ready.length, hosts.leaders.size, hosts.errors.size]).toEqual([1, 1, 2]);
+    },
+  );
 
   it.each<[string, Hosts["isReachable"]]>([
     ["in both directions", () => true],
@@ -132,6 +152,7 @@ describe("Of several nodes that were restored from one backup", () => {
     hosts.isReachable = () => false;
     await hosts.start("abc");
     expect(hosts.ready).toBe("abc");
+    await hosts.tick("b");
     hosts.isReachable = isReachable;
     await hosts.clock.pass(1_100);
     expect(hosts.ready).toBe("a");
@@ -154,18 +175,31 @@ describe("Of several nodes that were restored from one backup", () => {
     expect(hosts.ready).toBe("a");
   });
 
-  it("one continues even if each has made more writes than the other knows of", async () => {
+  it("all that have taken a write continue, and raise an alarm", async () => {
+    const hosts = await restoredOn("abc");
+    hosts.isReachable = () => false;
+    await hosts.start("abc");
+    await Promise.all([hosts.write("b", 1), hosts.write("c", 50)]);
+    hosts.isReachable = () => true;
+    await hosts.clock.pass(3_000);
+    expect([hosts.ready, hosts.alarmed, [...hosts.errors.keys()]]).toEqual(["bc", "bc", ["a"]]);
+  });
+
+  it("none acknowledges a write while it stops", async () => {
     const hosts = await restoredOn("ab");
     hosts.isReachable = () => false;
     await hosts.start("ab");
+    let write: Promise<unknown> | undefined;
+    const log = hosts.logs.get("b")!;
+    const markDuplicate = log.markDuplicate.bind(log);
+    log.markDuplicate = async (address) => {
+      write = hosts.write("b", 1).catch((error: unknown) => error);
+      await write;
+      await markDuplicate(address);
+    };
     hosts.isReachable = () => true;
-    hosts.dialMs = 900;
-    for (let round = 0; round < 30 && hosts.ready === "ab"; round += 1) {
-      await Promise.all([hosts.write("a", 2), hosts.write("b", 2)]);
-      await hosts.clock.pass(100);
-    }
     await hosts.clock.pass(3_000);
-    expect(hosts.ready).toHaveLength(1);
+    expect(await write).toMatchObject({ ...advice, code: "UNAVAILABLE" });
   });
 
   it("one that has stopped does not start again, even if the other is down", async () => {
@@ -194,6 +228,21 @@ describe("A restored node", () => {
     await hosts.start("a", { a: addressOf("a") });
     expect([hosts.ready, hosts.errors.get("a")]).toMatchObject(["bc", advice]);
   });
+
+  it.each([false, true])(
+    "that has taken a write outlasts the return of its old cluster (restart: %s)",
+    async (restarts) => {
+      const hosts = await restoredOn("");
+      await hosts.create("abc", origin);
+      await hosts.create("a", restoredId("a"));
+      await hosts.start("a");
+      await hosts.write("a", 1);
+      if (restarts) await hosts.close();
+      await hosts.start(restarts ? "bca" : "bc");
+      await hosts.clock.pass(3_000);
+      expect([hosts.ready, hosts.alarmed, hosts.errors.size]).toEqual(["abc", "abc", 0]);
+    },
+  );
 
   it("serves beside a survivor of its lineage that has no quorum", async () => {
     const hosts = await restoredOn("d");

@@ -35,7 +35,7 @@ async function serving(...ids: string[]): Promise<void> {
 function forgedHello(node: string, to: string, address = addressOf(node)): Hello {
   return {
     role: "peer",
-    protocol: "6-6",
+    protocol: "7-7",
     node,
     to,
     address,

@@ -217,9 +217,14 @@ function publicNode<Result>(
   const close = (): Promise<void> => node.close().finally(() => ended);
   return {
     member: node.member,
-    propose: async (data, given) =>
-      node.propose(copyOfCommand(data), parseOptions(waitOptions, given, "propose()")),
-    readIndex: async (given) => node.readIndex(parseOptions(waitOptions, given, "readIndex()")),
+    async propose(data, given) {
+      node.markUsed();
+      return node.propose(copyOfCommand(data), parseOptions(waitOptions, given, "propose()"));
+    },
+    async readIndex(given) {
+      node.markUsed();
+      return node.readIndex(parseOptions(waitOptions, given, "readIndex()"));
+    },
     async changeMembers(changes, given) {
       const names = { ifIndex: "the index of the configuration" };
       rejectUndefinedConditions(given, { call: "changeMembers()", names }, names);

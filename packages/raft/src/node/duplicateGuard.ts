@@ -3,48 +3,67 @@
  * node. A restore or rebuild creates a cluster with one member, which would never contact another node by itself.
  *
  * The only member of a cluster therefore exchanges hellos with the other nodes that it is configured with: before it
- * serves, and then periodically. It stops for good if any hello comes from another cluster of its lineage, and has a
- * higher precedence than its own. A cluster with several members never stops, and an unrelated cluster stops no node.
+ * serves, and then periodically. It stops for good only while it is unused, because no client depends on it yet.
+ * Every other node keeps serving, and raises an alarm. An unrelated cluster stops no node.
  *
  * Two nodes cannot both stop, because a precedence only rises, and each node compares its current value with an earlier
  * value of the other.
  */
 
 import { type Cancel, type Clock, isSameLineage, QuorateError } from "@quorate/base";
-import { type MemberId, membersOf, newestConfiguration, type RaftState } from "../core/index.ts";
+import {
+  type ConfigurationAt,
+  type MemberId,
+  membersOf,
+  newestConfiguration,
+  type RaftState,
+  type RestoredState,
+} from "../core/index.ts";
 import { duplicateClusterMessage, type LogStore, type PeerHello, type Transport } from "../ports/index.ts";
 
 const intervalMs = 1_000;
+/** A node is `starting` while it is unused, and its core does not run yet. */
+const precedences = { starting: 0, unused: 1, used: 2 };
 
 interface GuardPorts {
   readonly self: MemberId;
   /** The other nodes in the `peers` or `seeds` option. */
   readonly addresses: readonly string[];
-  readonly log: Pick<LogStore, "lifecycle" | "sequence" | "markDuplicate">;
+  readonly log: Pick<LogStore, "lifecycle" | "markDuplicate">;
   readonly transport: Pick<Transport, "challenge">;
   readonly clock: Clock;
   /** Undefined until the core runs. */
   state(): RaftState | undefined;
+  /** Both clusters continue. */
+  alarm(peer: PeerHello): void;
   failed(error: unknown): void;
 }
 
 export class DuplicateGuard {
   readonly #ports: GuardPorts;
   #isStopped = false;
+  #hasClient = false;
+  #stopReason: string | undefined;
   #cancelTimer: Cancel | undefined;
 
   constructor(ports: GuardPorts) {
     this.#ports = ports;
   }
 
-  /**
-   * For an only member, the number of writes to its directory, because a restore that was never used has made almost
-   * none. A survivor of a cluster that has lost its majority has no precedence, so it cannot stop the rebuilt cluster.
-   */
+  /** A survivor of a cluster that has lost its majority has no precedence, so it cannot stop the rebuilt cluster. */
   get precedence(): number | undefined {
     if (this.#isStopped) return undefined;
-    if (this.#isOnlyMember) return this.#ports.log.sequence;
-    return this.#ports.state()?.leader === undefined ? undefined : Number.MAX_SAFE_INTEGER;
+    if (this.#isUnused) return precedences[this.#ports.state() ? "unused" : "starting"];
+    return this.#isOnlyMember || this.#ports.state()?.leader !== undefined ? precedences.used : undefined;
+  }
+
+  /** Set while the node stops for another cluster. It must then refuse all requests. */
+  get stopReason(): string | undefined {
+    return this.#stopReason;
+  }
+
+  markUsed(): void {
+    this.#hasClient = true;
   }
 
   /** Calls `next` unless the node stops. The call comes at once if there is nobody to challenge. */
@@ -68,15 +87,20 @@ export class DuplicateGuard {
     );
   }
 
-  /** Stops this node if the sender takes precedence. Between equals, the lower member id does. */
-  met({ member, clusterId, address, precedence }: PeerHello): void {
-    const { self, log, failed } = this.#ports;
+  /** Stops this node if it is unused, and the sender takes precedence. Between equals, the lower member id does. */
+  met(peer: PeerHello): void {
+    const { self, log, alarm, failed } = this.#ports;
+    const { member, clusterId, address, precedence } = peer;
     if (log.lifecycle.kind !== "initialized" || clusterId === undefined || precedence === undefined) return;
     const own = log.lifecycle.bootstrap.clusterId;
-    if (own === clusterId || !isSameLineage(own, clusterId) || this.#isStopped || !this.#isOnlyMember) return;
-    if (precedence === log.sequence ? self < member : precedence < log.sequence) return;
+    if (own === clusterId || !isSameLineage(own, clusterId) || this.#isStopped) return;
+    const ownPrecedence = this.precedence ?? precedences.used;
+    if (Math.min(ownPrecedence, precedence) >= precedences.used) alarm(peer);
+    if (ownPrecedence === precedences.used) return;
+    if (precedence === ownPrecedence ? self < member : precedence < ownPrecedence) return;
     this.stop();
-    const error = new QuorateError("WRONG_DIRECTORY", duplicateClusterMessage(address));
+    this.#stopReason = duplicateClusterMessage(address);
+    const error = new QuorateError("WRONG_DIRECTORY", this.#stopReason);
     // The record prevents a later start from serving while the other cluster happens to be down.
     log.markDuplicate(address).then(() => failed(error), failed);
   }
@@ -86,15 +110,31 @@ export class DuplicateGuard {
     this.#cancelTimer?.();
   }
 
+  /**
+   * True if this node has been the only member since its cluster was created, and has served no client. It counts as
+   * used if it has voted in an earlier run, because it may have served one then.
+   */
+  get #isUnused(): boolean {
+    const { lifecycle } = this.#ports.log;
+    // A node answers no request before its core runs.
+    const hasServed = this.#hasClient && this.#ports.state() !== undefined;
+    if (hasServed || lifecycle.kind !== "initialized" || lifecycle.restored.vote !== undefined) return false;
+    return this.#isOnlyMember && this.#configuration(lifecycle.restored).index === 0;
+  }
+
+  #configuration(restored: RestoredState): ConfigurationAt {
+    const state = this.#ports.state();
+    return state ? newestConfiguration(state.log) : restored.configurations.at(-1)!;
+  }
+
   /** A recovering node does not count, because its log may end before other members joined. */
   get #isOnlyMember(): boolean {
     const { self, log } = this.#ports;
     if (log.lifecycle.kind !== "initialized") return false;
-    const [state, { restored }] = [this.#ports.state(), log.lifecycle];
-    const { configuration } = state ? newestConfiguration(state.log) : restored.configurations.at(-1)!;
+    const { restored } = log.lifecycle;
     return (
-      (state ?? restored).recoveryTarget === undefined &&
-      membersOf(configuration).every(({ id }) => id === self)
+      (this.#ports.state() ?? restored).recoveryTarget === undefined &&
+      membersOf(this.#configuration(restored).configuration).every(({ id }) => id === self)
     );
   }
 

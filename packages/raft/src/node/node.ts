@@ -217,6 +217,10 @@ class RunningNode<Result> implements RaftNode<Result> {
     return this.#readiness?.hasCaughtUp ?? false;
   }
 
+  markUsed(): void {
+    this.#peers.duplicates.markUsed();
+  }
+
   logWrites(): Latencies {
     return (this.#driver?.logWrites ?? new Histogram()).read();
   }
@@ -257,7 +261,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     const driver = this.#driver;
     const refusal = requestRefusal(driver, this.#options.log.lifecycle.kind, this.#closing !== undefined);
     if (refusal !== undefined) return refusal;
-    const { warning } = this.#peers.rollback;
+    const warning = this.#peers.rollback.warning ?? this.#peers.duplicates.stopReason;
     if (warning !== undefined) return new QuorateError("UNAVAILABLE", warning, { retryable: true });
     invariant(driver !== undefined, "a node that is ready has a driver", { member: this.member });
     return driver;

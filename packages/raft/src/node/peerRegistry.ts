@@ -160,18 +160,23 @@ export class PeerRegistry {
     return this.#hellos.get(peer);
   }
 
+  /** Describes a peer of another cluster. */
+  otherCluster({ member, address, clusterId }: PeerHello): Refusal {
+    const { lifecycle } = this.#log;
+    const own = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : "none";
+    return refuse(
+      "OTHER_CLUSTER",
+      `${nodeIdOf(member)} at ${address} belongs to cluster ${clusterId}, but ${nodeIdOf(this.#self)} belongs to ` +
+        `cluster ${own}. Both clusters can grant the same lock`,
+    );
+  }
+
   #validateCluster(peer: PeerHello, name: NodeId): Refusal | undefined {
     const { lifecycle } = this.#log;
     if (lifecycle.kind !== "initialized") return undefined;
     const { clusterId } = lifecycle.bootstrap;
-    if (peer.clusterId !== undefined) {
-      if (peer.clusterId === clusterId) return undefined;
-      return refuse(
-        "OTHER_CLUSTER",
-        `${name} at ${peer.address} belongs to cluster ${peer.clusterId}, but ${nodeIdOf(this.#self)} belongs to ` +
-          `cluster ${clusterId}. Both clusters can grant the same lock`,
-      );
-    }
+    if (peer.clusterId !== undefined)
+      return peer.clusterId === clusterId ? undefined : this.otherCluster(peer);
     if (this.isMember(peer.member)) return undefined;
     const known = this.#members.find((member) => nodeIdOf(member.id) === name);
     if (known === undefined) {

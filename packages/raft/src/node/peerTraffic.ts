@@ -86,6 +86,7 @@ export class PeerTraffic<Result> {
       ...options,
       addresses: listed.filter((address) => address !== options.address),
       state: () => ports.driver()?.state,
+      alarm: (peer) => ports.warnings.metOtherCluster(this.registry.otherCluster(peer)),
       failed: ports.failed,
     });
     this.bootstrapper = new Bootstrapper({

@@ -247,6 +247,8 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
   readonly hasCaughtUp: boolean;
   /** Resolves once the first challenges allow the node to start, or at once if it needs none. See `DuplicateGuard`. */
   readonly admitted: Promise<void>;
+  /** Call before each request of a client. The node then never stops for another cluster. See `DuplicateGuard`. */
+  markUsed(): void;
   /** Returns the durations of completed log writes, including their syncs. */
   logWrites(): Latencies;
   /**

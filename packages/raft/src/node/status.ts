@@ -292,8 +292,9 @@ const maxWarnings = 16;
 
 const otherClusterRemedy =
   "If there should be only one, back up both, stop the nodes of the cluster that lacks your data, and start them with " +
-  "empty data directories. Then call kv.raiseRevision() with the higher revision of the two, so that new fencing tokens " +
-  "exceed those of both clusters. Otherwise, give each cluster its own addresses and node ids.";
+  "empty data directories. After a restore or rebuild, those are usually the old nodes. If the cluster that you keep has " +
+  "the lower revision, call kv.raiseRevision() with the higher one, so that new fencing tokens exceed those of both. " +
+  "If there should be two, give each its own addresses and node ids.";
 /** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
 const otherClusterAlarmMs = 20_000;
 

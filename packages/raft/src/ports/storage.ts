@@ -125,7 +125,7 @@ export function duplicateClusterMessage(address: string): string {
     "could grant the same lock. Either the old cluster was still running after a restore or rebuild, or a backup " +
     "was restored on several nodes instead of on one node only. To use this node's data, stop the other cluster for " +
     "good, and then run `quorate rebuild` on this directory or restore again. To join the other cluster instead, " +
-    "start this node with an empty directory. That cluster lacks any writes that clients have made here."
+    "start this node with an empty directory. No client has written to this node."
   );
 }
 

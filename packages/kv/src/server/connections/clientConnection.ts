@@ -57,6 +57,8 @@ export interface ConnectionPorts {
   readonly unsent: UnsentResponses;
   readonly counts: RequestCounts;
   readonly announcementFrame: () => Uint8Array;
+  /** Called before each request that makes the client depend on this cluster. */
+  readonly serving: () => void;
   /** Tells the server to start checking deadlines, because a request is in flight. */
   readonly expect: () => void;
   readonly closed: (connection: ClientConnection, code: CloseCode, reason: string) => void;
@@ -240,6 +242,7 @@ export class ClientConnection {
     }
     if (!this.#authorize(request)) return;
     const { body } = request;
+    if (body.kind !== "status") this.#ports.serving();
     switch (body.kind) {
       case "watch":
         this.#watches.begin(id, body);
