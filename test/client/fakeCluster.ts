@@ -60,6 +60,7 @@ export class FakeNode {
   handler: Handler = (_request, respond) => respond();
   /** The total number of connection attempts. */
   dials = 0;
+  seesOtherCluster = false;
   onHello: () => HandshakeResult | undefined = () => undefined;
   readonly #cluster: FakeCluster;
   readonly #channels = new Set<Channel>();
@@ -105,7 +106,7 @@ export class FakeNode {
     return (
       this.onHello() ?? {
         kind: "accept",
-        hello: serverHello(this.id, this.clusterId, this.#cluster.announcement),
+        hello: serverHello(this.id, this.clusterId, this.#cluster.announcement, this.seesOtherCluster),
         opened: (channel) => {
           this.#channels.add(channel);
           channel.open({
@@ -178,7 +179,7 @@ export class FakeCluster {
   onMembers: (body: RequestBody) => ResponseBody = () => failed("MEMBERSHIP_CHANGE_REJECTED");
 
   get announcement(): Announcement {
-    return { kind: "announcement", term: this.term, leader: this.leader };
+    return { kind: "announcement", term: this.term, leader: this.leader, configuration: this.members.length };
   }
 
   /** No node announces the new leader, unless the test calls `announce`. */

@@ -1,5 +1,6 @@
-import { successorId } from "@quorate/base";
+import { sleep, successorId } from "@quorate/base";
 import { describe, expect, it } from "vitest";
+import { expectWarnings } from "../harness/warnings.ts";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 /** The client has used the cluster of a, b and c. Then c restarts as the leader of another cluster. */
@@ -112,5 +113,48 @@ describe("a client with default options", () => {
     const error = await advance(fake.clock, 6_000, errorFrom(client.kv.put("k", 1)));
     expect(error).toMatchObject({ message: namesBoth });
     expect(fake.node("c").commands()).toBe(0);
+  });
+});
+
+describe("a new client", () => {
+  /** Node c leads a successor of the cluster that a leads. Each dial to c takes `dialMs`. */
+  async function withSuccessor(dialMs: number): Promise<FakeCluster> {
+    const fake = await FakeCluster.start(3);
+    const rebuilt = fake.node("c");
+    rebuilt.clusterId = successorId("e".repeat(32), rebuilt.clusterId);
+    rebuilt.handler = (_, respond) => {
+      const body = respond();
+      return body.kind === "status"
+        ? { ...body, status: { ...body.status, role: "leader", leader: "c", revision: 1_000 } }
+        : body;
+    };
+    const dial = fake.network.dial.bind(fake.network);
+    fake.network.dial = async (address, ...more) => {
+      if (address === rebuilt.endpoint) await sleep(fake.clock, dialMs);
+      return dial(address, ...more);
+    };
+    return fake;
+  }
+
+  it.each([
+    [150, false],
+    [900, true],
+  ])(
+    "refuses to choose if a successor responds within %i ms (reported by a node: %s)",
+    async (dialMs, isReported) => {
+      const fake = await withSuccessor(dialMs);
+      fake.node("a").seesOtherCluster = isReported;
+      if (isReported) expectWarnings(/QUORATE_OTHER_CLUSTER/);
+      const client = fake.connect();
+      for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)])
+        expect(await advance(fake.clock, 1_000, errorFrom(call()))).toMatchObject({ code: "WRONG_CLUSTER" });
+      await fake.node("c").stop();
+      await advance(fake.clock, 2_000, client.kv.put("k", 1));
+    },
+  );
+
+  it("waits only 200 ms for a silent endpoint", async () => {
+    const fake = await withSuccessor(60_000);
+    await advance(fake.clock, 210, fake.connect().kv.get("k"));
   });
 });

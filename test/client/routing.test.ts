@@ -40,7 +40,7 @@ describe("a client", () => {
 
   it("soon connects to every member and stays connected", async () => {
     nodes = await FakeCluster.start(3);
-    await using cluster = nodes.connect();
+    await using cluster = nodes.connect({ endpoints: [nodes.node("a").endpoint] });
     for (let n = 0; n < 10; n += 1) {
       await cluster.kv.put("n", n);
       await cluster.kv.get("n");
@@ -436,7 +436,7 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.get("n")));
     expect(error.message).toMatch(/7-9/);
-    expect(error.message).toMatch(/3-3/);
+    expect(error.message).toMatch(/4-4/);
   });
 
   it("fails only the call whose response it cannot read", async () => {

@@ -93,7 +93,10 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const { clock, logger, hold = () => () => {}, holder = "" } = ports;
   const { requestTimeoutMs, sessionTtlMs, preferredEndpoint } = options;
   const clientId = clientIdFor(options, ports.random);
-  const router = new Router({ ...ports, clientId }, { ...options, preferred: preferredEndpoint, limits });
+  const router = new Router(
+    { ...ports, clientId, sawOtherCluster },
+    { ...options, preferred: preferredEndpoint, limits },
+  );
   const calls = new CallTracker(clock, maxCalls, hold);
   const retrier = new Retrier(router);
   const losses = new SessionLossReporter(clock, logger);
@@ -141,6 +144,14 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     [Symbol.asyncDispose]: () => cluster.close(),
   };
   return cluster;
+}
+
+/** The nodes log this too, but an embedded node has no logger by default. */
+function sawOtherCluster(endpoint: string): void {
+  const message =
+    `The node at ${endpoint} shares addresses with another cluster, and both could grant the same lock. This client ` +
+    'may not see the data of the other. Run "quorate status", which names both clusters and the remedy.';
+  process.emitWarning(message, { code: "QUORATE_OTHER_CLUSTER" });
 }
 
 function clientIdFor({ session, failureDetector }: ClusterOptions, random: Random): string | undefined {

@@ -137,7 +137,7 @@ function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {
 export const clientRole = "client";
 
 /** The client protocol versions that this release supports. */
-export const clientVersions: VersionRange = { min: 3, max: 3 };
+export const clientVersions: VersionRange = { min: 4, max: 4 };
 
 export function clientHello(versions: VersionRange = clientVersions): Hello {
   return {
@@ -157,20 +157,35 @@ export function validateClientHello(hello: Hello): Negotiated {
   return negotiate(clientVersions, hello.protocol);
 }
 
-/** `clusterId` is undefined if the node has not bootstrapped or joined a cluster yet. */
-export function serverHello(node: string, clusterId?: string, announcement?: Announcement): Hello {
+/**
+ * `clusterId` is undefined if the node has not bootstrapped or joined a cluster yet. `seesOtherCluster` is true while
+ * the node has the warning `OTHER_CLUSTER`.
+ */
+export function serverHello(
+  node: string,
+  clusterId?: string,
+  announcement?: Announcement,
+  seesOtherCluster = false,
+): Hello {
   return {
     role: "node",
     node,
     protocol: formatVersions(clientVersions),
     ...(clusterId && { cluster: clusterId }),
     ...(announcement?.leader && { term: String(announcement.term), leader: announcement.leader }),
+    ...(announcement?.configuration && { configuration: String(announcement.configuration) }),
+    ...(seesOtherCluster && { "other-cluster": "1" }),
   };
 }
 
-/** Returns the leader that a server's hello names. The term is 0 if it names none. */
-export function announcementIn({ term, leader = "" }: Hello): Announcement {
-  return { kind: "announcement", term: readCount(term) ?? 0, leader };
+/** Returns the announcement in a server's hello. The term is 0 if it names no leader. */
+export function announcementIn({ term, leader = "", configuration }: Hello): Announcement {
+  return {
+    kind: "announcement",
+    term: readCount(term) ?? 0,
+    leader,
+    configuration: readCount(configuration) ?? 0,
+  };
 }
 
 /** Returns the negotiated version, or the reason why the server is incompatible. */

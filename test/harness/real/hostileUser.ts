@@ -242,7 +242,7 @@ export class HostileUser implements Disposable {
     const { address, token } = this.#target;
     const headers = {
       "x-quorate-role": "client",
-      "x-quorate-protocol": "3-3",
+      "x-quorate-protocol": "4-4",
       authorization: `Bearer ${token}`,
       ...more,
     };

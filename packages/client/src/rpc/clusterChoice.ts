@@ -55,6 +55,7 @@ export class ClusterChoice {
 
   /** Describes a node of another cluster, for error messages. */
   describe(clusterId: string, revision: number): string {
+    if (this.#id === undefined) return `belongs to cluster ${clusterId}, unlike the nodes at the endpoints`;
     const verdict = this.judge(clusterId, revision);
     return `belongs to ${verdict === "eligible" ? "" : `the ${verdict} `}cluster ${clusterId}, not to ${this.#id}`;
   }

@@ -106,6 +106,7 @@ export async function dialNode(
   const connection = new Connection(ports.clock, endpoint, channel, limits, ports.clock.nowMs() - startMs);
   connection.clusterId = hello.cluster ?? "";
   connection.announcement = announcementIn(hello);
+  connection.seesOtherCluster = hello["other-cluster"] !== undefined;
   if (relay === undefined) connection.directTo = hello.node;
   if (typeof negotiated === "string")
     connection.close("REFUSED", `${endpoint} is incompatible: ${negotiated}`);
@@ -121,8 +122,10 @@ export class Connection {
   clusterId = "";
   /** The id of the node, unless the connection goes through a relay. */
   directTo: string | undefined;
-  /** The leader that the node has last reported, in its hello or since. */
-  announcement: Announcement = { kind: "announcement", term: 0, leader: "" };
+  /** What the node has last reported, in its hello or since. */
+  announcement: Announcement = announcementIn({});
+  /** True if the node had the warning `OTHER_CLUSTER` at the handshake. */
+  seesOtherCluster = false;
   readonly silence: SilenceDetector;
   readonly #clock: Clock;
   readonly #channel: Channel;
@@ -137,7 +140,7 @@ export class Connection {
   #flushDeferred = false;
   #nextId = 1;
   #closeReason: string | undefined;
-  #announcementListener: (() => void) | undefined;
+  #announcementListener: ((before: Announcement) => void) | undefined;
   #cancelIdleTimer: Cancel | undefined;
 
   constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, dialMs = 0) {
@@ -173,7 +176,7 @@ export class Connection {
   }
 
   /** Calls `fn` each time `announcement` changes. */
-  onAnnouncement(fn: () => void): void {
+  onAnnouncement(fn: (before: Announcement) => void): void {
     this.#announcementListener = fn;
   }
 
@@ -319,9 +322,10 @@ export class Connection {
   }
 
   #announced(announcement: Announcement): void {
-    const { term, leader } = this.announcement;
+    const before = this.announcement;
     this.announcement = announcement;
-    if (announcement.term !== term || announcement.leader !== leader) this.#announcementListener?.();
+    const fields = ["term", "leader", "configuration"] as const;
+    if (fields.some((field) => announcement[field] !== before[field])) this.#announcementListener?.(before);
   }
 
   /** Keeps one timer running while requests or streams are open. */

@@ -14,7 +14,7 @@
  * must be at a configured endpoint.
  */
 
-import { type Clock, errorText, QuorateError, type Random } from "@quorate/base";
+import { type Clock, errorText, QuorateError, type Random, withTimeout } from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits } from "./connection.ts";
@@ -28,10 +28,13 @@ import {
   WarmConnections,
 } from "./discovery.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
+import { surveyClusters } from "./survey.ts";
 
 export interface RouterPorts extends PoolPorts {
   readonly random: Random;
   readonly connectionClosed?: () => void;
+  /** Called at most once, if the client finds that two clusters share addresses. */
+  readonly sawOtherCluster?: (endpoint: string) => void;
 }
 
 export interface RouterOptions {
@@ -39,7 +42,7 @@ export interface RouterOptions {
   /** The node that serves reads while it is available. */
   readonly preferred: string | undefined;
   readonly limits: ConnectionLimits;
-  /** The cluster to use. Default: the first cluster that responds. */
+  /** The cluster to use. Default: the first cluster that responds, or the one that `surveyClusters` finds. */
   readonly clusterId?: string | undefined;
   readonly followUnrelatedCluster?: boolean | undefined;
   /** Keeps the warnings of nodes out of errors. Set it if an error becomes such a warning, and would quote itself. */
@@ -97,6 +100,8 @@ export class Router {
   readonly #cluster: ClusterChoice;
   /** The time at which a search first found another cluster but no leader in the current cluster. */
   #otherClusterSinceMs: number | undefined;
+  #needsSurvey: boolean;
+  #hasSeenOtherCluster = false;
   #leader: Connection | undefined;
   #home: Connection | undefined;
   #hint: string | undefined;
@@ -106,7 +111,7 @@ export class Router {
   /** When each endpoint last failed as the home node. */
   readonly #failedAtMs: Map<string, number> = new Map();
   #fallbackUntilMs = 0;
-  /** When the member list becomes outdated. A closed connection makes it outdated at once. */
+  /** When the member list becomes outdated. A closed connection or a new configuration makes it outdated at once. */
   #membersExpireMs: number = Number.NEGATIVE_INFINITY;
   #newestTerm = 0;
   /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
@@ -116,10 +121,15 @@ export class Router {
     this.#ports = ports;
     this.#options = options;
     this.#cluster = new ClusterChoice(options.clusterId, options.followUnrelatedCluster === true);
+    this.#needsSurvey = options.clusterId === undefined && options.endpoints.length > 1;
     this.endpointSet = new EndpointSet(options.endpoints);
     this.#pool = new ConnectionPool(ports, options, this.endpointSet, (opened) => this.#observe(opened));
-    this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
-    this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
+    this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () =>
+      this.#afterSurvey(() => this.#searchLeader()),
+    );
+    this.#homeDiscovery = new Discovery(ports.clock, ports.random, () =>
+      this.#afterSurvey(() => this.#searchHome()),
+    );
     this.#warmConnections = new WarmConnections(ports, () => this.#connectToMembers());
   }
 
@@ -156,8 +166,11 @@ export class Router {
     this.#disconnectedMs = undefined;
   }
 
+  /** The address of a member may lead to another cluster, so a new client accepts only those at its endpoints. */
   #isInCluster({ clusterId }: Connection): boolean {
-    return clusterId !== "" && clusterId === (this.#cluster.id ?? clusterId);
+    if (this.#cluster.id !== undefined || clusterId === "") return clusterId === this.#cluster.id;
+    const listed = this.endpointSet.configured.flatMap((endpoint) => this.#openAt(endpoint)?.clusterId || []);
+    return listed.length === 0 || listed.includes(clusterId);
   }
 
   #isInOtherCluster(connection: Connection): boolean {
@@ -279,6 +292,7 @@ export class Router {
     using context = new CallContext(this.clock, { timeoutMs: slowStepMs });
     try {
       const connection = await this.#pool.connect(endpoint);
+      const { configuration } = connection.announcement;
       const attempt = await connection.request({ kind: "status" }, context);
       if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
       if (attempt.body.kind !== "status")
@@ -294,7 +308,9 @@ export class Router {
         if (status.term >= this.#newestTerm) {
           this.endpointSet.setMembers(status.members);
           this.#pool.dialer.reportLeader(status.leader);
-          if (status.leader !== "") this.#membersExpireMs = this.clock.nowMs() + memberListMs;
+          // An announcement can overtake a response.
+          const isCurrent = status.leader !== "" && configuration === connection.announcement.configuration;
+          if (isCurrent) this.#membersExpireMs = this.clock.nowMs() + memberListMs;
         }
         this.endpointSet.record(endpoint, formatStatus(status, this.#options));
       }
@@ -306,6 +322,30 @@ export class Router {
 
   #failed(endpoint: string, reason: string): StatusResult {
     return { kind: "failed", endpoint, reason };
+  }
+
+  #afterSurvey(search: () => Promise<DiscoveryResult>): Promise<DiscoveryResult> {
+    return this.#needsSurvey ? this.#survey(search) : search();
+  }
+
+  async #survey(search: () => Promise<DiscoveryResult>): Promise<DiscoveryResult> {
+    const { clock } = this;
+    const connect = (endpoint: string) => this.#pool.connect(endpoint);
+    const statusOf = async (endpoint: string) => {
+      const result = await withTimeout(clock, this.#options.limits.dialTimeoutMs, this.fetchStatus(endpoint));
+      return result?.kind === "answered" ? result.status : undefined;
+    };
+    const found = await surveyClusters({ clock, connect, statusOf }, this.endpointSet.configured);
+    if (found.kind === "undecided") return this.#refusal();
+    if (found.kind === "conflict") return found.error;
+    // The other search may have finished its survey meanwhile.
+    if (found.kind === "newest" && this.#needsSurvey) {
+      this.#cluster.switchTo(found.status.clusterId, found.status.revision);
+      this.endpointSet.setMembers(found.status.members);
+      this.#sawOtherCluster(found.endpoint);
+    }
+    this.#needsSurvey = false;
+    return search();
   }
 
   async #searchLeader(): Promise<DiscoveryResult> {
@@ -462,9 +502,7 @@ export class Router {
   async #searchHome(): Promise<DiscoveryResult> {
     const avoided = this.#avoided;
     this.#avoided = undefined;
-    const first = [this.#options.preferred, this.#leader?.endpoint].filter(
-      (endpoint) => endpoint !== avoided,
-    );
+    const first = [this.#options.preferred, this.leaderEndpoint].filter((endpoint) => endpoint !== avoided);
     const nowMs = this.clock.nowMs();
     // If a node failed recently, move it to the end of the list. Open connections normally come first, so a failing
     // node that is still connected could otherwise be chosen every time.
@@ -563,16 +601,27 @@ export class Router {
     return this.clock.nowMs() < this.#membersExpireMs;
   }
 
+  #sawOtherCluster(endpoint: string): void {
+    if (!this.#hasSeenOtherCluster) this.#ports.sawOtherCluster?.(endpoint);
+    this.#hasSeenOtherCluster = true;
+  }
+
+  #membersChanged(): void {
+    this.#membersExpireMs = Number.NEGATIVE_INFINITY;
+    this.#warmConnections.check();
+  }
+
   #observe(connection: Connection): void {
+    if (connection.seesOtherCluster) this.#sawOtherCluster(connection.endpoint);
     this.#followAnnouncement(connection);
-    connection.onAnnouncement(() => {
+    connection.onAnnouncement(({ configuration }) => {
+      if (connection.announcement.configuration !== configuration) this.#membersChanged();
       this.#followAnnouncement(connection);
       this.#leaderDiscovery.hurry(this.known("leader"));
       this.#homeDiscovery.hurry();
     });
     connection.onClosed(() => {
-      this.#membersExpireMs = Number.NEGATIVE_INFINITY;
-      this.#warmConnections.check();
+      this.#membersChanged();
       if (this.#ports.clientId === undefined) return;
       const { endpoint } = connection;
       if (connection === this.#leader || this.#warmEndpoints.includes(endpoint))

@@ -168,10 +168,13 @@ class Server implements ClientServer {
       failed: (error) => this.#handler.failed(error),
     });
     this.#followMachine(checker);
-    this.#announcement = announcementOf(node.status());
+    const { term, leader, configurationIndex: configuration } = node.status();
+    this.#announcement = { kind: "announcement", term, leader: leaderName(leader), configuration };
     this.#announcementFrame = announcementFrame(this.#announcement);
     this.#stopObserving = node.observe((event) => {
-      if (event.kind === "roleChanged") this.#roleChanged(announcementOf(event));
+      if (event.kind === "roleChanged") this.#roleChanged(event.term, leaderName(event.leader));
+      if (event.kind === "membershipChanged" && event.index !== this.#announcement.configuration)
+        this.#announce({ configuration: event.index });
     });
   }
 
@@ -179,18 +182,21 @@ class Server implements ClientServer {
    * Tells the clients of a new leader, so that they need not ask. A former leader also tells them of a term that has no
    * leader yet, because they would otherwise take it for paused when its successor announces itself.
    */
-  #roleChanged(announcement: Announcement): void {
+  #roleChanged(term: number, leader: string): void {
     const last = this.#announcement;
-    const isNewTerm = announcement.term > last.term;
+    const isNewTerm = term > last.term;
     const hasLed = last.leader === nodeIdOf(this.#ports.node.member);
-    const isNews = announcement.leader === "" ? isNewTerm && hasLed : isNewTerm || last.leader === "";
-    if (!isNews) return;
-    this.#announcement = announcement;
-    this.#announcementFrame = announcementFrame(announcement);
-    this.#queue.run(this.#announce());
+    const isNews = leader === "" ? isNewTerm && hasLed : isNewTerm || last.leader === "";
+    if (isNews) this.#announce({ term, leader });
   }
 
-  *#announce(): Steps {
+  #announce(change: Partial<Announcement>): void {
+    this.#announcement = { ...this.#announcement, ...change };
+    this.#announcementFrame = announcementFrame(this.#announcement);
+    this.#queue.run(this.#sendAnnouncement());
+  }
+
+  *#sendAnnouncement(): Steps {
     for (const connection of this.#connections) yield connection.announce();
   }
 
@@ -264,9 +270,11 @@ class Server implements ClientServer {
       return this.#acceptRelay(relay, { ...passedOn, relayed: "1" }, client, guard.account);
     const { node } = this.#ports;
     const announced = this.#announcement;
+    const { clusterId, warnings } = node.status();
+    const seesOtherCluster = warnings.some(({ code }) => code === "OTHER_CLUSTER");
     return {
       kind: "accept",
-      hello: serverHello(nodeIdOf(node.member), node.status().clusterId, announced),
+      hello: serverHello(nodeIdOf(node.member), clusterId, announced, seesOtherCluster),
       opened: (channel) => {
         if (clientId !== undefined) this.#disconnections.opened(guard.owner, clientId);
         const connection = new ClientConnection(
@@ -282,6 +290,7 @@ class Server implements ClientServer {
             logger: this.#ports.logger,
             scheduler: this.#ports.node.scheduler,
             announcementFrame: () => this.#announcementFrame,
+            serving: () => node.markUsed(),
             expect: () => this.#watchDeadlines(),
             closed: (closed, code, reason) => {
               this.#connections.delete(closed);
@@ -364,6 +373,6 @@ class Server implements ClientServer {
   }
 }
 
-function announcementOf({ term, leader }: Pick<NodeStatus, "term" | "leader">): Announcement {
-  return { kind: "announcement", term, leader: leader === undefined ? "" : nodeIdOf(leader) };
+function leaderName(leader: NodeStatus["leader"]): string {
+  return leader === undefined ? "" : nodeIdOf(leader);
 }

@@ -144,7 +144,8 @@ export const responseBody = union({
    * Sent with id 0: when the node learns of a new leader or stops leading, and at intervals while a request takes long.
    * `leader` is a node id, or empty if the node knows no leader in the Raft term `term`.
    */
-  announcement: { term: nonNegative, leader: idField },
+  /** `configuration` is the index of the newest configuration, so that a client learns of new members. */
+  announcement: { term: nonNegative, leader: idField, configuration: nonNegative },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

@@ -1,0 +1,73 @@
+/**
+ * Lets a new client look at all of its endpoints before it uses one, because the old nodes of a restored or rebuilt
+ * cluster may have returned. A running client knows which of the two clusters it has used, but a new one does not.
+ */
+import { type Clock, deferred, isSameLineage, QuorateError, withTimeout } from "@quorate/base";
+import type { ReportedStatus } from "@quorate/protocol";
+import type { Connection } from "./connection.ts";
+
+/** How long the client waits for further nodes after the first one, unless a node reports another cluster. */
+const othersWaitMs = 200;
+
+interface SurveyPorts {
+  readonly clock: Clock;
+  /** Rejects after the dial timeout. */
+  connect(endpoint: string): Promise<Connection>;
+  /** Resolves with undefined if the node does not respond. */
+  statusOf(endpoint: string): Promise<ReportedStatus | undefined>;
+}
+
+export type SurveyResult =
+  /** The result is `undecided` if no node responds, or only one of two clusters does. */
+  | { readonly kind: "undecided" | "oneCluster" }
+  /** The older clusters have no leader. */
+  | { readonly kind: "newest"; readonly endpoint: string; readonly status: ReportedStatus }
+  | { readonly kind: "conflict"; readonly error: QuorateError };
+
+/** Never rejects. */
+export async function surveyClusters(
+  ports: SurveyPorts,
+  endpoints: readonly string[],
+): Promise<SurveyResult> {
+  const reached = await connectToAll(ports, endpoints);
+  if (reached.length === 0) return { kind: "undecided" };
+  const related = reached.filter(({ clusterId }) =>
+    reached.some((other) => other.clusterId !== clusterId && isSameLineage(other.clusterId, clusterId)),
+  );
+  if (related.length === 0) return { kind: "oneCluster" };
+  const replies = await Promise.all(
+    related.map(async ({ endpoint }) => {
+      const status = await ports.statusOf(endpoint);
+      return status === undefined ? [] : [{ endpoint, status }];
+    }),
+  );
+  // A restore or rebuild starts above the revisions of all earlier clusters.
+  const [newest, ...others] = replies.flat().sort((a, b) => b.status.revision - a.status.revision);
+  const older = others.filter(({ status }) => status.clusterId !== newest?.status.clusterId);
+  if (newest === undefined || older.length === 0) return { kind: "undecided" };
+  const rival = older.find(({ status }) => status.leader !== "");
+  if (rival === undefined) return { kind: "newest", ...newest };
+  const message =
+    `The endpoints belong to two clusters of the same origin, and both could grant the same lock. ${newest.endpoint} ` +
+    `is in the newer cluster ${newest.status.clusterId}, which a restore or rebuild created. ${rival.endpoint} is in ` +
+    `the older cluster ${rival.status.clusterId}. Stop the nodes of one cluster, or list only the endpoints of the other.`;
+  return { kind: "conflict", error: new QuorateError("WRONG_CLUSTER", message) };
+}
+
+async function connectToAll(
+  ports: SurveyPorts,
+  endpoints: readonly string[],
+): Promise<readonly Connection[]> {
+  const reached: Connection[] = [];
+  const first = deferred();
+  const all = Promise.allSettled(
+    endpoints.map(async (endpoint) => {
+      reached.push(await ports.connect(endpoint));
+      first.resolve();
+    }),
+  );
+  await Promise.race([first.promise, all]);
+  await withTimeout(ports.clock, othersWaitMs, all);
+  if (reached.some(({ seesOtherCluster }) => seesOtherCluster)) await all;
+  return reached;
+}
