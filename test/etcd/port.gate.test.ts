@@ -409,8 +409,9 @@ describe("the account of a user", () => {
       const released = new AbortController();
       using reads = delayReads(node, once(released.signal, "abort"));
       const reply = client.call("Txn", { success: Array(128).fill({ request_txn: {} }) }, protocol);
+      // The node's own reads call the spy too.
+      await eventually(() => expect(held.etcdBytes).toBeGreaterThan(128 * 300));
       await eventually(() => expect(reads).toHaveBeenCalled());
-      expect(held.etcdBytes).toBeGreaterThan(128 * 300);
       reads.mockRestore();
       released.abort();
       expect((await reply).code).toBeUndefined();
