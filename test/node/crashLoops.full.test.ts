@@ -1,5 +1,6 @@
 /** Work that keeps ending its process, on three replicas that embed the nodes and restart as under Kubernetes. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { errorCode } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
@@ -19,7 +20,14 @@ const jobs: Record<string, Job> = {
   "each of three schedules": (cluster, work) =>
     [1, 2, 3].map((step) => cluster.schedule(`job${step}`, `*/${step} * * * *`, () => work(), quiet)),
   "a leader": (cluster, work) => cluster.election("job").lead(() => work(), quiet),
-  "a leader that works for 70 s": (cluster, work) => cluster.election("job").lead(() => work(70_000), quiet),
+  "a leader that works for 50 s": (cluster, work) => cluster.election("job").lead(() => work(50_000), quiet),
+};
+
+const kinds: Record<string, Job> = {
+  leader: (cluster, work) => cluster.election("job").lead(() => work(), quiet),
+  shard: (cluster, work) => cluster.shards("job", { keys: ["a"] }).run(() => work(), quiet),
+  run: (cluster, work) => cluster.schedule("job", "* * * * *", () => work(), quiet),
+  message: (cluster, work) => cluster.queue("job").process(() => work(), quiet),
 };
 
 /** Restarts a replica at once, and then after 10 s, 20 s and up to 300 s. Ten minutes of uptime reset the delay. */
@@ -61,6 +69,82 @@ it.each(Object.entries(jobs))(
       const fixedMs = world.nowMs;
       await world.until(() => hasCompleted);
       expect(world.nowMs - fixedMs).toBeLessThan(11 * minuteMs);
+    });
+  },
+);
+
+it.each(Object.entries(kinds))(
+  "keeps the quorum while a %s crashes at once, and resumes after a fix",
+  async (kind, job) => {
+    await virtualCluster(options, async (world) => {
+      let isFixed = false;
+      let hasCompleted = false;
+      const work = async (): Promise<void> => {
+        if (!isFixed) process.exit(137);
+        hasCompleted = true;
+      };
+      for (const name of world.nodes) world.process(name, ({ cluster }) => void job(cluster, work));
+      const delaysMs: number[] = [];
+      for (const name of world.nodes) void keepRunning(world, name, delaysMs);
+      const queue = world.connect("operator").queue("job");
+      if (kind === "message") await queue.send("poison");
+      let withoutQuorumS = 0;
+      for (let second = 0; second < 1_800; second += 1) {
+        await world.sleep(1_000);
+        withoutQuorumS += Number(runningIn(world) < 2);
+      }
+      expect(delaysMs.length).toBeGreaterThanOrEqual(6);
+      expect(withoutQuorumS).toBe(0);
+      isFixed = true;
+      if (kind === "message") expect(await queue.redrive()).toBe(1);
+      const fixedMs = world.nowMs;
+      await world.until(() => hasCompleted);
+      expect(world.nowMs - fixedMs).toBeLessThan(6 * minuteMs);
+    });
+  },
+);
+
+function runningIn(world: VirtualWorld): number {
+  return world.nodes.filter((name) => world.stateOf(name) !== "down").length;
+}
+
+it.each([0, 5_000, 15_000, 25_000])(
+  "keeps an innocent leader at work if a leak ends each process after 75 s, %i ms apart",
+  async (skewMs) => {
+    await virtualCluster(options, async (world) => {
+      let leader: string | undefined;
+      for (const [at, name] of world.nodes.entries()) {
+        let extraMs = at * skewMs;
+        world.process(name, ({ cluster }) => {
+          setTimeout(() => process.exit(137), 75_000 + extraMs);
+          extraMs = 0;
+          return cluster.election("job").lead(async ({ signal }) => {
+            while (!signal.aborted) {
+              leader = name;
+              await sleep(200);
+            }
+          }, quiet);
+        });
+        void keepRunning(world, name, []);
+      }
+      const operator = world.connect("operator");
+      let workedS = 0;
+      let waitedS = 0;
+      let quorumS = 0;
+      while (world.nowMs < 30 * minuteMs) {
+        leader = undefined;
+        await world.sleep(1_000);
+        if (runningIn(world) < 2) continue;
+        quorumS += 1;
+        if (leader !== undefined) workedS += 1;
+        else {
+          const wait = await operator.kv.get("quorate/wait/job", { timeoutMs: 100 }).catch(errorCode);
+          waitedS += Number(typeof wait === "object");
+        }
+      }
+      expect(workedS).toBeGreaterThan(quorumS / 2);
+      // With more skew, the work moves to processes that have less than a minute left, and looks like their killer.
+      expect(waitedS).toBeLessThanOrEqual(skewMs <= 5_000 ? 0 : quorumS / 4);
     });
   },
 );

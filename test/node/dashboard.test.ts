@@ -254,7 +254,7 @@ it("shows only text and numbers if the fields of a recipe have other types", asy
   const odd = { toString: 1 };
   const counts = { scheduledMs: 1, startedMs: 1, attempts: 1, failures: 1, crashes: 0 };
   const run = { id: "r", status: odd, holder: odd, error: odd, finishedMs: odd, ...counts };
-  const state = { ...(await idleState(cluster)), active: [{ ...run, attemptStartedMs: 1 }] };
+  const state = { ...(await idleState(cluster)), active: [{ ...run, crashesIfHit: 1 }] };
   await cluster.kv.put("quorate/schedule/idle", state);
   await cluster.kv.put("quorate/run/idle#history/1", { ...run, status: "failed", attempts: odd });
   await cluster.kv.put("quorate/attempts/x", { failures: 1, reason: odd });

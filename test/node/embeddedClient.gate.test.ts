@@ -1,12 +1,13 @@
 /** Jobs on replicas that embed the nodes, so that a replica that stops or crashes takes a voter with it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Cluster, StopOptions } from "@quorate/client";
+import { type ClientCluster, listAlarms } from "@quorate/client/internal";
 import type { VirtualWorld } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { metWithin, onStage } from "../harness/simulated/stage.ts";
 
 const quiet = { onError() {} };
-type Job = (cluster: Cluster, work: () => Promise<unknown>) => unknown;
+type Job = (cluster: Cluster, work: (attempt: { signal: AbortSignal }) => Promise<unknown>) => unknown;
 
 const jobs = {
   leader: (cluster, work) => cluster.election("job").lead(work, quiet),
@@ -27,7 +28,7 @@ function withJob(
     for (const name of world.nodes)
       world.process(name, async ({ cluster }) => {
         stage.world.network.lifelines.open(stage.cluster.host(name).process!, world.nodes);
-        await jobs[kind](cluster, () => sleep(workMs, starts.push(name)));
+        await jobs[kind](cluster, ({ signal }) => sleep(workMs, starts.push(name), { signal }));
       });
     await world.sleep(1_000);
     const producer = world.connect("producer");
@@ -49,62 +50,109 @@ describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies wi
       await metWithin(world, 2_000, () => starts.length === 2);
     }));
 
-  it("waits at most 10 s from its start", () =>
+  it.each([
+    [1, 10_000],
+    [2, 20_000],
+    [3, 40_000],
+  ])("waits for it after %i crashes in a row for %i ms, and says so", (crashes, backoffMs) =>
     withJob(kind, 60_000, async (world, starts) => {
-      await world.sleep(4_000);
-      world.crash(starts[0]!);
-      await metWithin(world, 7_000, () => starts.length === 2);
-    }));
-
-  if (kind === "leader")
-    it("says how long it waits", () =>
-      withJob(kind, 60_000, async (world, starts) => {
-        world.crash(starts[0]!);
-        await world.sleep(5_000);
-        const survivors = world.nodes.filter((name) => name !== starts[0]);
+      const operator = world.connect("operator");
+      await crashAndRestart(world, starts, crashes - 1, 1_000);
+      await world.sleep(20_000);
+      const victim = starts.at(-1)!;
+      world.crash(victim);
+      const endMs = world.nowMs + backoffMs;
+      await world.sleep(backoffMs - 1_000);
+      expect(starts).toHaveLength(crashes);
+      const [alarm] = await waitAlarms(operator);
+      expect(alarm).toMatch(/"job" waits after .*, because a voter is down.* back, or at 20\S+Z\.$/);
+      if (kind !== "message") {
+        const survivors = world.nodes.filter((name) => name !== victim);
         const health = await Promise.all(survivors.map((name) => world.node(name).health()));
-        expect(JSON.stringify(health)).toMatch(/resumes when that node is back, or within (9|10) s/);
-      }));
+        expect(JSON.stringify(health)).toContain(alarm!.slice(alarm!.indexOf("waits after")));
+      }
+      await metWithin(world, endMs + 2_000 - world.nowMs, () => starts.length > crashes);
+      await world.sleep(1_000);
+      expect(await waitAlarms(operator)).toEqual([]);
+    }),
+  );
 
-  it("moves at once if it had worked for 10 s", () =>
-    withJob(kind, 60_000, async (world, starts) => {
-      await world.sleep(10_000);
-      world.crash(starts[0]!);
-      await metWithin(world, 1_000, () => starts.length === 2);
+  it("moves at once if it had worked for a minute, whatever came before", () =>
+    withJob(kind, 600_000, async (world, starts) => {
+      await crashAndRestart(world, starts, 3);
+      await world.sleep(61_000);
+      world.crash(starts[3]!);
+      await metWithin(world, 1_000, () => starts.length === 5);
     }));
 
-  it("waits longer than 30 s from its third crash on", () =>
-    withJob(kind, 60_000, async (world, starts) => {
+  it("starts again at 10 s after it has worked for a minute", () =>
+    withJob(kind, 600_000, async (world, starts) => {
       await crashAndRestart(world, starts, 2);
-      world.crash(starts[2]!);
-      await world.sleep(65_000);
-      expect(starts).toHaveLength(3);
-      world.start(starts[2]!);
-      await metWithin(world, 62_000, () => starts.length === 4);
+      await crashAndRestart(world, starts, 1, 61_000);
+      await world.sleep(2_000);
+      world.crash(starts.at(-1)!);
+      const { length } = starts;
+      await metWithin(world, 11_000, () => starts.length > length);
+    }));
+
+  it("does not wait for a voter that has shut down", () =>
+    withJob(kind, 600_000, async (world, starts) => {
+      await crashAndRestart(world, starts, 1);
+      await world.sleep(10_000);
+      const { length } = starts;
+      await world.node(starts.at(-1)!).close({ timeoutMs: 0 });
+      await metWithin(world, 2_000, () => starts.length > length);
+    }));
+
+  it("starts again at 10 s after a shutdown", () =>
+    withJob(kind, 600_000, async (world, starts) => {
+      await crashAndRestart(world, starts, 1);
+      await world.sleep(10_000);
+      const stopped = starts.at(-1)!;
+      await world.node(stopped).close({ timeoutMs: 0 });
+      await world.until(() => world.stateOf(stopped) === "down");
+      world.start(stopped);
+      await world.sleep(10_000);
+      const { length } = starts;
+      world.crash(starts.at(-1)!);
+      await metWithin(world, 11_000, () => starts.length > length);
     }));
 });
+
+async function waitAlarms(cluster: Cluster): Promise<string[]> {
+  const alarms = await listAlarms((cluster as ClientCluster).raw);
+  return alarms.filter((alarm) => alarm.includes(" waits "));
+}
 
 /** Crashes `count` attempts, each after `workMs`. Resolves when the next one has started. */
 async function crashAndRestart(world: VirtualWorld, starts: readonly string[], count: number, workMs = 0) {
   for (let at = 0; at < count; at += 1) {
     await world.sleep(workMs);
-    world.crash(starts[at]!);
+    const { length } = starts;
+    const victim = starts.at(-1)!;
+    world.crash(victim);
     await world.sleep(1_000);
-    world.start(starts[at]!);
-    await world.until(() => starts.length > at + 1);
+    world.start(victim);
+    await world.until(() => starts.length > length);
   }
 }
 
-it("counts the crashes of a leader that works for over a minute each time", () =>
-  withJob("leader", 600_000, async (world, starts) => {
-    await crashAndRestart(world, starts, 2, 62_000);
-    await world.sleep(62_000);
-    world.crash(starts[2]!);
-    await world.sleep(5_000);
-    expect(starts).toHaveLength(3);
-  }));
+it.each(["run", "message"] as const)(
+  "fails a %s at its sixth crash, however long each attempt took",
+  (kind) =>
+    withJob(kind, 600_000, async (world, starts) => {
+      await crashAndRestart(world, starts, 5, 61_000);
+      await world.sleep(61_000);
+      world.crash(starts[5]!);
+      await world.sleep(2_000);
+      const operator = world.connect("operator");
+      if (kind === "run")
+        expect(await operator.schedule("job").history()).toMatchObject([{ status: "failed", crashes: 6 }]);
+      else expect(await operator.queue("job").stats()).toMatchObject({ dead: 1 });
+    }),
+);
 
-it("carries the crashes of a schedule over to its next runs, until one completes", () =>
+it("carries the back-off of a schedule over to its next runs, until one completes", () =>
   withJob("run", 5_000, async (world, starts) => {
     const schedule = world.connect("operator").schedule("job");
     await crashAndRestart(world, starts, 2);
@@ -118,9 +166,32 @@ it("carries the crashes of a schedule over to its next runs, until one completes
     expect(await schedule.trigger({ wait: true, timeoutMs: 90_000 })).toMatchObject({ crashes: 0 });
     expect(await schedule.history()).toMatchObject([
       { status: "completed" },
-      { status: "completed", attempts: 1, crashes: 3 },
+      { status: "completed", attempts: 1, crashes: 0 },
       { status: "cancelled" },
     ]);
+  }));
+
+it("does not begin a wait again for the next holder", () =>
+  withJob("leader", 60_000, async (world, starts) => {
+    world.crash(starts[0]!);
+    await world.sleep(6_000);
+    await world.connect("operator").lease.break("job", { force: true });
+    await metWithin(world, 5_000, () => starts.length === 2);
+  }));
+
+it("does not begin a wait again for each run that cancels a waiting one", () =>
+  onStage({}, async (world) => {
+    const starts: string[] = [];
+    const options = { ...quiet, overlap: "cancel" } as const;
+    for (const name of world.nodes)
+      world.process(
+        name,
+        ({ cluster }) =>
+          void cluster.schedule("job", "*/3 * * * * *", () => sleep(1_000, starts.push(name)), options),
+      );
+    await world.until(() => starts.length === 1);
+    world.crash(starts[0]!);
+    await metWithin(world, 27_000, () => starts.length === 2);
   }));
 
 it("delivers other messages while one waits for a voter", () =>

@@ -192,7 +192,7 @@ describe("a node's HTTP server", () => {
       cron: "* * * * *",
       timeZone: "UTC",
       lastRun: null,
-      lastCrash: null,
+      crashesInRow: 0,
       consecutiveFailures: 0,
       active: [],
       totals,

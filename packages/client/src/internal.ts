@@ -51,3 +51,4 @@ export { Router, type RouterPorts } from "./rpc/router.ts";
 export { lifelineName, lifelinePath, lifelineServer, processLifeline } from "./session/lifeline.ts";
 export { onClose, processWide } from "./shared.ts";
 export { abandonAfterMs, defaultCloseTimeoutMs, nextBatchMs, signalSkewMs } from "./shutdownTimeouts.ts";
+export { describeWait, maxCrashes } from "./supervision/crashRule.ts";

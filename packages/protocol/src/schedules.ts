@@ -15,21 +15,21 @@ export interface RunProgress {
   readonly attempts: number;
   /** The number of attempts in which the job threw or timed out. */
   readonly failures: number;
-  /**
-   * The number of attempts that ended with their process or its lease. It includes those of earlier runs, unless the
-   * job has returned or thrown since. From the sixth on, a crash fails the run.
-   */
+  /** The number of attempts that ended with their process or its lease. The sixth fails the run. */
   readonly crashes: number;
 }
 
 /** A run that has started and has no result yet. */
 export interface ActiveRun extends RunProgress {
-  /** When the latest attempt started. If the run has had none yet, that is the crashed one of an earlier run. */
-  readonly attemptStartedMs: number;
   /** True from the start of an attempt until its end is recorded. */
   readonly isRunning: boolean;
   /** When the next attempt is due, if the run waits for a retry. */
   readonly retryMs: number | null;
+}
+
+export interface StoredRun extends ActiveRun {
+  /** What `ScheduleState.crashesInRow` becomes if the running attempt crashes. */
+  readonly crashesIfHit: number;
 }
 
 /** The result of an occurrence. */
@@ -83,8 +83,9 @@ export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "s
    * backwards.
    */
   readonly cursorMs: number;
-  /** What the next run starts with, if the job has crashed and has neither returned nor thrown since. */
-  readonly lastCrash: Pick<ActiveRun, "crashes" | "attemptStartedMs"> | null;
+  readonly active: readonly StoredRun[];
+  /** Decides how long the next attempt of any run waits. */
+  readonly crashesInRow: number;
   /** The sequence number of the oldest record in the history. */
   readonly firstRecord: number;
   /** The sequence number that the next record will get. */
@@ -137,7 +138,7 @@ const maxDateMs = 8.6e15;
 /** Validates a stored value, because any client with write access can overwrite a schedule's key. */
 export function isScheduleState(value: unknown): value is ScheduleState {
   const state = Object(value) as ScheduleState;
-  const { active, lastRun, lastCrash, totals } = state;
+  const { active, lastRun, totals } = state;
   if (!Array.isArray(active)) return false;
   const runs = lastRun === null ? active : [...active, lastRun];
   const texts = [state.cron, state.timeZone, lastRun?.error ?? "", ...runs.map((run) => run?.id)];
@@ -146,10 +147,10 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     state.firstRecord,
     state.nextRecord,
     state.consecutiveFailures,
+    state.crashesInRow,
     ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
     ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
-    ...active.flatMap((run) => [run?.attemptStartedMs, run?.retryMs ?? 0]),
-    ...(lastCrash === null ? [] : [lastCrash?.crashes, lastCrash?.attemptStartedMs]),
+    ...active.flatMap((run) => [run?.crashesIfHit, run?.retryMs ?? 0]),
     ...runStatuses.map((status) => totals?.[status]),
   ];
   return (

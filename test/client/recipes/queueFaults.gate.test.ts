@@ -1,5 +1,5 @@
 import type { QueueMessage } from "@quorate/client";
-import { maxCrashes } from "@quorate/protocol";
+import { maxCrashes } from "@quorate/client/internal";
 import { expect } from "vitest";
 import { itUnderFaults } from "../../harness/simulated/recipes.ts";
 

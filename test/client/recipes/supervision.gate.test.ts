@@ -28,7 +28,7 @@ function lead(world: VirtualWorld, name: string, work: (lease: Lease) => unknown
 
 describe("a leader's work", () => {
   it(
-    "that crashes its process backs off for at most 30 s, and uses up no attempts",
+    "that crashes its process waits for at most 10 s, and uses up no attempts",
     inWorld(async (world) => {
       const starts: number[] = [];
       const errors: string[] = [];
@@ -46,14 +46,12 @@ describe("a leader's work", () => {
       }
       const gaps = starts.slice(1).map((ms, at) => ms - starts[at]!);
       expect(gaps[0]).toBeLessThan(4_000);
-      expect(Math.max(...gaps)).toBeGreaterThan(15_000);
-      expect(Math.max(...gaps)).toBeLessThan(31_000);
-      expect(errors.at(-1)).toMatch(/waits \d+ s after \d+ crashes/);
+      expect(Math.max(...gaps)).toBeGreaterThan(5_000);
+      expect(Math.max(...gaps)).toBeLessThan(14_000);
+      expect(errors.at(-1)).toMatch(/waits until \S+ after \d+ crashes in a row/);
       const admin = world.connect("admin");
       expect(await stored(admin, "attempts")).toMatchObject([{ crashes: 10, failures: 0 }]);
       await world.sleep(61_000);
-      expect(await stored(admin, "attempts")).toMatchObject([{ crashes: 2, reason: "" }]);
-      await world.sleep(240_000);
       expect(await stored(admin, "attempts")).toEqual([]);
     }),
   );
@@ -315,7 +313,6 @@ describe("shards", () => {
         expect(new Set(failedOn).size).toBe(3);
         expect(await stored(workers[0]!.cluster, "attempts")).toMatchObject([
           { failures: failedOn.length, reason: "poison" },
-          ...Array(5).fill({ failures: 0, crashes: 0 }),
         ]);
         expect(workers.flatMap((each) => blocked(each.cluster))).toEqual([]);
         expect(await workers[0]!.owners()).toMatch(/^-\w{5}$/);

@@ -7,7 +7,6 @@ import {
   crashDelayMs,
   encodeProposal,
   type MessageState,
-  maxCrashes,
   maxFailedWorkers,
   messageStates,
 } from "@quorate/protocol";
@@ -18,6 +17,8 @@ import { anonymous, createLog, restoredCopy } from "./harness/log.ts";
 
 const name = "q";
 const maxAttempts = 3;
+const maxCrashes = 5;
+const crashDelaysMs = [0, 2_000, 4_000];
 const [visibilityTimeoutMs, retentionMs] = [1_000, 20_000];
 const send = {
   kind: "sendMessage",
@@ -31,6 +32,8 @@ const receive = {
   name,
   visibilityTimeoutMs,
   maxAttempts,
+  maxCrashes,
+  crashDelaysMs,
   retentionMs,
   holder: "",
 } as const;
@@ -76,6 +79,8 @@ interface Item {
   keyPlace: number;
   attempts: number;
   crashes: number;
+  crashesInRow: number;
+  isInnocent?: boolean;
   /** When the state ends. */
   dueMs: number;
   term: number;
@@ -137,7 +142,7 @@ class Model {
       item = this.first(session, workers)
     ) {
       if (item.attempts > 0 && rankOf(item, session) > 0) item.newest = Math.max(session, ...workers);
-      Object.assign(item, { term, session, attempts: item.attempts + 1 });
+      Object.assign(item, { term, session, attempts: item.attempts + 1, isInnocent: false });
       this.move(item, "inFlight", visibilityTimeoutMs);
       taken.push(item);
     }
@@ -164,7 +169,11 @@ class Model {
       if (item.state === "inFlight") countFailure(item);
       if (item.state === "delayed") this.retry(item, 0);
       else if (++item.crashes === maxCrashes) this.move(item, "dead");
-      else this.retry(item, crashDelayMs(String(item.id), item.crashes, visibilityTimeoutMs));
+      else {
+        item.crashesInRow = item.isInnocent ? 0 : item.crashesInRow + 1;
+        const limitMs = [0, ...crashDelaysMs][item.crashesInRow] ?? 4_000;
+        this.retry(item, crashDelayMs(String(item.id), item.crashesInRow, limitMs));
+      }
     }
   }
 }
@@ -180,7 +189,7 @@ const sendStep: Step = (fixture, model, random) => {
   expect(result.kind).toBe(model.items.length < send.maxMessages ? "messageSent" : "queueFull");
   if (result.kind !== "messageSent") return;
   const places = { place: model.step, keyPlace: model.step };
-  const item = { id: result.id, key, ...places, attempts: 0, crashes: 0 } as Item;
+  const item = { id: result.id, key, ...places, attempts: 0, crashes: 0, crashesInRow: 0 } as Item;
   model.move(item, delayMs ? "delayed" : "ready", delayMs);
   model.items.push(item);
 };
@@ -191,7 +200,11 @@ const receiveStep: Step = (fixture, model, random) => {
   const workers = fixture.sessions.filter(() => random.happens(0.7));
   const messages = model
     .receive(max, term, session, workers)
-    .map(({ id, attempts }) => ({ id, attempt: attempts }));
+    .map(({ id, attempts, crashesInRow: inRow }) => ({
+      id,
+      attempt: attempts,
+      ...(inRow > 0 && { crash: { inRow } }),
+    }));
   expect(fixture.run({ ...receive, max, workers }, session)).toMatchObject({
     messages,
     term: messages[0] ? term : 0,
@@ -204,9 +217,20 @@ const answerStep: Step = (fixture, model, random) => {
   const delivery = { name, id: item.id, term: item.term - random.pick([0, 0, 0, 1]) };
   const [answer, delayMs] = [random.pick(["ack", "nack", "fail", "release"] as const), random.pick([0, 500])];
   const isCurrent = item.state === "inFlight" && delivery.term === item.term;
-  const result = fixture.run({ kind: "settleMessage", ...delivery, answer, delayMs, reason: "r" });
+  const unseen = random.happens(0.5) && ({ isUnseen: true } as const);
+  const result = fixture.run({ kind: "settleMessage", ...delivery, answer, delayMs, reason: "r", ...unseen });
+  if (isCurrent && !unseen) item.crashesInRow = 0;
   expect("outcome" in result && result.outcome !== "missed").toBe(isCurrent);
   if (isCurrent) model.settle(item, answer, delayMs);
+};
+
+const innocentStep: Step = (fixture, model, random) => {
+  const item = model.items[random.below(model.items.length + 1)];
+  if (item?.state !== "inFlight") return;
+  const extension = { serial: model.step, visibilityTimeoutMs, isInnocent: true } as const;
+  fixture.run({ kind: "extendMessage", name, id: item.id, term: item.term, ...extension });
+  item.isInnocent = true;
+  model.move(item, "inFlight", visibilityTimeoutMs);
 };
 
 const timeStep: Step = (fixture, model, random) => {
@@ -232,6 +256,7 @@ const operatorStep: Step = (fixture, model, random) => {
         keyPlace: model.step,
         attempts: 0,
         crashes: 0,
+        crashesInRow: 0,
         failedBy: undefined,
         newest: undefined,
       });
@@ -251,6 +276,7 @@ const steps = [
   receiveStep,
   answerStep,
   answerStep,
+  innocentStep,
   timeStep,
   operatorStep,
 ];

@@ -48,7 +48,7 @@ export async function runLeasedAttempt<Result>(
   const asked = new AbortScope(lease.signal, stop, lease.handoverSignal);
   let recording: Promise<void> | undefined;
   const record = (verdict: Verdict, hasTimedOut?: boolean): Promise<void> => {
-    const crash = verdict.kind === "excused" ? task.crash : undefined;
+    const crash = verdict.kind === "excused" || verdict.kind === "shutDown" ? task.crash : undefined;
     recording ??= log.end(lease, crash ? { kind: "crashed", ...crash } : verdict, hasTimedOut);
     return recording;
   };
@@ -61,7 +61,7 @@ export async function runLeasedAttempt<Result>(
     throw error;
   }
   // Record a shutdown at its start, because the client may be closed by the time the work returns.
-  const cancel = onAbort(task.stopping, () => void record({ kind: "excused" }));
+  const cancel = onAbort(task.stopping, () => void record({ kind: "shutDown" }));
   const end = await supervise(ports, lease, options, asked, work).finally(cancel);
   if (end.kind === "done" && options.keepsLease) await whenAborted(asked);
   let verdict: Verdict = { kind: end.kind === "done" && !asked.ended ? "healthy" : "excused" };

@@ -2,54 +2,46 @@
  * Paces the attempts of a leader or a shard. A failure delays only the process in which it happened, so that another
  * one can try. A crash must delay all of them, so each attempt is recorded in the store before it starts.
  */
-import { type Cancel, errorCode, QuorateError, sleep, withTimeout } from "@quorate/base";
-import {
-  type Attempts,
-  attemptsIn,
-  attemptsPrefix,
-  crashDelayMs,
-  maxIncidentalCrashes,
-  maxRequestTimeoutMs,
-  maxRestartDelayMs,
-} from "@quorate/protocol";
-import type { KeyValueStore } from "../api/kv.ts";
+import { type Cancel, errorCode, sleep, withTimeout } from "@quorate/base";
+import { type Attempts, attemptsIn, attemptsPrefix, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions } from "../api/recipes.ts";
 import { recordWaitMs } from "../shutdownTimeouts.ts";
 import { failureText, retryWaitMs } from "./attempt.ts";
+import { innocentAfterMs, type WaitPorts, waitAfterCrash } from "./crashRule.ts";
 import type { SupervisorPorts } from "./ports.ts";
-import type { Supervisor } from "./supervisor.ts";
 import type { SupervisedTask } from "./task.ts";
 
 export type Verdict =
   /**
-   * After `working`, earlier failures no longer matter, and after `healthy`, neither do crashes. An `excused` attempt
-   * did not end because of the work.
+   * After `healthy`, earlier failures and crashes no longer matter. An `excused` attempt did not end because of the
+   * work. Neither did one that was `shutDown`, which also ends a row of crashes.
    */
-  | { readonly kind: "working" | "healthy" | "excused" }
+  | { readonly kind: "healthy" | "excused" | "shutDown" }
   | { readonly kind: "failed" | "crashed"; readonly error: unknown };
 
-type LogPorts = Pick<SupervisorPorts, "clock" | "logger" | "random"> & {
-  readonly kv: KeyValueStore;
-  readonly supervisor: Pick<Supervisor, "lastChances">;
-};
-type LogOptions = JobOptions & { readonly shard?: string };
+type LogPorts = WaitPorts & Pick<SupervisorPorts, "random">;
+
+interface LogOptions extends JobOptions {
+  readonly shard?: string;
+  /** Runs before the wait that follows a crash. */
+  readonly afterCrash?: (attempts: Attempts, signal: AbortSignal) => Promise<void>;
+}
+
+interface FoundAttempts {
+  readonly attempts: Attempts;
+  /** Undefined if there is no record. */
+  readonly revision: number | undefined;
+}
 
 const maxRetryDelayMs = 30_000;
-const crashBaseMs = 2_000;
-/** A leader or shard that keeps crashing would fail every long run or message, so it lets a last attempt finish. */
-const lastChanceWaitMs = 300_000;
-const workingAfterMs = 60_000;
 /** The record outlasts the waits after a crash. It raises the alarm, so it stays longer if no attempt may follow. */
 const recordTtlMs = { retried: 1_200_000, exhausted: 86_400_000 };
-const pollMs = 5_000;
 const unrecorded = "The process crashed, was killed or was blocked while the work was running.";
 
 export class AttemptLog {
   /** The failures in a row in this process. */
   failures = 0;
-  /** The record at the start of the latest attempt. */
-  stored: Attempts = attemptsIn(undefined);
   readonly options: LogOptions;
   readonly #ports: LogPorts;
   readonly #task: SupervisedTask<string>;
@@ -75,52 +67,46 @@ export class AttemptLog {
     if (this.#dueMs > clock.nowMs()) await sleep(clock, this.#dueMs - clock.nowMs(), signal);
   }
 
-  /** Waits for the backoff after a crash, and records an attempt under `lease`. */
-  async begin(lease: Lease, signal: AbortSignal, waitedMs: number = 0): Promise<void> {
-    const { clock, kv, logger, supervisor } = this.#ports;
-    const key = attemptsPrefix + lease.name;
-    const request = { signal, timeoutMs: maxRequestTimeoutMs };
-    const entry = await kv.get(key, request);
-    const found = attemptsIn(entry?.value);
+  /** Waits if the work has crashed, and records an attempt under `lease`. */
+  async begin(lease: Lease, signal: AbortSignal): Promise<void> {
+    const { name } = lease;
+    let found = await this.#read(lease, signal);
+    const { crashes } = found.attempts;
+    if (crashes > 0) await this.options.afterCrash?.(found.attempts, signal);
+    await waitAfterCrash(this.#ports, this.#task, { job: name, id: name, crashesInRow: crashes }, signal);
+    // A holder that was only disconnected may have excused its attempt meanwhile.
+    while (!(await this.#recordStart(lease, found, signal))) found = await this.#read(lease, signal);
+    this.#cancelTimer = this.#ports.clock.after(innocentAfterMs, () => {
+      this.#isWorking = lease.remainingMs() > 0;
+      if (this.#isWorking) void this.#record(lease, { kind: "healthy" });
+    });
+  }
+
+  /** Takes an attempt that has recorded no end for a crash. */
+  async #read({ name }: Lease, signal: AbortSignal): Promise<FoundAttempts> {
+    const entry = await this.#ports.kv.get(attemptsPrefix + name, { signal, timeoutMs: maxRequestTimeoutMs });
+    const stored = attemptsIn(entry?.value);
     const verdict: Verdict =
-      this.#last?.term === found.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
-    this.stored = found.term === 0 ? found : after(found, verdict);
-    const { crashes, startedMs, reason } = this.stored;
-    // `waitedMs` limits the waits if another clock has set `startedMs`.
-    const elapsedMs = (): number => Math.max(clock.wallMs() - startedMs, waitedMs);
-    const spreadMs = crashDelayMs(lease.name, crashes, crashBaseMs, maxRestartDelayMs);
-    await this.#task.untilVoterIsBack(crashes, elapsedMs(), spreadMs, signal);
-    const endangersOthers = crashes > 1 && supervisor.lastChances > 0;
-    const delayMs = endangersOthers ? lastChanceWaitMs : crashDelayMs(lease.name, crashes, crashBaseMs);
-    const leftMs = delayMs - elapsedMs();
-    if (leftMs > 0) {
-      const message = `The work waits ${Math.ceil(leftMs / 1_000)} s after ${crashes} crashes. ${reason}`;
-      if (waitedMs === 0)
-        this.#task.reportFailure(new QuorateError("LEASE_LOST", message), this.options.shard);
-      // A holder that was only disconnected may still excuse its attempt.
-      await sleep(clock, Math.min(leftMs, pollMs), signal);
-      return this.begin(lease, signal, waitedMs + Math.min(leftMs, pollMs));
-    }
-    const next = { ...this.stored, term: lease.term, startedMs: clock.wallMs() };
-    const unchanged = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
+      this.#last?.term === stored.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
+    return { attempts: stored.term === 0 ? stored : after(stored, verdict), revision: entry?.modRevision };
+  }
+
+  /** Returns false if the record has changed. */
+  async #recordStart(lease: Lease, found: FoundAttempts, signal: AbortSignal): Promise<boolean> {
+    const { kv, logger } = this.#ports;
+    const unchanged = found.revision === undefined ? { ifAbsent: true } : { ifRevision: found.revision };
+    const options = { signal, timeoutMs: maxRequestTimeoutMs, fence: lease, ttlMs: recordTtlMs.retried };
+    const started = { ...found.attempts, term: lease.term };
     try {
-      await kv.put(key, next, { ...request, ...unchanged, fence: lease, ttlMs: recordTtlMs.retried });
+      await kv.put(attemptsPrefix + lease.name, started, { ...options, ...unchanged });
     } catch (error) {
-      if (errorCode(error) === "CONFLICT") return this.begin(lease, signal, waitedMs);
+      if (errorCode(error) === "CONFLICT") return false;
       // A full store must not stop the work, because the work may be what frees space.
       if (errorCode(error) !== "QUOTA_EXCEEDED") throw error;
       this.#task.meter.count("uncounted");
       logger.warn({ lease: lease.name }, "The store is full, so this attempt is not counted.");
     }
-    this.#cancelTimer = clock.after(workingAfterMs, () => {
-      this.#isWorking = lease.remainingMs() > 0;
-      if (!this.#isWorking) return;
-      if (reason !== "") void this.#record(lease, { kind: "working" });
-      // Until then, a voter that an earlier attempt has crashed may still be down.
-      this.#cancelTimer = clock.after(maxRestartDelayMs - workingAfterMs, () => {
-        if (lease.remainingMs() > 0) void this.#record(lease, { kind: "healthy" });
-      });
-    });
+    return true;
   }
 
   /** Records how an attempt ended. Waits at most a second, and then continues in the background. Never rejects. */
@@ -164,10 +150,13 @@ export class AttemptLog {
 
 function after(before: Attempts, verdict: Verdict): Attempts {
   if (verdict.kind === "healthy") return attemptsIn(undefined);
-  // The delay after the next crash is then short, but the work still waits for its voter.
-  if (verdict.kind === "working")
-    return { ...before, failures: 0, crashes: Math.min(before.crashes, maxIncidentalCrashes), reason: "" };
   const ended = { ...before, term: 0, ...("error" in verdict && { reason: failureText(verdict.error) }) };
+  if (verdict.kind === "excused") return ended;
   if (verdict.kind === "crashed") return { ...ended, crashes: before.crashes + 1, crashedTerm: before.term };
-  return { ...ended, startedMs: 0, failures: before.failures + Number(verdict.kind === "failed") };
+  return {
+    ...ended,
+    crashes: 0,
+    crashedTerm: 0,
+    failures: before.failures + Number(verdict.kind === "failed"),
+  };
 }

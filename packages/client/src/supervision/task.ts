@@ -15,7 +15,6 @@ import {
   within,
   withTimeout,
 } from "@quorate/base";
-import { maxIncidentalCrashes, voterWaitMs } from "@quorate/protocol";
 import type { HealthMonitor } from "../healthCheck.ts";
 import { abandonAfterMs, defaultCloseTimeoutMs, recordWaitMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeter } from "./meters.ts";
@@ -27,8 +26,6 @@ export const reportAfterMs = 3_000;
 const recoveredAfterMs = 10_000;
 /** How often a lasting problem is reported again, and how long `health()` mentions a failed attempt. */
 export const remindAfterMs = 60_000;
-/** How often work that waits for a voter checks again. */
-export const voterPollMs = 250;
 /** A stop that follows an uncaught exception within this time is not graceful. */
 const crashWindowMs = 30_000;
 
@@ -113,7 +110,8 @@ export class SupervisedTask<Context = never> {
   readonly #stopping: AbortScope;
   readonly #problems: Map<unknown, Problem> = new Map();
   #failure: { readonly error: unknown; readonly text: string; readonly atMs: number } | undefined;
-  #warnedMs = Number.NEGATIVE_INFINITY;
+  /** When each kind of event was last logged, so that a failure does not hide the wait that follows it. */
+  readonly #warnedMs: Map<string, number> = new Map();
   #attempts = 0;
   #isClosing = false;
   #attemptEndMs = Number.NEGATIVE_INFINITY;
@@ -224,39 +222,6 @@ export class SupervisedTask<Context = never> {
     this.clearProblem(passing);
   }
 
-  /**
-   * Waits while another crash of this process would cost the quorum (see `voterWaitMs`). `delayMs` follows such a wait,
-   * because the work that has crashed together would otherwise start together.
-   */
-  async untilVoterIsBack(
-    crashes: number,
-    elapsedMs: number,
-    delayMs: number,
-    signal: AbortSignal,
-  ): Promise<void> {
-    // Work in a crash loop would crash the next voter, however long ago its own crash was.
-    const limitMs = voterWaitMs(crashes, crashes > maxIncidentalCrashes ? 0 : elapsedMs);
-    while ((await this.#awaitsVoter(limitMs, signal)) && delayMs > 0)
-      await sleep(this.clock, delayMs, signal);
-  }
-
-  /** Returns true if a voter was down, and has come back within `limitMs`. Reports a lasting wait. */
-  async #awaitsVoter(limitMs: number, signal: AbortSignal): Promise<boolean> {
-    const { node } = this.#supervisor.ports;
-    if (node === undefined || limitMs === 0) return false;
-    using waiting = new AbortScope(signal);
-    waiting.onEnd(this.clock.after(limitMs, () => waiting.abort()));
-    const message = `A node is down, and this work may have crashed it. The work resumes when that node is back, or within ${Math.ceil(limitMs / 1_000)} s.`;
-    let hasWaited = false;
-    while (!waiting.ended && (await within(node.isQuorumAtRisk(), waiting))) {
-      hasWaited = true;
-      this.setWarning(waiting, new QuorateError("UNAVAILABLE", message, { retryable: true }), reportAfterMs);
-      await sleep(this.clock, voterPollMs, waiting);
-    }
-    this.clearProblem(waiting);
-    return hasWaited && !waiting.ended;
-  }
-
   /** Reports that an attempt of the application's work has failed. */
   reportFailure(error: unknown, context?: Context): void {
     const summary = `An attempt of the ${this.subject} failed`;
@@ -266,7 +231,7 @@ export class SupervisedTask<Context = never> {
 
   /** Reports that work has stopped for good. */
   reportStop(error: unknown, context?: Context): void {
-    this.#warnedMs = Number.NEGATIVE_INFINITY;
+    this.#warnedMs.delete("stopped");
     if (this.options.onError === undefined || error !== this.#failure?.error)
       this.#report("stopped", `Work of the ${this.subject} has stopped`, error, context);
   }
@@ -339,8 +304,8 @@ export class SupervisedTask<Context = never> {
   #report(event: string, summary: string, error: unknown, context: Context | undefined): void {
     const nowMs = this.clock.nowMs();
     const isHeard = this.notify(event, error, context);
-    if (nowMs - this.#warnedMs < remindAfterMs) return;
-    this.#warnedMs = nowMs;
+    if (nowMs - (this.#warnedMs.get(event) ?? Number.NEGATIVE_INFINITY) < remindAfterMs) return;
+    this.#warnedMs.set(event, nowMs);
     this.#supervisor.ports.logger.warn({ error: errorText(error) }, `${summary}.`);
     if (!isHeard) this.#supervisor.warn(`${summary}: ${errorText(error)}`);
   }

@@ -5,13 +5,7 @@
  *                 ▲          ▲         │
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
  */
-import {
-  type ByteString,
-  type CommandOf,
-  type Format,
-  isLastChance,
-  type MessageState,
-} from "@quorate/protocol";
+import type { ByteString, CommandOf, Format, MessageState } from "@quorate/protocol";
 import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
 import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
 import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
@@ -36,8 +30,12 @@ export interface Message {
   readonly attempts: number;
   /** How many of the attempts ended without an answer. */
   readonly crashes: number;
-  /** The `startedMs` of the latest delivery that ended without an answer, or 0. */
-  readonly crashedStartMs: number;
+  /** The crashes since the application last answered the message, or since an innocent delivery. */
+  readonly crashesInRow: number;
+  /** When the latest delivery without an answer ended, in Unix milliseconds, or 0. */
+  readonly crashedMs: number;
+  /** True if one more crash would reach the `maxCrashes` of the delivery that crashed last. */
+  readonly isLastChance: boolean;
   /** Why the latest failed delivery failed, or "". */
   readonly reason: ByteString;
   /**
@@ -62,8 +60,11 @@ export interface Delivery {
   readonly holder: ByteString;
   readonly maxAttempts: number;
   readonly retentionMs: number;
-  /** The time of the receive, in Unix milliseconds. */
-  readonly startedMs: number;
+  readonly maxCrashes: number;
+  /** The limit of the random delay that follows if this delivery crashes. */
+  readonly maxCrashDelayMs: number;
+  /** See `extendMessage`. */
+  readonly isInnocent: boolean;
   /** The serial of the latest extension. */
   readonly serial: number;
 }
@@ -146,7 +147,8 @@ export function hashOfContent(message: Pick<Message, "name" | "value" | "format"
 function hashOfMessage(message: Message): number {
   const { id, state, keyRevision, dueRevision, attempts, crashes, reason, delivery, timer } = message;
   const counts = [id, keyRevision, dueRevision, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
-  const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0, message.crashedStartMs];
+  const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0];
+  others.push(message.crashesInRow, message.crashedMs, Number(message.isLastChance));
   const hash = message.failedBy.reduce(mixNumber, mixNumber(message.hash, message.newSessionsFrom));
   return others.reduce(mixNumber, counts.reduce(mixNumber, hash));
 }
@@ -248,8 +250,8 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
   removeIfUnused(store, queue);
 }
 
-function lineOf({ crashes, failedBy }: Message): "available" | "retries" | "lastChance" {
-  if (isLastChance(crashes)) return "lastChance";
+function lineOf({ isLastChance, failedBy }: Message): "available" | "retries" | "lastChance" {
+  if (isLastChance) return "lastChance";
   return failedBy.length === 0 ? "available" : "retries";
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { Clock, Steps } from "@quorate/base";
-import type { Metric } from "@quorate/client/internal";
+import { describeWait, type Metric } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
 import { listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
 import {
@@ -17,6 +17,8 @@ import {
   recipeKey,
   scheduleKey,
   textOfByteString,
+  waitIn,
+  waitsPrefix,
 } from "@quorate/protocol";
 import { maxStateBytes, type Schedule, scheduleOf } from "./scheduleMetrics.ts";
 import { parseJson, selectNames, textOf } from "./userData.ts";
@@ -24,7 +26,7 @@ import { parseJson, selectNames, textOf } from "./userData.ts";
 export interface Alarm {
   readonly kind: "schedule" | "queue" | "lead" | "shards";
   readonly name: string;
-  readonly problem: "failing" | "overdue" | "deadLetters" | "backlog";
+  readonly problem: "failing" | "overdue" | "deadLetters" | "backlog" | "waiting";
   /** Contains no data of the job except its name, so the `monitor` role may read it. */
   readonly message: string;
   /** Requires read permission for the job. */
@@ -46,6 +48,7 @@ interface Source {
 
 export const queueRoot: ByteString = recipeKey("queue", "");
 const shardLease = new RegExp(`^${recipeKey("shards", "([^#]*)", "shard/(.*)")}$`, "s");
+const scheduleOrQueue = new RegExp(`^${recipeKey("(schedule|queue)", "([^#]*)")}#?$`, "s");
 const overdueMs = 60_000;
 /** The age of a ready message that raises an alarm. Without workers, `overdueMs` applies. */
 const backlogMs = 900_000;
@@ -117,21 +120,41 @@ function queueAlarms({ store, queues }: MachineHost, key: ByteString, nowMs: num
   return alarms;
 }
 
-/** Takes the name from the key, because the writer of the value could claim to be any other job. */
+/** Takes the job from the key, because the writer of the value could claim to be any other job. */
+function jobOf(
+  key: ByteString,
+  root: ByteString,
+): Pick<Alarm, "kind" | "name"> & { readonly subject: string } {
+  const job = textOfByteString(key.slice(root.length).slice(0, maxLeaseNameBytes));
+  const [, set, shard] = shardLease.exec(job) ?? [];
+  if (set !== undefined)
+    return { kind: "shards", name: set, subject: `shard ${JSON.stringify(shard)} of ${JSON.stringify(set)}` };
+  const [, kind, name = job] = scheduleOrQueue.exec(job) ?? [];
+  if (kind === "schedule" || kind === "queue")
+    return { kind, name, subject: `the ${kind} ${JSON.stringify(name)}` };
+  return { kind: "lead", name, subject: `the leader of ${JSON.stringify(name)}` };
+}
+
 function attemptAlarms({ store }: MachineHost, key: ByteString): Alarm[] {
   const pair = store.pairs.get(key);
   const { failures, crashes, reason } = attemptsIn(pair && parseJson(pair.value, maxStateBytes));
   // One crash is an ordinary failover.
-  if (failures < 1 && (crashes < 2 || reason === "")) return [];
-  const lease = textOfByteString(key.slice(attemptsPrefix.length).slice(0, maxLeaseNameBytes));
-  const [, name = lease, shard] = shardLease.exec(lease) ?? [];
-  const subject = shard === undefined ? "the leader" : `shard ${JSON.stringify(shard)}`;
-  const message = `The work of ${subject} of ${JSON.stringify(name)} is failing.`;
-  const kind = shard === undefined ? "lead" : "shards";
-  return [{ kind, name, problem: "failing", message, error: textOf(reason, 500) }];
+  if (failures < 1 && crashes < 2) return [];
+  const { subject, ...job } = jobOf(key, attemptsPrefix);
+  const message = `The work of ${subject} is failing.`;
+  return [{ ...job, problem: "failing", message, error: textOf(reason, 500) }];
+}
+
+function waitAlarms({ store }: MachineHost, key: ByteString): Alarm[] {
+  const pair = store.pairs.get(key);
+  const wait = waitIn(pair && parseJson(pair.value, maxStateBytes));
+  if (wait === undefined) return [];
+  const { subject, ...job } = jobOf(key, waitsPrefix);
+  return [{ ...job, problem: "waiting", message: `The work of ${subject} ${describeWait(wait)}` }];
 }
 
 const sources: readonly Source[] = [
+  { root: waitsPrefix, firstFrom: firstKey, alarms: waitAlarms },
   { root: attemptsPrefix, firstFrom: firstKey, alarms: attemptAlarms },
   { root: queueRoot, firstFrom: firstQueueKey, alarms: queueAlarms },
   {
@@ -243,7 +266,7 @@ export function alarmMetric(alarms: readonly Alarm[]): Metric {
   return {
     name: "job_alarm",
     kind: "gauge",
-    help: "1 for each job that is failing or overdue, or has dead letters or an old backlog",
+    help: "1 for each job that is failing, overdue or waiting, or has dead letters or an old backlog",
     samples: [...distinct.values()].map(({ kind, name, problem }) => ({
       labels: { kind, name, problem },
       value: 1,

@@ -42,6 +42,8 @@ export const queueNameField = where(byteString(1, maxQueueNameBytes), (name) =>
 export const messageKeyField = byteString(1, maxMessageKeyBytes);
 export const deduplicationField = struct({ id: messageKeyField, windowMs: keyTtlField });
 export const reasonField = byteString(0, maxReasonBytes);
+export const crashDelayField = integer(0, maxKeyTtlMs);
+const maxCrashDelays = 16;
 export const bodyFields = { value: byteArray(maxMessageBytes), format: valueFormat };
 
 /** Formats the id of a message, which is the revision of its send, so that ids sort in the order of the sends. */
@@ -90,6 +92,10 @@ export const queueCommands = {
       max: integer(1, maxReceiveMessages),
       visibilityTimeoutMs: keyTtlField,
       maxAttempts: positive,
+      /** A message becomes a dead letter when this many of its deliveries have ended without an answer. */
+      maxCrashes: positive,
+      /** The limits of the random delay after the first crash in a row, the second, and so on. The last one repeats. */
+      crashDelaysMs: listOf(crashDelayField, maxCrashDelays, 1),
       retentionMs: keyTtlField,
       holder: holderField,
       /**
@@ -99,12 +105,15 @@ export const queueCommands = {
       workers: optional(listOf(nonNegative, maxFailedWorkers + 1, 0)),
     },
   }),
-  /** `serial` numbers the extensions of a delivery, so that a delayed one cannot replace a later one. */
+  /**
+   * `serial` numbers the extensions of a delivery, so that a delayed one cannot replace a later one. After
+   * `isInnocent`, a crash of the delivery leaves the message with no crashes in a row.
+   */
   extendMessage: command({
     opcode: 102,
     since: 1,
     access,
-    fields: { ...delivery, serial: positive, visibilityTimeoutMs: keyTtlField },
+    fields: { ...delivery, serial: positive, visibilityTimeoutMs: keyTtlField, isInnocent: flag },
   }),
   settleMessage: command({
     opcode: 103,
@@ -115,6 +124,8 @@ export const queueCommands = {
       answer: oneOf(["ack", "nack", "fail", "release"]),
       delayMs: integer(0, maxKeyTtlMs),
       reason: reasonField,
+      /** The application has not seen the message, so this answer does not end its row of crashes. */
+      isUnseen: flag,
     },
   }),
   /** Deletes a message, unless it is in flight. */
@@ -128,8 +139,8 @@ const receivedMessage = struct({
   id: positive,
   attempt: positive,
   ...bodyFields,
-  /** See `voterWaitMs`. */
-  hasCrashedRecently: flag,
+  /** Set if the message has crashes in a row. `agoMs` is the time since the delivery of the latest one ended. */
+  crash: optional(struct({ inRow: positive, agoMs: nonNegative })),
   /** One more crash would make the message a dead letter. */
   isLastChance: flag,
 });

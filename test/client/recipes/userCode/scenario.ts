@@ -6,7 +6,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { maxCrashDelayMs, maxCrashes, maxRestartDelayMs } from "@quorate/protocol";
+import { maxCrashes } from "@quorate/client/internal";
 import type { ServiceOptions } from "@quorate/sim/property";
 import {
   Application,
@@ -23,6 +23,7 @@ type Script = (application: Application) => Promise<unknown>;
 type Options = ServiceOptions<Application>;
 
 const minuteMs = 60_000;
+const maxCrashDelayMs = 10_000;
 const noQuorum = "/clusterCrash:30000:a:10000";
 
 /** `script` runs after the faults of `checkService` have ended. */
@@ -136,7 +137,7 @@ async function poison(application: Application, fault: WorkFault, times = Infini
 async function fails(application: Application, fault: WorkFault): Promise<void> {
   const unit = await poison(application, fault);
   const { faults } = application.unit(unit);
-  const withinMs = maxCrashes * (minuteMs + longestDelayMs(application));
+  const withinMs = maxCrashes * (minuteMs + maxCrashDelayMs);
   await application.eventually("work ends or fails", withinMs, async () => {
     application.require(faults.length <= maxCrashes, "attempts are bounded", () => `${unit}: ${faults}`);
     return (faults.length === maxCrashes && (await application.recipe.failed?.())?.includes(unit)) || unit;
@@ -146,7 +147,7 @@ async function fails(application: Application, fault: WorkFault): Promise<void> 
 async function backsOff(application: Application, fault: WorkFault): Promise<void> {
   const { faults } = application.unit(await poison(application, fault));
   await sleep(5 * minuteMs);
-  // The delays grow for five crashes, and then average half of their limit.
+  // The delays average half of their limit.
   application.require(
     faults.length <= 6 + (5 * minuteMs) / (maxCrashDelayMs / 2),
     "attempts are bounded",
@@ -231,18 +232,13 @@ function progresses(application: Application, invariant: string, withinMs = minu
   });
 }
 
-/** The delay after a crash applies again after a wait for a voter. */
-function longestDelayMs({ isEmbedded }: Application): number {
-  return maxCrashDelayMs + (isEmbedded ? maxRestartDelayMs : 0);
-}
-
 /** Work may wait for the delay after a crash. */
 function recoveryMs(application: Application): number {
   const { starts, units } = application;
   const hasBlocked = [...units.values()].some(({ faults }) => faults.includes("block"));
   const hasCrashed = [...units.values()].some(({ faults }) => faults.includes("crash"));
   const mayWait = hasBlocked || hasCrashed || starts > replicaNames.length;
-  return minuteMs + (mayWait ? longestDelayMs(application) : 0);
+  return minuteMs + (mayWait ? maxCrashDelayMs : 0);
 }
 
 async function recovers(application: Application): Promise<void> {

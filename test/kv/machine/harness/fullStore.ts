@@ -42,7 +42,14 @@ function addQueue(log: Log): void {
     format: "bytes",
     maxMessages: 9,
   } as const;
-  const limits = { max: 1, visibilityTimeoutMs: 100, maxAttempts: 2, retentionMs: 5 };
+  const limits = {
+    max: 1,
+    visibilityTimeoutMs: 100,
+    maxAttempts: 2,
+    maxCrashes: 6,
+    crashDelaysMs: [0],
+    retentionMs: 5,
+  };
   log.run({ ...send, orderingKey: "k" });
   log.run({ ...send, orderingKey: "k", delayMs: 50 });
   new TestSession(log).run({ kind: "receiveMessages", name, ...limits, holder: "h" });

@@ -22,6 +22,7 @@ import { StaleTermError } from "../../fencing/term.ts";
 import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
 import { retryWaitMs } from "../../supervision/attempt.ts";
+import { innocentAfterMs } from "../../supervision/crashRule.ts";
 import { minVisibilityTimeoutMs, type QueueContext, requireDuration } from "./context.ts";
 
 /** What the deliveries of one receive share. */
@@ -34,6 +35,8 @@ interface Receipt {
 
 type Answer = CommandOf<"settleMessage">["answer"];
 
+type AnswerDetails = Partial<Pick<CommandOf<"settleMessage">, "reason" | "delayMs" | "isUnseen">>;
+
 const eventByAnswer = { ack: "acked", nack: "nacked", fail: "dead_lettered", release: "returned" };
 
 export class Delivery<Body> implements QueueMessage<Body> {
@@ -44,6 +47,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   readonly #queue: QueueContext;
   readonly #receipt: Receipt;
   readonly #isLastChance: boolean;
+  readonly #innocentAtMs: number;
   readonly #cleanups: readonly Cancel[];
   /** Created on demand, because a signal and its error cost more than the rest of a delivery. */
   #controller: AbortController | undefined;
@@ -63,12 +67,18 @@ export class Delivery<Body> implements QueueMessage<Body> {
     this.#queue = queue;
     this.#receipt = receipt;
     this.#isLastChance = message.isLastChance === true;
+    this.#innocentAtMs = queue.clock.nowMs() + innocentAfterMs;
     this.#cleanups = [queue.meter.track("in_flight"), onAbort(queue.closing, () => this.#end("closed"))];
     this.#setDeadline(receipt.deadlineMs);
   }
 
   get isLastChance(): boolean {
     return this.#isLastChance;
+  }
+
+  /** The time until an extension marks the delivery as innocent. Negative once it has passed. */
+  get untilInnocentMs(): number {
+    return this.#innocentAtMs - this.#queue.clock.nowMs();
   }
 
   get signal(): AbortSignal {
@@ -87,7 +97,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
 
   /** Releases a message that the application has not seen. Never rejects. */
   putBack(delayMs: number = 0): Promise<void> {
-    return this.#bestEffort(this.release({}, delayMs));
+    return this.#bestEffort(this.#settle("release", {}, { delayMs, isUnseen: true }));
   }
 
   remainingMs(): number {
@@ -118,8 +128,13 @@ export class Delivery<Body> implements QueueMessage<Body> {
     // shorter timeout before this client receives the response.
     this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
     const serial = ++this.#extensions;
+    const extension = {
+      serial,
+      visibilityTimeoutMs: ms,
+      ...(this.untilInnocentMs <= 0 && { isInnocent: true as const }),
+    };
     const { outcome } = await requests.execute(
-      { kind: "extendMessage", name, id: Number(this.id), term, serial, visibilityTimeoutMs: ms },
+      { kind: "extendMessage", name, id: Number(this.id), term, ...extension },
       "messageChanged",
       { ...request, clusterId },
     );
@@ -139,15 +154,15 @@ export class Delivery<Body> implements QueueMessage<Body> {
     const backoffMs = retryWaitMs(this.#queue.random, {}, this.attempt);
     const { delayMs = backoffMs, reason = "", ...request } = checkOptions("message.nack", options);
     requireDuration("delayMs", delayMs, 0);
-    await this.#settle("nack", request, encodeReason(reason), delayMs);
+    await this.#settle("nack", request, { reason: encodeReason(reason), delayMs });
   }
 
   async fail(reason: string, options: RequestOptions = {}): Promise<void> {
-    await this.#settle("fail", checkOptions("message.fail", options), encodeReason(reason));
+    await this.#settle("fail", checkOptions("message.fail", options), { reason: encodeReason(reason) });
   }
 
   async release(options: RequestOptions = {}, delayMs: number = 0): Promise<void> {
-    await this.#settle("release", checkOptions("message.release", options), "", delayMs);
+    await this.#settle("release", checkOptions("message.release", options), { delayMs });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -168,7 +183,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     });
   }
 
-  async #settle(answer: Answer, request: RequestOptions, reason = "", delayMs = 0): Promise<void> {
+  async #settle(answer: Answer, request: RequestOptions, details: AnswerDetails = {}): Promise<void> {
     if (this.#settledAs === answer) return;
     const { requests, meter, nameBytes: name } = this.#queue;
     const { term, clusterId } = this.#receipt;
@@ -180,8 +195,9 @@ export class Delivery<Body> implements QueueMessage<Body> {
       id: Number(this.id),
       term,
       answer,
-      delayMs,
-      reason,
+      delayMs: 0,
+      reason: "",
+      ...details,
     } as const;
     const { outcome } = await requests
       .execute(command, "messageChanged", { clusterId, ...request })

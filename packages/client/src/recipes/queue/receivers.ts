@@ -4,14 +4,17 @@
  */
 
 import { AbortScope, type Cancel, errorText, microtask, onAbort, QuorateError } from "@quorate/base";
-import {
-  crashDelayMs,
-  maxReceiveMessages,
-  maxRequestTimeoutMs,
-  type ReceivedMessage,
-} from "@quorate/protocol";
+import { maxReceiveMessages, maxRequestTimeoutMs, type ReceivedMessage, recipeKey } from "@quorate/protocol";
 import { allowanceMs } from "../../session/deadline.ts";
-import { voterPollMs } from "../../supervision/task.ts";
+import {
+  crashBackoffMs,
+  crashDelaysMs,
+  hideWait,
+  maxCrashes,
+  randomDelayMs,
+  showWait,
+  voterPollMs,
+} from "../../supervision/crashRule.ts";
 import { retrying } from "../recipe.ts";
 import type { QueueContext } from "./context.ts";
 import { Delivery } from "./delivery.ts";
@@ -186,6 +189,8 @@ export class Receivers {
         max: this.#wanted(first),
         visibilityTimeoutMs,
         maxAttempts: Math.min(queue.maxAttempts, Number.MAX_SAFE_INTEGER),
+        maxCrashes,
+        crashDelaysMs,
         retentionMs: queue.deadLetterRetentionMs,
         holder: queue.holderBytes,
       },
@@ -194,13 +199,10 @@ export class Receivers {
     );
     const receipt = { term, clusterId, deadlineMs, visibilityTimeoutMs };
     const deliveryOf = (message: ReceivedMessage) => new Delivery<unknown>(queue, message, receipt);
-    const crashed = messages.filter((message) => message.hasCrashedRecently);
-    const waitsForVoter = crashed.length > 0 && (await queue.supervisor.ports.node?.isQuorumAtRisk());
-    // Different delays keep the messages from starting together when the voter is back.
-    const delayOf = ({ id, attempt }: ReceivedMessage): number =>
-      Math.max(voterPollMs, crashDelayMs(String(id), attempt - 1, visibilityTimeoutMs));
-    if (waitsForVoter) await Promise.all(crashed.map((each) => deliveryOf(each).putBack(delayOf(each))));
-    const deliveries = messages.filter((each) => !(waitsForVoter && each.hasCrashedRecently)).map(deliveryOf);
+    const hasCrashed = messages.some(({ crash }) => crash !== undefined);
+    const deliveries = (hasCrashed ? await withoutWaiting(queue, messages, deliveryOf) : messages).map(
+      deliveryOf,
+    );
     if (messages.length > 0) {
       meter.count("received", messages.length);
       this.#ticket = 0;
@@ -249,6 +251,45 @@ export class Receivers {
         });
     }
   }
+}
+
+/**
+ * Puts back the messages that must wait for a missing voter, and returns the others. A message waits in its queue, so
+ * that it takes no slot, and another crash of this process does not count for it.
+ */
+async function withoutWaiting(
+  queue: QueueContext,
+  messages: readonly ReceivedMessage[],
+  deliveryOf: (message: ReceivedMessage) => Delivery<unknown>,
+): Promise<readonly ReceivedMessage[]> {
+  const { node } = queue.supervisor.ports;
+  if (node === undefined) return messages;
+  const job = recipeKey("queue", queue.name, "");
+  const waits = messages.flatMap((message) => {
+    const { inRow = 0, agoMs = Infinity } = message.crash ?? {};
+    const leftMs = crashBackoffMs(inRow) - agoMs;
+    return leftMs > 0 ? [{ message, inRow, leftMs }] : [];
+  });
+  const [longest] = waits.sort((a, b) => b.leftMs - a.leftMs);
+  if (longest === undefined || !(await node.isQuorumAtRisk())) {
+    hideWait(queue, job);
+    return messages;
+  }
+  const wait = {
+    reason: "voter",
+    crashesInRow: longest.inRow,
+    untilMs: queue.clock.wallMs() + longest.leftMs,
+  } as const;
+  // Each receive renews the alarm, so that it ends soon if the message is deleted.
+  showWait(queue, job, wait, Math.min(longest.leftMs, Math.max(...crashDelaysMs)));
+  await Promise.all(
+    waits.map(({ message, inRow, leftMs }) => {
+      // Different delays keep the messages from starting together when the voter is back.
+      const delayMs = Math.max(voterPollMs, randomDelayMs(String(message.id), inRow));
+      return deliveryOf(message).putBack(Math.min(leftMs, delayMs));
+    }),
+  );
+  return messages.filter((each) => !waits.some(({ message }) => message === each));
 }
 
 function hasSameOptions(a: ReceiveCall, b: ReceiveCall): boolean {

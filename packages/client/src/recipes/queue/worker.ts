@@ -359,7 +359,9 @@ class HeldMessage<Body> implements QueueMessage<Body> {
     const { clock, logger, name } = this.#queue;
     this.#cancelTimer?.();
     if (this.ending !== undefined || this.loss !== undefined) return;
-    const gapMs = Math.min(maxExtensionGapMs, Math.ceil(this.#message.remainingMs() / 3));
+    const { untilInnocentMs } = this.#message;
+    const limitMs = untilInnocentMs > 0 ? Math.min(untilInnocentMs, maxExtensionGapMs) : maxExtensionGapMs;
+    const gapMs = Math.ceil(Math.min(limitMs, this.#message.remainingMs() / 3));
     this.#cancelTimer = clock.after(gapMs, () => {
       this.#watch();
       // A failed extension is repeated. If none succeeds in time, the worker reports the loss.

@@ -54,7 +54,13 @@ async function infoOf(
     lease.get(scheduleKey(name), request),
     kv.get(pauseKey(name), request),
   ]);
-  const current = { runner: holder, standbys: waiting, isPaused: pause !== undefined, nextMs, active };
+  const current = {
+    runner: holder,
+    standbys: waiting,
+    isPaused: pause !== undefined,
+    nextMs,
+    active: active.map(({ crashesIfHit, ...run }) => run),
+  };
   return { name, cron, timeZone, ...current, lastCompletedMs, lastRun, consecutiveFailures, totals };
 }
 

@@ -197,13 +197,9 @@ class Runner {
 
   async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
     const { writer } = this.#context;
-    const { lastCrash } = writer.state;
     // After a crash, a new run waits like a resumed one.
-    const progress =
-      lastCrash === null
-        ? { attempts: 1, attemptStartedMs: occurrence.startedMs, isRunning: true }
-        : { ...lastCrash, isRunning: false };
-    const run = { ...occurrence, ...progress, retryMs: null };
+    const isRunning = writer.state.crashesInRow === 0;
+    const run = { ...occurrence, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryMs: null };
     const isStarted = await writer.start(run, isManual);
     if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
     return isStarted;

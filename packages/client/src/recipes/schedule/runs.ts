@@ -1,13 +1,14 @@
 /** Takes the active runs of a schedule through their attempts, until each has a result or the runner stops. */
 
 import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
-import { crashDelayMs, isLastChance, maxCrashes, maxRestartDelayMs } from "@quorate/protocol";
+import type { StoredRun } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
-import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
+import type { ScheduleRun } from "../../api/schedule.ts";
 import type { Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.ts";
+import { innocentAfterMs, maxCrashes, waitAfterCrash } from "../../supervision/crashRule.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
@@ -56,7 +57,7 @@ export class Runs {
   }
 
   /** Starts a run that was just stored, or resumes a run of an earlier runner. */
-  launch(run: ActiveRun, how: "started" | "resumed", isCancelled: boolean): void {
+  launch(run: StoredRun, how: "started" | "resumed", isCancelled: boolean): void {
     const { task, changed } = this.#context;
     const cancel = new AbortScope();
     if (isCancelled) cancel.abort();
@@ -77,9 +78,9 @@ export class Runs {
     this.#context.interrupt.abort(error);
   }
 
-  async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
-    const { ports, writer, stop } = this.#context;
-    let run: ActiveRun | undefined = stored;
+  async #complete(stored: StoredRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
+    const { writer, stop } = this.#context;
+    let run: StoredRun | undefined = stored;
     if (stored.isRunning && !isResumed) run = await this.#attempt(stored, cancelled);
     else if (stored.isRunning) {
       const message =
@@ -92,34 +93,27 @@ export class Runs {
       await this.#untilDue(run, cancelled);
       if (cancelled.aborted) return this.#cancelled(run);
       if (stop.ended) return;
-      const attemptStartedMs = ports.clock.wallMs();
-      run = { ...run, attempts: run.attempts + 1, attemptStartedMs, isRunning: true, retryMs: null };
+      const crashesIfHit = writer.state.crashesInRow + 1;
+      run = { ...run, attempts: run.attempts + 1, crashesIfHit, isRunning: true, retryMs: null };
       await writer.update(run);
       run = await this.#attempt(run, cancelled);
     }
   }
 
-  async #untilDue(run: ActiveRun, cancelled: AbortSignal): Promise<void> {
-    const { ports, plan, task, stop, writer } = this.#context;
+  async #untilDue(run: StoredRun, cancelled: AbortSignal): Promise<void> {
+    const { ports, plan, task, lease, stop, writer } = this.#context;
     using waiting = new AbortScope(stop.signal, cancelled);
     // The limit applies if another clock has set `retryMs`.
-    const limitMs = Math.max(retryWaitMs(undefined, plan, run.failures), this.#crashDelayMs(run));
+    const limitMs = retryWaitMs(undefined, plan, run.failures);
     const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
     if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
-    // If runs overlap, another one may have crashed the voter.
-    const { crashes, attemptStartedMs } = writer.state.lastCrash ?? run;
-    const elapsedMs = ports.clock.wallMs() - attemptStartedMs;
-    const spreadMs = this.#crashDelayMs(run, maxRestartDelayMs);
-    await task.untilVoterIsBack(crashes, elapsedMs, spreadMs, waiting.signal);
-  }
-
-  #crashDelayMs({ id, crashes }: ActiveRun, maxMs?: number): number {
-    const { ports, plan } = this.#context;
-    return crashDelayMs(plan.name + id, crashes, plan.ttlMs ?? ports.sessionTtlMs, maxMs);
+    // The count is that of the schedule, because an earlier or overlapping run may have crashed the voter.
+    const work = { job: lease.name, id: plan.name + run.id, crashesInRow: writer.state.crashesInRow };
+    await waitAfterCrash(ports, task, work, waiting.signal);
   }
 
   /** Calls the job and records how the attempt ended. Returns the run if it needs another attempt. */
-  async #attempt(run: ActiveRun, cancelled: AbortSignal): Promise<ActiveRun | undefined> {
+  async #attempt(run: StoredRun, cancelled: AbortSignal): Promise<StoredRun | undefined> {
     const { task, lease, writer, interrupt } = this.#context;
     const { end, jobRun, isHandedOver } = await this.#callJob(run, cancelled);
     if (end.kind === "done") {
@@ -138,14 +132,14 @@ export class Runs {
     if (isHandedOver) return stopped;
     if ("error" in end && task.crash === undefined) {
       task.reportFailure(end.error, jobRun);
-      await writer.update(stopped);
+      await writer.update(stopped, "settled");
       return stopped;
     }
     return this.#interrupted(run, task.crash?.error ?? interrupt.signal.reason, cancelled, jobRun);
   }
 
-  async #callJob(run: ActiveRun, cancelled: AbortSignal) {
-    const { plan, task, lease, writer, interrupt, abandoned } = this.#context;
+  async #callJob(run: StoredRun, cancelled: AbortSignal) {
+    const { ports, plan, task, lease, writer, interrupt, abandoned } = this.#context;
     using unsettled = new AbortScope();
     using handover = new AbortScope(task.interrupted, lease.handoverSignal);
     let isHandedOver = false;
@@ -153,10 +147,15 @@ export class Runs {
     const recordHandover = (): void => {
       if (lease.remainingMs() === 0 || task.crash !== undefined) return;
       isHandedOver = true;
-      writer.update({ ...run, isRunning: false }).catch((error: unknown) => this.fail(error));
+      const end = task.stopping.aborted ? "settled" : undefined;
+      writer.update({ ...run, isRunning: false }, end).catch((error: unknown) => this.fail(error));
     };
     if (handover.ended) recordHandover();
     const removeListener = onAbort(handover.signal, recordHandover);
+    const clearBackoff = (): void => {
+      if (lease.remainingMs() > 0) writer.clearBackoff(run.id).catch((error: unknown) => this.fail(error));
+    };
+    unsettled.onEnd(ports.clock.after(innocentAfterMs, clearBackoff));
     let jobRun: ScheduleRun | undefined;
     let running: unknown;
     const { runTimeoutMs, job } = plan;
@@ -164,7 +163,7 @@ export class Runs {
     const options = {
       signals: [interrupt.signal, cancelled],
       runTimeoutMs,
-      isLastChance: isLastChance(run.crashes),
+      isLastChance: run.crashes + 1 >= maxCrashes,
     };
     const end = await runAttempt(task, options, (signal) => {
       jobRun = this.#runOf(run, signal, unsettled.signal);
@@ -183,7 +182,7 @@ export class Runs {
     return { end, jobRun, isHandedOver };
   }
 
-  async #failed(before: ActiveRun, error: unknown): Promise<ActiveRun | undefined> {
+  async #failed(before: StoredRun, error: unknown): Promise<StoredRun | undefined> {
     const { ports, plan, task, writer } = this.#context;
     const failed = { ...before, failures: before.failures + 1, isRunning: false };
     const run = {
@@ -200,7 +199,7 @@ export class Runs {
   }
 
   /** With the overlap policy `cancel`, a job that always hangs never fails, because each run cancels the one before. */
-  async #cancelled(run: ActiveRun): Promise<void> {
+  async #cancelled(run: StoredRun): Promise<void> {
     const { plan, task, writer } = this.#context;
     await writer.finish(run, { status: "cancelled" });
     if (plan.overlap !== "cancel" || ++this.#cancelsInRow < maxFailuresInRow) return;
@@ -210,7 +209,7 @@ export class Runs {
   }
 
   /** Lets a standby take over, because the cause of a failure may be local to this replica. */
-  async #moveAfterFailure({ id }: ActiveRun): Promise<void> {
+  async #moveAfterFailure({ id }: StoredRun): Promise<void> {
     const { ports, task, lease, stop } = this.#context;
     const { signal } = stop;
     this.#failuresInRow += 1;
@@ -227,15 +226,14 @@ export class Runs {
   }
 
   async #interrupted(
-    before: ActiveRun,
+    before: StoredRun,
     error: unknown,
     cancelled: AbortSignal,
     jobRun: ScheduleRun | undefined,
-  ): Promise<ActiveRun | undefined> {
-    const { ports, task, writer } = this.#context;
+  ): Promise<StoredRun | undefined> {
+    const { task, writer } = this.#context;
     if (cancelled.aborted) return { ...before, isRunning: false };
-    const crashed = { ...before, crashes: before.crashes + 1, isRunning: false };
-    const run = { ...crashed, retryMs: ports.clock.wallMs() + this.#crashDelayMs(crashed) };
+    const run = { ...before, crashes: before.crashes + 1, isRunning: false };
     const isFinal = run.crashes >= maxCrashes;
     const text = `The job crashed ${run.crashes} times. ${failureText(error)}`;
     await (isFinal
@@ -246,7 +244,7 @@ export class Runs {
     return isFinal ? undefined : run;
   }
 
-  #runOf({ id, scheduledMs, attempts }: ActiveRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
+  #runOf({ id, scheduledMs, attempts }: StoredRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
     const { lease, writer } = this.#context;
     const check = ({ aborted, reason }: AbortSignal): void => {
       lease.check();

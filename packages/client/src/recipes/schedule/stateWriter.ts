@@ -14,13 +14,14 @@ import {
   pauseKey,
   runKey,
   type ScheduleState,
+  type StoredRun,
   scheduleKey,
   triggerKey,
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
-import type { ActiveRun, RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
+import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
 import type { RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
@@ -30,7 +31,7 @@ import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
 
 export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
-/** An attempt has `settled` if the job has returned, thrown or timed out. */
+/** An attempt has `settled` if the job has returned, thrown or timed out, or was shut down. */
 type AttemptEnd = "settled" | "crashed";
 /** A change is not applied if its `conditions` are false. They check requests that the runner may not have seen yet. */
 type Change = Partial<ScheduleState> & {
@@ -86,14 +87,16 @@ export class StateWriter {
       ...this.#cursorAt(this.#takeoverMs),
       lastCompletedMs: null,
       lastRun: null,
-      lastCrash: null,
+      crashesInRow: 0,
       consecutiveFailures: 0,
       active: [],
       totals: { completed: 0, failed: 0, cancelled: 0, missed: 0, skipped: 0 },
       firstRecord: 0,
       nextRecord: 0,
     };
-    this.state = afterTakeover(this.state);
+    const hit = this.state.active.filter(({ isRunning }) => isRunning);
+    const crashesInRow = Math.max(this.state.crashesInRow, ...hit.map((run) => run.crashesIfHit));
+    this.state = { ...this.state, crashesInRow };
     if (this.#hasOtherExpression()) this.nextAfter = this.#storedExpression();
   }
 
@@ -118,7 +121,7 @@ export class StateWriter {
   }
 
   /** Returns false if the schedule was just paused, or the requested run was just cancelled. */
-  start(run: ActiveRun, isManual: boolean): Promise<boolean> {
+  start(run: StoredRun, isManual: boolean): Promise<boolean> {
     const { name } = this.#plan;
     const trigger = { key: triggerKey(name), is: "!=", value: cancelledTrigger } as const;
     return this.#write(({ active }) => ({
@@ -129,25 +132,39 @@ export class StateWriter {
     }));
   }
 
-  async update(run: ActiveRun, end?: AttemptEnd): Promise<void> {
-    await this.#write(({ active, lastCrash }) => ({
-      active: active.map((other) => (other.id === run.id ? run : other)),
-      lastCrash: lastCrashAfter(lastCrash, run, end),
+  async update(run: StoredRun, end?: AttemptEnd): Promise<void> {
+    await this.#write((state) => ({
+      active: state.active.map((other) => (other.id === run.id ? run : other)),
+      crashesInRow: crashesInRowAfter(state, run.id, end),
+    }));
+  }
+
+  /** Records that the running attempt of a run is innocent. */
+  async clearBackoff(id: string): Promise<void> {
+    await this.#write(({ active }) => ({
+      active: active.map((run) => ({
+        ...run,
+        crashesIfHit: run.id === id ? 0 : Math.min(1, run.crashesIfHit),
+      })),
+      crashesInRow: 0,
     }));
   }
 
   /** Records the result of an active run. */
-  async finish(ended: ActiveRun, result: RunResult, end?: AttemptEnd): Promise<void> {
-    const { attemptStartedMs, isRunning, retryMs, ...run } = ended;
+  async finish(ended: StoredRun, result: RunResult, end?: AttemptEnd): Promise<void> {
+    const { crashesIfHit, isRunning, retryMs, ...run } = ended;
     const record = this.#recordOf(run, result);
     const ops = [
       { delete: this.#key(`checkpoint/${run.id}`) },
       { delete: cancelKey(this.#plan.name, run.id) },
     ];
-    await this.#append(record, ({ active, consecutiveFailures, lastCrash }) => ({
-      active: active.filter(({ id }) => id !== run.id),
-      lastCrash: lastCrashAfter(lastCrash, ended, end),
-      ...(result.status === "failed" && { lastRun: record, consecutiveFailures: consecutiveFailures + 1 }),
+    await this.#append(record, (state) => ({
+      active: state.active.filter(({ id }) => id !== run.id),
+      crashesInRow: crashesInRowAfter(state, run.id, end),
+      ...(result.status === "failed" && {
+        lastRun: record,
+        consecutiveFailures: state.consecutiveFailures + 1,
+      }),
       ...(result.status === "completed" && {
         lastRun: record,
         consecutiveFailures: 0,
@@ -332,27 +349,15 @@ export class StateWriter {
   }
 }
 
-/** Counts the crash of the previous runner once for the schedule, however many runs it has hit. */
-function afterTakeover(state: ScheduleState): ScheduleState {
-  const hit = state.active.filter(({ isRunning }) => isRunning);
-  if (hit.length === 0) return state;
-  const crashes = 1 + Math.max(state.lastCrash?.crashes ?? 0, ...hit.map((run) => run.crashes));
-  const attemptStartedMs = Math.max(...hit.map((run) => run.attemptStartedMs));
-  return { ...state, lastCrash: { crashes, attemptStartedMs } };
-}
-
-/** Keeps the higher count, because overlapping runs count their crashes separately. */
-function lastCrashAfter(
-  before: ScheduleState["lastCrash"],
-  { crashes, attemptStartedMs }: ActiveRun,
+/** A crash counts once for the schedule, however many runs it has hit. */
+function crashesInRowAfter(
+  { active, crashesInRow }: ScheduleState,
+  id: string,
   end: AttemptEnd | undefined,
-): ScheduleState["lastCrash"] {
-  if (end === undefined) return before;
-  if (end === "settled") return null;
-  return {
-    crashes: Math.max(crashes, before?.crashes ?? 0),
-    attemptStartedMs: Math.max(attemptStartedMs, before?.attemptStartedMs ?? 0),
-  };
+): number {
+  if (end === undefined) return crashesInRow;
+  if (end === "settled") return 0;
+  return Math.max(crashesInRow, active.find((run) => run.id === id)?.crashesIfHit ?? 0);
 }
 
 export interface StoredState {

@@ -6,6 +6,7 @@
  */
 
 import { AbortScope, QuorateError, sleep, TaskSet, whenAborted } from "@quorate/base";
+import type { Attempts } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import type { HealthMonitor } from "../../healthCheck.ts";
@@ -157,7 +158,11 @@ export class ShardWorker {
   #serve(key: string, unassigned: AbortSignal): void {
     const { clock } = this.#ports;
     const { task } = this.#options;
-    const log = this.#failing.get(key) ?? new AttemptLog(this.#ports, task, { ...this.#options, shard: key });
+    const afterCrash = (attempts: Attempts, signal: AbortSignal) =>
+      this.#moveAfterCrash(key, attempts, signal);
+    const log =
+      this.#failing.get(key) ??
+      new AttemptLog(this.#ports, task, { ...this.#options, shard: key, afterCrash });
     const step = async (): Promise<void> => {
       while (log.isExhausted && (await sleep(clock, offerIntervalMs, unassigned))) this.#move(key, "next");
       await log.untilDue(unassigned);
@@ -197,9 +202,7 @@ export class ShardWorker {
     const options = { ...this.#options, log, stop, handoverTimeoutMs, keepsLease: true };
     const untrack = this.#meter.track("owned");
     try {
-      await runLeasedAttempt(this.#ports, lease, options, async () => {
-        if (!(await this.#movesFirst(key, log, lease.signal))) await work(this.#shardOf(key, lease));
-      });
+      await runLeasedAttempt(this.#ports, lease, options, () => work(this.#shardOf(key, lease)));
     } finally {
       untrack();
       this.#meter.count(lease.status);
@@ -208,14 +211,14 @@ export class ShardWorker {
 
   /**
    * A worker that joined after a shard's crash may be the restart of the process that the shard crashed. A crashed
-   * worker cannot move a shard, so this one does, after the second crash. Returns true after a move.
+   * worker cannot move a shard, so this one does, after the second crash in a row.
    */
-  async #movesFirst(key: string, { stored }: AttemptLog, handover: AbortSignal): Promise<boolean> {
+  async #moveAfterCrash(key: string, { crashes, crashedTerm }: Attempts, moved: AbortSignal): Promise<void> {
     const { keys, owners } = this.#assignment;
     const { term } = this.#member;
-    if (stored.crashes < 2 || stored.crashedTerm > term || owners[keys.indexOf(key)] !== term) return false;
+    if (crashes < failuresBeforeMove || crashedTerm > term || owners[keys.indexOf(key)] !== term) return;
     this.#move(key, "next");
-    return !(await sleep(this.#ports.clock, moveWaitMs, handover));
+    await sleep(this.#ports.clock, moveWaitMs, moved);
   }
 
   #shardOf(key: string, lease: Lease): Shard {

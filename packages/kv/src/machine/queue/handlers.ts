@@ -4,18 +4,16 @@ import {
   type ByteString,
   type CommandOf,
   type CommandResult,
+  crashDelayLimitMs,
   crashDelayMs,
-  isLastChance,
   type MessageState,
   maxBatchedItems,
-  maxCrashes,
   maxFailedWorkers,
   maxMessageBytes,
   pairOverheadBytes,
   type queueCommands,
   type ReceivedMessage,
   recipeKey,
-  voterWaitMs,
 } from "@quorate/protocol";
 import { responseRefusal } from "../exactlyOnce.ts";
 import { growthOf, type Write, writePair } from "../kv.ts";
@@ -47,10 +45,10 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
   extendMessage(context, command) {
     const message = deliveredMessage(context, command);
     if (message?.delivery === undefined) return missed;
-    const { serial, visibilityTimeoutMs } = command;
+    const { serial, visibilityTimeoutMs, isInnocent = false } = command;
     if (serial <= message.delivery.serial) return done;
     const timer = timerOf(context, message, visibilityTimeoutMs);
-    change(context, message, { ...message, delivery: { ...message.delivery, serial }, timer });
+    change(context, message, { ...message, delivery: { ...message.delivery, serial, isInnocent }, timer });
     return done;
   },
   cancelMessage(context, { name, id }) {
@@ -77,7 +75,9 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
 const untried = {
   attempts: 0,
   crashes: 0,
-  crashedStartMs: 0,
+  crashesInRow: 0,
+  crashedMs: 0,
+  isLastChance: false,
   reason: "",
   failedBy: [],
   newSessionsFrom: 0,
@@ -142,7 +142,9 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
     dueRevision: id,
     attempts: 0,
     crashes: 0,
-    crashedStartMs: 0,
+    crashesInRow: 0,
+    crashedMs: 0,
+    isLastChance: false,
     reason: "",
     failedBy: untried.failedBy,
     newSessionsFrom: 0,
@@ -174,7 +176,7 @@ function markerOf(
 }
 
 function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessages">): CommandResult {
-  const { name, holder, maxAttempts, retentionMs, visibilityTimeoutMs } = command;
+  const { name, holder, maxAttempts, maxCrashes, retentionMs, visibilityTimeoutMs } = command;
   if (context.sender === undefined) return noSession;
   const { session } = context.sender;
   const receiver = { session, workers: command.workers ?? [] };
@@ -188,14 +190,16 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     const isFull = messages.length >= command.max || (messages.length > 0 && bytes > maxMessageBytes);
     if (message === undefined || isFull || refusal !== undefined)
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
-    const { id, attempts, value, format } = message;
+    const { id, attempts, value, format, crashesInRow, isLastChance } = message;
     const delivery = {
       term: entryRevision(context),
       session,
       holder,
       maxAttempts,
       retentionMs,
-      startedMs: context.timeMs,
+      maxCrashes,
+      maxCrashDelayMs: crashDelayLimitMs(command.crashDelaysMs, crashesInRow + 1),
+      isInnocent: false,
       serial: 0,
     };
     const timer = timerOf(context, message, visibilityTimeoutMs);
@@ -204,14 +208,16 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     const newSessionsFrom = isNewRound ? Math.max(session, ...receiver.workers) + 1 : message.newSessionsFrom;
     const delivered = { attempts: attempts + 1, newSessionsFrom, delivery, timer };
     change(context, message, { ...message, state: "inFlight", ...delivered });
-    const hasCrashedRecently = voterWaitMs(message.crashes, context.timeMs - message.crashedStartMs) > 0;
+    // The clock of another leader may have been ahead.
+    const agoMs = Math.abs(context.timeMs - message.crashedMs);
+    const crash = crashesInRow > 0 && { crash: { inRow: crashesInRow, agoMs } };
     messages.push({
       id,
       attempt: attempts + 1,
       value,
       format,
-      ...(hasCrashedRecently && { hasCrashedRecently }),
-      ...(isLastChance(message.crashes) && { isLastChance: true }),
+      ...crash,
+      ...(isLastChance && { isLastChance }),
     });
   }
 }
@@ -229,17 +235,18 @@ function settleMessage(context: ApplyContext, command: CommandOf<"settleMessage"
   const message = deliveredMessage(context, command);
   if (message?.delivery === undefined) return missed;
   const { answer, delayMs, reason } = command;
+  const crashesInRow = command.isUnseen ? message.crashesInRow : 0;
   touch(context, message.name, reason);
   if (answer === "ack") change(context, message, undefined, true);
   else if (answer === "release") {
-    const released = { ...ready(message), attempts: Math.max(0, message.attempts - 1) };
+    const released = { ...ready(message), attempts: Math.max(0, message.attempts - 1), crashesInRow };
     change(context, message, delayMs === 0 ? released : due(context, released, delayMs));
   } else if (answer === "fail" || message.attempts - message.crashes >= message.delivery.maxAttempts) {
     change(context, message, dead(context, { ...message, reason }, message.delivery));
     return { kind: "messageChanged", outcome: "dead" };
   } else {
     const failedBy = withFailure(context, message, message.delivery);
-    change(context, message, due(context, { ...message, reason, failedBy }, delayMs));
+    change(context, message, due(context, { ...message, reason, failedBy, crashesInRow }, delayMs));
   }
   return done;
 }
@@ -303,10 +310,19 @@ export function* returnMessages(context: ApplyContext, session: number, reason: 
 function countCrash(context: ApplyContext, message: Message, reason: ByteString): void {
   const { name, id, delivery, timer } = message;
   invariant(delivery !== undefined && timer !== undefined, "a message in flight has a delivery and a timer");
-  const crash = { crashes: message.crashes + 1, crashedStartMs: delivery.startedMs, reason };
-  const crashed = { ...message, ...crash, failedBy: withFailure(context, message, delivery) };
+  const crashes = message.crashes + 1;
+  const crashesInRow = delivery.isInnocent ? 0 : message.crashesInRow + 1;
+  const crashed = {
+    ...message,
+    crashes,
+    crashesInRow,
+    crashedMs: context.timeMs,
+    isLastChance: crashes + 1 >= delivery.maxCrashes,
+    reason,
+    failedBy: withFailure(context, message, delivery),
+  };
+  const delayMs = delivery.isInnocent ? 0 : crashDelayMs(String(id), crashesInRow, delivery.maxCrashDelayMs);
   touch(context, name, reason);
-  if (crashed.crashes >= maxCrashes) change(context, message, dead(context, crashed, delivery));
-  else
-    change(context, message, due(context, crashed, crashDelayMs(String(id), crashed.crashes, timer.ttlMs)));
+  const isDead = crashes >= delivery.maxCrashes;
+  change(context, message, isDead ? dead(context, crashed, delivery) : due(context, crashed, delayMs));
 }

@@ -14,7 +14,7 @@ import type { StoreThresholds } from "../mvcc/thresholds.ts";
 import { createStore, type StoreState } from "../state.ts";
 import { check, malformed, type Restoration, type Section, sections } from "./sections.ts";
 
-const formatVersion = 9;
+const formatVersion = 10;
 const header = Uint8Array.of(0x51, 0x4b, 0x56, formatVersion);
 const endTag = 0;
 /** The section tag (1 byte) and the body length (4 bytes, big-endian). */

@@ -2,13 +2,13 @@
 
 import { sleep } from "@quorate/base";
 import type { Queue, QueueMessage } from "@quorate/client";
+import { maxCrashes } from "@quorate/client/internal";
 import { sizeOf } from "@quorate/kv/machine";
 import {
   type CommandOf,
   type CommandResult,
   decodeUtf8,
   formatMessageId,
-  maxCrashes,
   type ReceivedMessage,
 } from "@quorate/protocol";
 import type { SimulatedClient } from "../../cluster/client.ts";
