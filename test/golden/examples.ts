@@ -190,10 +190,20 @@ export const commandExamples = examples<Command>({
     },
   ],
   receiveMessages: [
-    { name, max: 2, visibilityTimeoutMs: 100, maxAttempts: 3, retentionMs: 4, holder, workers: [7] },
+    {
+      name,
+      max: 2,
+      visibilityTimeoutMs: 100,
+      maxAttempts: 3,
+      maxCrashes: 6,
+      crashDelaysMs: [0, 9],
+      retentionMs: 4,
+      holder,
+      workers: [7],
+    },
   ],
-  extendMessage: [{ ...lease, id: 3, serial: 1, visibilityTimeoutMs: 100 }],
-  settleMessage: [{ ...lease, id: 3, answer: "nack", delayMs: 5, reason: "r" }],
+  extendMessage: [{ ...lease, id: 3, serial: 1, visibilityTimeoutMs: 100, isInnocent: true }],
+  settleMessage: [{ ...lease, id: 3, answer: "nack", delayMs: 5, reason: "r", isUnseen: true }],
   cancelMessage: [{ name, id: 3 }],
   pauseQueue: [{ name, isPaused: true }],
   redriveMessages: [{ name, from: 1, to: 2 }],
@@ -315,7 +325,7 @@ const results = examples<CommandResult>({
   messagesReceived: [
     {
       term,
-      messages: [{ id: 3, attempt: 2, hasCrashedRecently: true, isLastChance: true, ...body }],
+      messages: [{ id: 3, attempt: 2, crash: { inRow: 1, agoMs: 250 }, isLastChance: true, ...body }],
       more: true,
     },
   ],
@@ -395,7 +405,7 @@ export const responseExamples = examples<ResponseBody>({
     },
   ],
   upgraded: [{ version: 2 }],
-  announcement: [{ term, leader: "a" }],
+  announcement: [{ term, leader: "a", configuration: 4 }],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
   status: [
