@@ -141,10 +141,10 @@ export const responseBody = union({
   /** `version` is the cluster version afterwards. */
   upgraded: { version: positive },
   /**
-   * Sent with id 0: when the node learns of a new leader or stops leading, and at intervals while a request takes long.
-   * `leader` is a node id, or empty if the node knows no leader in the Raft term `term`.
+   * Sent with id 0: when the node learns of a new leader or configuration, when it stops leading, and at intervals
+   * while a request takes long. `leader` is a node id, or empty if the node knows no leader in the Raft term `term`.
+   * `configuration` is the index of the newest configuration, so that a client learns of new members.
    */
-  /** `configuration` is the index of the newest configuration, so that a client learns of new members. */
   announcement: { term: nonNegative, leader: idField, configuration: nonNegative },
 });
 
