@@ -1,7 +1,8 @@
 import { sleep, successorId } from "@quorate/base";
+import type { ReportedStatus } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
 import { expectWarnings } from "../harness/warnings.ts";
-import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster, type Handler } from "./fakeCluster.ts";
 
 /** The client has used the cluster of a, b and c. Then c restarts as the leader of another cluster. */
 async function withOtherCluster(configured: readonly string[], followUnrelatedCluster = true) {
@@ -117,17 +118,19 @@ describe("a client with default options", () => {
 });
 
 describe("a new client", () => {
+  function reporting(fields: Partial<ReportedStatus>): Handler {
+    return (_, respond) => {
+      const body = respond();
+      return body.kind === "status" ? { ...body, status: { ...body.status, ...fields } } : body;
+    };
+  }
+
   /** Node c leads a successor of the cluster that a leads. Each dial to c takes `dialMs`. */
   async function withSuccessor(dialMs: number): Promise<FakeCluster> {
     const fake = await FakeCluster.start(3);
     const rebuilt = fake.node("c");
     rebuilt.clusterId = successorId("e".repeat(32), rebuilt.clusterId);
-    rebuilt.handler = (_, respond) => {
-      const body = respond();
-      return body.kind === "status"
-        ? { ...body, status: { ...body.status, role: "leader", leader: "c", revision: 1_000 } }
-        : body;
-    };
+    rebuilt.handler = reporting({ role: "leader", leader: "c", revision: 1_000 });
     const dial = fake.network.dial.bind(fake.network);
     fake.network.dial = async (address, ...more) => {
       if (address === rebuilt.endpoint) await sleep(fake.clock, dialMs);
@@ -139,19 +142,47 @@ describe("a new client", () => {
   it.each([
     [150, false],
     [900, true],
+    // The first dial times out, as it does if the application blocks the event loop while it starts.
+    [1_200, true],
   ])(
     "refuses to choose if a successor responds within %i ms (reported by a node: %s)",
     async (dialMs, isReported) => {
       const fake = await withSuccessor(dialMs);
       fake.node("a").seesOtherCluster = isReported;
-      if (isReported) expectWarnings(/QUORATE_OTHER_CLUSTER/);
+      expectWarnings(/QUORATE_OTHER_CLUSTER/);
       const client = fake.connect();
       for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)])
-        expect(await advance(fake.clock, 1_000, errorFrom(call()))).toMatchObject({ code: "WRONG_CLUSTER" });
-      await fake.node("c").stop();
+        expect(await advance(fake.clock, 2_000, errorFrom(call()))).toMatchObject({ code: "WRONG_CLUSTER" });
+      for (const id of "ab") await fake.node(id).stop();
+      fake.elect("c");
       await advance(fake.clock, 2_000, client.kv.put("k", 1));
     },
   );
+
+  it("does not fall back to the old cluster while the successor is down, unless its revision is raised", async () => {
+    expectWarnings(/QUORATE_OTHER_CLUSTER/);
+    const fake = await withSuccessor(0);
+    const client = fake.connect();
+    await advance(fake.clock, 1_000, errorFrom(client.kv.get("k")));
+    await fake.node("c").stop();
+    for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)])
+      expect((await advance(fake.clock, 6_000, errorFrom(call()))).message).toContain("the outdated cluster");
+    fake.store.revision += 2_000;
+    await advance(fake.clock, 4_000, client.kv.put("k", 1));
+  });
+
+  it("does not take a successor for the older cluster while it loads its data", async () => {
+    expectWarnings(/QUORATE_OTHER_CLUSTER/);
+    const fake = await withSuccessor(0);
+    const rebuilt = fake.node("c");
+    const running = rebuilt.handler;
+    rebuilt.handler = reporting({ term: 0, leader: "", revision: 0 });
+    fake.clock.after(1_500, () => {
+      rebuilt.handler = running;
+    });
+    const error = await advance(fake.clock, 3_000, errorFrom(fake.connect().kv.get("k")));
+    expect(error.code).toBe("WRONG_CLUSTER");
+  });
 
   it("waits only 200 ms for a silent endpoint", async () => {
     const fake = await withSuccessor(60_000);

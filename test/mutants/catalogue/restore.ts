@@ -70,6 +70,16 @@ export const restore: readonly Mutant[] = [
     search: oneRestore,
   },
   {
+    id: "starting-cluster-counts-as-older",
+    name: "a new client takes a rebuilt node that is still starting for the older cluster",
+    source: "an earlier version of this project",
+    file: "packages/client/src/rpc/survey.ts",
+    find: "status.term === 0",
+    replace: "status.term < 0",
+    killedBy: "test/client/otherCluster.test.ts",
+    search: oneRestore,
+  },
+  {
     id: "client-misses-new-members",
     name: "a client does not connect to members that join after it did",
     source: "an earlier version of this project",

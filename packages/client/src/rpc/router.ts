@@ -337,12 +337,13 @@ export class Router {
     };
     const found = await surveyClusters({ clock, connect, statusOf }, this.endpointSet.configured);
     if (found.kind === "undecided") return this.#refusal();
-    if (found.kind === "conflict") return found.error;
     // The other search may have finished its survey meanwhile.
     if (found.kind === "newest" && this.#needsSurvey) {
       this.#cluster.switchTo(found.status.clusterId, found.status.revision);
       this.endpointSet.setMembers(found.status.members);
       this.#sawOtherCluster(found.endpoint);
+      // The client remembers the newest cluster even so, or a restart of that one would send it to the older.
+      if (found.conflict !== undefined) return found.conflict;
     }
     this.#needsSurvey = false;
     return search();

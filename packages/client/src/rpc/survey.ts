@@ -6,8 +6,8 @@ import { type Clock, deferred, isSameLineage, QuorateError, withTimeout } from "
 import type { ReportedStatus } from "@quorate/protocol";
 import type { Connection } from "./connection.ts";
 
-/** How long the client waits for further nodes after the first one, unless a node reports another cluster. */
-const othersWaitMs = 200;
+/** How long a round waits for further nodes after the first one, unless a node reports another cluster. */
+const othersWaitMs = 100;
 
 interface SurveyPorts {
   readonly clock: Clock;
@@ -18,18 +18,24 @@ interface SurveyPorts {
 }
 
 export type SurveyResult =
-  /** The result is `undecided` if no node responds, or only one of two clusters does. */
+  /** The result is `undecided` if no node responds, or only one of two clusters has loaded its data. */
   | { readonly kind: "undecided" | "oneCluster" }
-  /** The older clusters have no leader. */
-  | { readonly kind: "newest"; readonly endpoint: string; readonly status: ReportedStatus }
-  | { readonly kind: "conflict"; readonly error: QuorateError };
+  | {
+      readonly kind: "newest";
+      readonly endpoint: string;
+      readonly status: ReportedStatus;
+      /** Set if an older cluster has a leader. */
+      readonly conflict?: QuorateError;
+    };
 
 /** Never rejects. */
 export async function surveyClusters(
   ports: SurveyPorts,
   endpoints: readonly string[],
 ): Promise<SurveyResult> {
-  const reached = await connectToAll(ports, endpoints);
+  let reached = await connectToAll(ports, endpoints);
+  // An application that blocks the event loop while it starts makes a round time out, although the nodes respond.
+  if (reached.length > 0 && reached.length < endpoints.length) reached = await connectToAll(ports, endpoints);
   if (reached.length === 0) return { kind: "undecided" };
   const related = reached.filter(({ clusterId }) =>
     reached.some((other) => other.clusterId !== clusterId && isSameLineage(other.clusterId, clusterId)),
@@ -38,7 +44,8 @@ export async function surveyClusters(
   const replies = await Promise.all(
     related.map(async ({ endpoint }) => {
       const status = await ports.statusOf(endpoint);
-      return status === undefined ? [] : [{ endpoint, status }];
+      // Until a node has loaded its data, it reports 0 as its term and its revision.
+      return status === undefined || status.term === 0 ? [] : [{ endpoint, status }];
     }),
   );
   // A restore or rebuild starts above the revisions of all earlier clusters.
@@ -50,8 +57,8 @@ export async function surveyClusters(
   const message =
     `The endpoints belong to two clusters of the same origin, and both could grant the same lock. ${newest.endpoint} ` +
     `is in the newer cluster ${newest.status.clusterId}, which a restore or rebuild created. ${rival.endpoint} is in ` +
-    `the older cluster ${rival.status.clusterId}. Stop the nodes of one cluster, or list only the endpoints of the other.`;
-  return { kind: "conflict", error: new QuorateError("WRONG_CLUSTER", message) };
+    `the older cluster ${rival.status.clusterId}. Stop the older cluster, or list only the endpoints of one.`;
+  return { kind: "newest", ...newest, conflict: new QuorateError("WRONG_CLUSTER", message) };
 }
 
 async function connectToAll(
