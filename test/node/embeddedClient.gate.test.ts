@@ -66,7 +66,8 @@ describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies wi
       expect(starts).toHaveLength(crashes);
       const [alarm] = await waitAlarms(operator);
       expect(alarm).toMatch(/"job" waits after .*, because a voter is down.* back, or at 20\S+Z\.$/);
-      if (kind !== "message") {
+      if (kind === "message") expect(alarm).toMatch(/^A message of the queue/);
+      else {
         const survivors = world.nodes.filter((name) => name !== victim);
         const health = await Promise.all(survivors.map((name) => world.node(name).health()));
         expect(JSON.stringify(health)).toContain(alarm!.slice(alarm!.indexOf("waits after")));

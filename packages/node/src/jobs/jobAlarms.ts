@@ -150,7 +150,8 @@ function waitAlarms({ store }: MachineHost, key: ByteString): Alarm[] {
   const wait = waitIn(pair && parseJson(pair.value, maxStateBytes));
   if (wait === undefined) return [];
   const { subject, ...job } = jobOf(key, waitsPrefix);
-  return [{ ...job, problem: "waiting", message: `The work of ${subject} ${describeWait(wait)}` }];
+  const work = job.kind === "queue" ? "A message" : "The work";
+  return [{ ...job, problem: "waiting", message: `${work} of ${subject} ${describeWait(wait)}` }];
 }
 
 const sources: readonly Source[] = [

@@ -290,13 +290,14 @@ export function requestRefusal(
 
 const maxWarnings = 16;
 
+/** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
+const otherClusterAlarmMs = 20_000;
 const otherClusterRemedy =
   "If there should be only one, back up both, stop the nodes of the cluster that lacks your data, and start them with " +
   "empty data directories. After a restore or rebuild, those are usually the old nodes. If the cluster that you keep has " +
   "the lower revision, call kv.raiseRevision() with the higher one, so that new fencing tokens exceed those of both. " +
-  "If there should be two, give each its own addresses and node ids.";
-/** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
-const otherClusterAlarmMs = 20_000;
+  "If there should be two, give each its own addresses and node ids. " +
+  `This warning ends ${otherClusterAlarmMs / 1_000} s after the last contact.`;
 
 /** A node raises `electionsAlarm` while it has lost this many leaders within `electionWindowMs`. */
 const maxLostLeaders = 4;
