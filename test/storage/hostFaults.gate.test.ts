@@ -2,7 +2,6 @@
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import nodeFs, {
-  chownSync,
   cpSync,
   mkdirSync,
   readdirSync,
@@ -318,18 +317,6 @@ describe("replacing the data in a directory", () => {
         term: 1,
         startupOutcome: "voter",
       });
-    }
-  });
-
-  it("as root gives the files to the owner of the directory, or of its parent", async ({ skip }) => {
-    skip(process.geteuid?.() !== 0, "needs root to change the owner of files");
-    const parent = temporaryDirectory();
-    chownSync(parent, 1234, 1234);
-    const directory = join(parent, "new", "data");
-    for (const options of [{}, { archiveId: "x" }]) {
-      await replaceDirectory(directory, options, build);
-      const paths = readdirSync(parent, { recursive: true, encoding: "utf8" });
-      expect(paths.filter((path) => statSync(join(parent, path)).uid !== 1234)).toEqual([]);
     }
   });
 

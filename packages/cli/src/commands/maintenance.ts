@@ -11,6 +11,7 @@ import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts"
 import type { ParsedOptions } from "../program.ts";
 import { progressPrinter } from "../progress.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
+import { refuseRootInForeignDirectory } from "./rootUser.ts";
 
 const connectionOptionNames: readonly OptionName[] = [
   "endpoints",
@@ -68,6 +69,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const nodeId = requiredOption(given, "id", usage);
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
   if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
+  refuseRootInForeignDirectory(dataDir);
   const skipGracePeriod = given["skip-grace-period"] === true;
   const { formatNewCluster, restoreLog, restoreSnapshot } = await import("@quorate/node/restore");
   const { inspectSnapshotFile } = await import("@quorate/storage");
@@ -175,12 +177,13 @@ function refuseOptions(given: ParsedOptions, names: readonly OptionName[], actio
 
 export async function runRebuild(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [directory = ""] = positionals;
+  const listen = textOption(given, "listen");
+  const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
   requireOneNode(directory);
+  refuseRootInForeignDirectory(directory);
   const isApplication = await isOfApplication(directory);
   if (isApplication) refuseStoreOptions(given, directory);
   if (given["dismiss-rollback"]) return dismissRollback(directory, isApplication, given);
-  const listen = textOption(given, "listen");
-  const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
   const {
     formatRebuildRisks,
     formatNewCluster,

@@ -2,6 +2,7 @@
  * A backup is a snapshot file outside a data directory. `quorate snapshot` saves, inspects and restores backups.
  * Backups have the same format as a node's own snapshots.
  */
+import { randomUUID } from "node:crypto";
 import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { invalidArgument, QuorateError } from "@quorate/base";
@@ -25,7 +26,8 @@ export async function writeSnapshotFile(
   const name = basename(path);
   if (await exists(path)) throw invalidArgument(`${path} already exists. Choose another file name.`);
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
-  const file = await PartialFile.begin(files, `${name}.${process.pid}.partial`);
+  // Another user of the folder could plant a symbolic link at a predictable name.
+  const file = await PartialFile.begin(files, `${name}.${randomUUID()}.partial`);
   try {
     for await (const chunk of content) {
       await file.append(chunk);

@@ -27,7 +27,6 @@ import { readStoredState } from "../recovery/decide.ts";
 import { failedToOpen, initialSlots, type LogOptions, openLog, startLog, startOf } from "../recovery/open.ts";
 import { judgeStart } from "../recovery/verdict.ts";
 import { ownershipOf } from "../stateRecord.ts";
-import { keepingFileOwner } from "./fileOwner.ts";
 import {
   closeOnError,
   createDirectory,
@@ -140,7 +139,7 @@ export async function replaceDirectory<Result>(
     freeSpace: emptyStaging,
     use: (layout, unlock) => replaceData(layout, archiveId, build).finally(unlock),
   };
-  return keepingFileOwner(directory, () => lockAndRun(directory, operation));
+  return lockAndRun(directory, operation);
 }
 
 async function assertEmpty(directory: string, counts = isData): Promise<void> {
