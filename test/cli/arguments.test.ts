@@ -93,7 +93,7 @@ describe("the command line", () => {
     [["node", "--listen", "--peers", "a=ws://h:1"], "--listen needs a value"],
     [["sim", "--minimize", "f.json"], "Shrink it with --replay FILE"],
     [["sim", "--minimize=f.json"], "Shrink it with --replay FILE --minimize."],
-    [["get", "k", "--json=yes"], "unknown option '--json=yes'"],
+    [["get", "k", "--json=yes"], "unknown option '--json=…'"],
     [["get", "k", "--json", "--json"], "--json is given twice"],
     [["set", "k", "v"], "unknown command 'set'\nUse quorate put."],
   ])("rejects %j with an explanation", (args, message) => {

@@ -93,7 +93,7 @@ describe("node options", () => {
     await expect(nodeOptions(halfway, {})).rejects.toThrow("--tls-key is missing");
     await expect(nodeOptions({ ...given, listen: "wss://127.0.0.1:7101" }, {})).rejects.toThrow("needs TLS");
     await expect(nodeOptions({ ...secure, "tls-cert": join(dir, "none") }, {})).rejects.toThrow(
-      /^--tls-cert: cannot read/,
+      /^Cannot read the file that --tls-cert names/,
     );
   });
 

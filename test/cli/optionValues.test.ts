@@ -91,7 +91,7 @@ describe("connection options", () => {
     expect(connectionOptions({}, variable).credentials).toEqual({ secret: "from the environment" });
     expect(connectionOptions({}, { QUORATE_TLS_CA: file }).credentials).toEqual({ tls: { caFile: file } });
     expect(connectionOptions({}, {}).credentials).toEqual({});
-    expect(() => connectionOptions({ "secret-file": join(dir, "none") }, {})).toThrow("cannot read");
+    expect(() => connectionOptions({ "secret-file": join(dir, "none") }, {})).toThrow("Cannot read");
   });
 });
 

@@ -4,7 +4,7 @@
  * as omitted, unless it is a condition.
  */
 import { invalidArgument, QuorateError } from "./errors.ts";
-import { isRecord } from "./pure/values.ts";
+import { errorCode, isRecord } from "./pure/values.ts";
 
 export interface AcceptedOptions {
   /** Name of the call in error messages, such as `election.lead()`. */
@@ -66,6 +66,16 @@ export function readVariable(
     throw invalidArgument(`${name} must be a string, but has type ${typeof value}`);
   if (String(value).trim() !== "") return String(value);
   throw new QuorateError("INVALID_ARGUMENT", `${name} is set, but is empty. Give it a value, or unset it.`);
+}
+
+/**
+ * Reports that the credential file of `option` cannot be read. The error has neither the path nor `cause`, which quotes
+ * the path, because a user may have given the credential in place of its path.
+ */
+export function unreadableCredential(option: string, cause: unknown): QuorateError {
+  return invalidArgument(
+    `Cannot read the file that ${option} names (${String(errorCode(cause))}). Give the path of a readable file, not its content.`,
+  );
 }
 
 /** Returns the name that is most similar to `given`. A name qualifies only if at most a third of its letters differ. */

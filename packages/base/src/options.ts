@@ -66,6 +66,7 @@ export interface OptionSet<Options, Defaulted extends keyof Options = never> ext
 }
 
 const anObject = "an object";
+const aCredentialFile = "the path of a file";
 /** Rejects arrays, which valibot's own object schemas accept. */
 const plainObject = v.custom<Record<string, unknown>>(isRecord, anObject);
 
@@ -153,6 +154,7 @@ function reject(
     rejectUnknownOptions(input, isTop ? { call, names, hintFor } : { call: `${name} of ${call}`, names });
   }
   if (path.at(-1)?.origin === "key") throw invalidArgument(`${name} is missing. Set it in ${call}`);
+  if (message === aCredentialFile) throw invalidArgument(`${name} must be ${message}`);
   // A string in place of an object may be a credential, as in `tls: pem`.
   const isHidden = message === anObject && typeof input === "string";
   throw invalidArgument(`${name} must be ${message}, but is ${isHidden ? "a string" : showValue(input)}`);
@@ -193,6 +195,12 @@ export function dependingOn<Value>(choose: (value: unknown) => AnySchema): Schem
 }
 
 export const text: Schema<string> = v.string("a string");
+
+/** The path of a secret, token, key or certificate. An error omits the value, which may be the credential itself. */
+export const credentialPath: Schema<string> = satisfying(
+  aCredentialFile,
+  (value) => typeof value === "string" && value.trim() !== "",
+);
 
 export const boolean: Schema<boolean> = {
   ...v.boolean("true or false"),

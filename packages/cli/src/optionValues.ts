@@ -1,7 +1,7 @@
-/** Parses option values. Each error names the option, the expected format and the actual value. */
+/** Parses option values. Each error names the option, the expected format and any value that is not a credential. */
 
 import { accessSync, appendFileSync, constants, readFileSync } from "node:fs";
-import { errorText, readVariable } from "@quorate/base";
+import { errorText, readVariable, showValue, unreadableCredential } from "@quorate/base";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "./errors.ts";
@@ -69,11 +69,11 @@ export function checkAddress(text: string, source: string): string {
     url = undefined;
   }
   const hasScheme = url?.protocol === "ws:" || url?.protocol === "wss:";
-  const isBare = url?.pathname === "/" && url.search === "" && url.hash === "" && url.username === "";
+  const isBare = url?.href === `${url?.origin}/`;
   // Require an explicit port, so that port 80 is not used by mistake. Look for the port in `text`, because `URL` omits
   // default ports.
-  if (url !== undefined && hasScheme && isBare && /:\d+\/?$/.test(text)) return text.replace(/\/$/, "");
-  throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is "${text}".`);
+  if (hasScheme && isBare && /:\d+\/?$/.test(text)) return text.replace(/\/$/, "");
+  throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is ${showValue(text)}.`);
 }
 
 /** Parses comma-separated addresses. */
@@ -124,12 +124,16 @@ export function credentialFile(
 ): string | undefined {
   const given = textOption(options, name);
   const path = given ?? readVariable(environment, fileVariables[name]);
+  return readableCredential(path, given === undefined ? fileVariables[name] : `--${name}`);
+}
+
+/** Returns `path` if it is undefined or readable. `source` names the option in errors. */
+export function readableCredential(path: string | undefined, source: string): string | undefined {
   try {
     if (path !== undefined) accessSync(path, constants.R_OK);
     return path;
   } catch (error) {
-    const source = given === undefined ? fileVariables[name] : `--${name}`;
-    throw new UsageError(`${source}: cannot read ${path} (${errorText(error)}).`);
+    throw unreadableCredential(source, error);
   }
 }
 

@@ -42,11 +42,12 @@ export function errorContextOf(args: readonly string[], nodeFlags: Flags = {}): 
  * value. If the system does not expose the original bytes, every argument that contains U+FFFD is rejected.
  */
 export function requireUtf8(args: readonly string[]): void {
-  const suspect = args.find((argument) => argument.includes("\ufffd"));
+  const suspect = args.findIndex((argument) => argument.includes("\ufffd"));
   const original = "/proc/self/cmdline";
-  if (suspect === undefined || (existsSync(original) && isUtf8(readFileSync(original)))) return;
+  if (suspect === -1 || (existsSync(original) && isUtf8(readFileSync(original)))) return;
+  // The argument may be a credential.
   throw new UsageError(
-    `The argument ${JSON.stringify(suspect)} is not valid UTF-8. Pass a binary value on standard input: quorate put KEY -.`,
+    `Argument ${suspect + 1} is not valid UTF-8. Pass a binary value on standard input: quorate put KEY -.`,
   );
 }
 
@@ -64,7 +65,13 @@ function tokensOf(args: readonly string[], nodeFlags: Flags) {
 
 /** Moves the command name to the front, because commander accepts options only after the name. */
 function commandFirst(args: readonly string[], nodeFlags: Flags): readonly string[] {
-  const words = tokensOf(args, nodeFlags).filter((token) => token.kind === "positional");
+  const tokens = tokensOf(args, nodeFlags);
+  const known = { ...optionTable, ...nodeFlags, help: {}, h: {} };
+  // The word after an unknown option may be its value, as in `--token TOKEN`, so it must not be quoted as a command.
+  const unknown = tokens.find((token) => token.kind === "option" && !(token.name in known));
+  const words = tokens
+    .slice(0, unknown && tokens.indexOf(unknown))
+    .filter((token) => token.kind === "positional");
   if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
   const group = commandTable.find((spec) => spec.subcommands && spec.usage === words[0]?.value);
   const path = words.slice(0, group === undefined ? 1 : 2);
@@ -105,6 +112,8 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
     if (!(error instanceof CommanderError)) throw error;
     if (error.code === "commander.version") return { kind: "version" };
     if (error.code === "commander.help" && error.exitCode !== 0) text = `No command given.\n\n${text}`;
+    // The value in `--token=TOKEN` is a credential.
+    for (const word of args) text = text.replace(`option '${word}'`, (found) => found.replace(/=.*/s, "=…'"));
     const hint = hintFor(error, commandFirst(args, nodeFlags));
     // Commander suggests a command with a similar spelling, which would contradict an equivalent.
     text = (hint.startsWith("Use ") ? text.replace(/^\(Did you mean.*\n/m, "") : text) + hint;
@@ -188,7 +197,8 @@ function addOptions(command: Command, flags: Flags, args: readonly string[]): Pa
       if (name in given) command.error(`--${name} is given twice.`);
       // Reject a missing or empty value, which usually comes from an unset shell variable.
       const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
-      if (isOption || text === "") command.error(`--${name} needs a value.`);
+      if (isOption || text === "")
+        command.error(`--${name} needs a value${value === "FILE" ? ", the path of a file" : ""}.`);
       given[name] = text ?? true;
     });
   }

@@ -1,5 +1,5 @@
 /** Reads options from `QUORATE_*` variables, for `connect()`, `join()` and the CLI. */
-import { invalidArgument, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
+import { invalidArgument, isRecord, readVariable, rejectUnknownOptions, showValue } from "@quorate/base";
 import { type AnyOptionSet, type AnySchema, commaSeparated } from "@quorate/base/options";
 import type { ConnectOptions, Environment } from "./api/cluster.ts";
 import { connectOptions } from "./options.ts";
@@ -36,7 +36,7 @@ function variableOf(path: string): string {
 export function parseText({ format }: AnySchema, text: string, source: string): unknown {
   const value = format === undefined ? text : format.parse(text);
   if (value !== undefined) return value;
-  throw invalidArgument(`${source} must be ${format?.expected}, but is "${text}"`);
+  throw invalidArgument(`${source} must be ${format?.expected}, but is ${showValue(text)}`);
 }
 
 /** Sets an option, or one field of a nested option. A field does not replace `false`, which turns its option off. */
@@ -124,9 +124,8 @@ export function endpointsIn(text: string, source: string, hasTls: boolean): read
   // Require a port, so that port 80 is not used by mistake.
   const isValid = (each: string): boolean => /^wss?:\/\/[^\s/?#@]+:\d+$/.test(each) && URL.canParse(each);
   if (endpoints.length > 0 && endpoints.every(isValid)) return endpoints;
-  const shown = String(text).replace(/[^/,]*@/g, "…@"); // An address may contain a password.
   throw invalidArgument(
-    `${source} must be ws://host:port, wss://host:port or host:port, separated by commas, but is "${shown}"`,
+    `${source} must be ws://host:port, wss://host:port or host:port, separated by commas, but is ${showValue(text)}`,
   );
 }
 

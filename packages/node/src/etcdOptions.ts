@@ -1,4 +1,4 @@
-import { invalidArgument } from "@quorate/base";
+import { invalidArgument, showValue } from "@quorate/base";
 import { type OptionSet, optionSet, required, setting, text } from "@quorate/base/options";
 import type { CredentialOptions } from "@quorate/transport";
 import { type Address, isLoopback, parseAddress } from "@quorate/transport/links";
@@ -65,7 +65,7 @@ function parseUrl(name: string, url: string): Address {
     return parseAddress(url.startsWith("http") ? url.replace("http", "ws") : "");
   } catch {
     throw invalidArgument(
-      `etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${JSON.stringify(url)}`,
+      `etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${showValue(url)}`,
     );
   }
 }

@@ -10,6 +10,7 @@ import {
   abortSignal,
   boolean,
   commaSeparated,
+  credentialPath,
   dependingOn,
   integer,
   listOf,
@@ -236,10 +237,14 @@ const autopilot = dependingOn<boolean | AutopilotOptions>((value) =>
 );
 const tls = optionSet<TlsOptions>({
   ...tlsOptions.entries,
-  certFile: setting(path, "--tls-cert FILE", "certificate to present (default: QUORATE_TLS_CERT)"),
-  keyFile: setting(path, "--tls-key FILE", "private key of the certificate (default: QUORATE_TLS_KEY)"),
+  certFile: setting(credentialPath, "--tls-cert FILE", "certificate to present (default: QUORATE_TLS_CERT)"),
+  keyFile: setting(
+    credentialPath,
+    "--tls-key FILE",
+    "private key of the certificate (default: QUORATE_TLS_KEY)",
+  ),
   caFile: setting(
-    path,
+    credentialPath,
     "--tls-ca FILE",
     "CA of node and client certificates; turns on mutual TLS (default: QUORATE_TLS_CA)",
   ),
@@ -286,7 +291,7 @@ export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, De
   isolation: setting(oneOf(["worker", "process", "inline"])),
   secret: setting(unchecked),
   secretFile: setting(
-    path,
+    credentialPath,
     "--secret-file FILE",
     "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
   ),

@@ -58,11 +58,16 @@ export function errorCode(error: unknown): unknown {
 
 /** Describes an invalid value for an error message. Unlike a template literal, it accepts every type. */
 export function showValue(value: unknown): string {
-  // An address may contain a password.
-  if (typeof value === "string") return JSON.stringify(value.replace(/\/\/[^/@]*@/g, "//…@"));
+  if (typeof value === "string") return JSON.stringify(withoutCredentials(value));
   if (Array.isArray(value)) return `an array of length ${value.length}`;
   if (typeof value === "bigint") return `${value}n`;
   return typeof value === "function" ? "a function" : isRecord(value) ? "an object" : String(value);
+}
+
+/** Omits the user, password and query of what may be an address. It may be malformed, so `URL` cannot parse it. */
+function withoutCredentials(text: string): string {
+  if (!text.includes(":")) return text;
+  return text.replace(/^(\w+:\/\/)?.*@/s, "$1…@").replace(/\?.+/s, "?…");
 }
 
 /** Returns true for anything that `await` would wait for. */

@@ -59,7 +59,12 @@ export function parseConfig(content: string, path: string): ConfigFile {
   try {
     data = JSON.parse(content);
   } catch (error) {
-    throw new UsageError(`--config: ${path} is not JSON (${errorText(error)}).`);
+    // The parser's message quotes the text, which may contain a credential. It does not always have a position.
+    const position = /JSON at position (\d+)/.exec(errorText(error))?.[1];
+    const line = position && ` in line ${content.slice(0, Number(position)).split("\n").length}`;
+    throw new UsageError(
+      `--config: ${path} is not JSON. Check the quotes, commas and brackets${line ?? ""}.`,
+    );
   }
   if (!isRecord(data)) throw new UsageError(`--config: ${path}: the file must be an object.`);
   try {

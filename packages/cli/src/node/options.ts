@@ -8,7 +8,14 @@ import type { JoinOptions } from "@quorate/node";
 import { optionsFromEnvironment } from "@quorate/node/internal/environment";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "../errors.ts";
-import { checkAddress, parseEndpoints, secretOption, textOption, tlsOption } from "../optionValues.ts";
+import {
+  checkAddress,
+  parseEndpoints,
+  readableCredential,
+  secretOption,
+  textOption,
+  tlsOption,
+} from "../optionValues.ts";
 import type { ConfigFile } from "./configFile.ts";
 import { applyFlags } from "./flags.ts";
 import { chooseLogLevel, type LogLevel } from "./logger.ts";
@@ -99,14 +106,17 @@ function chooseCredentials(
   file: ConfigFile,
   environment: NodeJS.ProcessEnv,
 ): CredentialOptions {
-  const configured = {
-    "secret-file": file.secretFile,
-    "tls-cert": file.tls?.cert,
-    "tls-key": file.tls?.key,
-    "tls-ca": file.tls?.ca,
-  };
+  const fields = [
+    ["secret-file", "secretFile", file.secretFile],
+    ["tls-cert", "tls.cert", file.tls?.cert],
+    ["tls-key", "tls.key", file.tls?.key],
+    ["tls-ca", "tls.ca", file.tls?.ca],
+  ] as const;
   const merged = Object.fromEntries(
-    [...Object.entries(configured), ...Object.entries(given)].filter(([, value]) => value !== undefined),
+    fields.map(([flag, field, path]) => [
+      flag,
+      given[flag] ?? readableCredential(path, `${field} in the --config file`),
+    ]),
   );
   const tls = tlsOption(merged, environment);
   if (tls !== undefined && tls.certFile === undefined) {

@@ -1,5 +1,5 @@
 /** Parses and formats `ws://host:port` and `wss://host:port` addresses, without DNS lookups. */
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, QuorateError, showValue } from "@quorate/base";
 import { isAddress } from "../codec/fields.ts";
 
 export interface Address {
@@ -18,7 +18,7 @@ export function parseAddress(address: string): Address {
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {
     throw invalidArgument(
-      `${JSON.stringify(address)} is not an address. Use the form ws://10.0.0.1:7101 or wss://host:7101.`,
+      `${showValue(address)} is not an address. Use the form ws://10.0.0.1:7101 or wss://host:7101.`,
     );
   }
   const host = match[2] as string;

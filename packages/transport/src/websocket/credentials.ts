@@ -4,7 +4,14 @@ import { constants, type X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
-import { type Cancel, errorText, invalidArgument, type Logger, timers } from "@quorate/base";
+import {
+  type Cancel,
+  errorText,
+  invalidArgument,
+  type Logger,
+  timers,
+  unreadableCredential,
+} from "@quorate/base";
 import { parseOptions } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
 import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
@@ -80,11 +87,11 @@ export class CredentialStore {
   constructor(settings: CredentialSettings, logger: Logger) {
     const { secretFile, tokenFile, nodeId, insecure } = settings;
     const tls = parseOptions(tlsOptions, settings.tls, "tls");
-    const secret = source("secret", joinSecrets(settings.secret), secretFile);
-    const token = source("token", settings.token, tokenFile);
-    const cert = source("tls.cert", tls.cert, tls.certFile);
-    const key = source("tls.key", tls.key, tls.keyFile);
-    const ca = source("tls.ca", tls.ca, tls.caFile);
+    const secret = source("secret", joinSecrets(settings.secret), secretFile, "QUORATE_SECRET_FILE");
+    const token = source("token", settings.token, tokenFile, "QUORATE_TOKEN_FILE");
+    const cert = source("tls.cert", tls.cert, tls.certFile, "QUORATE_TLS_CERT");
+    const key = source("tls.key", tls.key, tls.keyFile, "QUORATE_TLS_KEY");
+    const ca = source("tls.ca", tls.ca, tls.caFile, "QUORATE_TLS_CA");
     this.#read = () => ({ secret: secret(), token: token(), cert: cert(), key: key(), ca: ca() });
     this.#parse = (texts) => parse(texts, nodeId, insecure === true);
     this.#hasFiles = (secretFile ?? tokenFile ?? tls.certFile ?? tls.keyFile ?? tls.caFile) !== undefined;
@@ -169,11 +176,12 @@ function joinSecrets(secret: CredentialOptions["secret"]): string | undefined {
   throw invalidArgument("secret must be a string or an array of strings.");
 }
 
-/** Returns a function that returns the current text of an option. */
+/** Returns a function that returns the current text of an option. `variable` can also have set `file`. */
 function source(
   name: string,
   value: string | Uint8Array | undefined,
   file: string | undefined,
+  variable: string,
 ): () => string | undefined {
   if (file === undefined) {
     // Copy the value, because the caller may clear its key buffer.
@@ -184,18 +192,21 @@ function source(
   if (value !== undefined) throw invalidArgument(`${name} and ${name}File cannot be used together.`);
   if (typeof file !== "string") throw invalidArgument(`${name}File must be a path.`);
   const path = resolve(file);
+  const option = `${name}File or ${variable}`;
   let piped: string | undefined;
   return () => {
     if (piped !== undefined) return piped;
     try {
       const stats = statSync(path);
-      if (stats.size > maxFileBytes) throw new Error(`it is larger than ${maxFileBytes} bytes`);
-      const text = readFileSync(path, "utf8");
-      if (!stats.isFile()) piped = text; // A pipe can be read only once.
-      return text;
+      if (stats.size <= maxFileBytes) {
+        const text = readFileSync(path, "utf8");
+        if (!stats.isFile()) piped = text; // A pipe can be read only once.
+        return text;
+      }
     } catch (error) {
-      throw invalidArgument(`Cannot read ${name}File ${path}: ${errorText(error)}.`);
+      throw unreadableCredential(option, error);
     }
+    throw invalidArgument(`The file that ${option} names is larger than ${maxFileBytes} bytes.`);
   };
 }
 

@@ -1,10 +1,12 @@
 /** Parses the options of `quorate import etcd`, and prints its report. */
 
+import { readFileSync } from "node:fs";
+import { unreadableCredential } from "@quorate/base";
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
 import { exitCodes, UsageError } from "../../errors.ts";
 import { Interruption } from "../../lease/interruption.ts";
 import type { OptionName } from "../../optionTable.ts";
-import { minRevisionOption, readOptionFile, textOption } from "../../optionValues.ts";
+import { minRevisionOption, textOption } from "../../optionValues.ts";
 import type { ParsedOptions } from "../../program.ts";
 import { progressPrinter } from "../../progress.ts";
 import { escapeControls } from "../../textTable.ts";
@@ -42,7 +44,11 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
 
 function fileOption(given: ParsedOptions, name: OptionName): Buffer | null {
   const path = textOption(given, name);
-  return path === undefined ? null : Buffer.from(readOptionFile(path, `--${name}`));
+  try {
+    return path === undefined ? null : readFileSync(path);
+  } catch (error) {
+    throw unreadableCredential(`--${name}`, error);
+  }
 }
 
 function serverOf(endpoint: string, given: ParsedOptions): Pick<SourceOptions, "address" | "tls"> {
