@@ -35,7 +35,7 @@ export interface CredentialOptions {
 export interface TokenOptions {
   /**
    * A user's token. It is sent as plain text to each node that is dialled, so use `wss://` if others can read the
-   * traffic.
+   * traffic or listen at a member's address.
    */
   readonly token?: string | undefined;
   /** A file that contains the token. It is read again for each new connection. */
