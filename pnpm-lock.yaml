@@ -91,8 +91,8 @@ catalogs:
       specifier: 0.18.15
       version: 0.18.15
     msgpackr:
-      specifier: 2.1.4
-      version: 2.1.4
+      specifier: 2.1.6
+      version: 2.1.6
     mysql2:
       specifier: 3.24.5
       version: 3.24.5
@@ -157,8 +157,8 @@ catalogs:
       specifier: 4.1.12
       version: 4.1.12
     ws:
-      specifier: 8.23.0
-      version: 8.23.0
+      specifier: 8.23.4
+      version: 8.23.4
 
 overrides:
   light-my-request: 6.6.0
@@ -271,7 +271,7 @@ importers:
         version: 5.8.0(ioredis@5.11.1(supports-color@7.2.0))(supports-color@7.2.0)
       ws:
         specifier: 'catalog:'
-        version: 8.23.0
+        version: 8.23.4
     devDependencies:
       '@types/ws':
         specifier: 'catalog:'
@@ -296,7 +296,7 @@ importers:
         version: link:../packages/quorate
       ws:
         specifier: 'catalog:'
-        version: 8.23.0
+        version: 8.23.4
     devDependencies:
       '@types/ws':
         specifier: 'catalog:'
@@ -497,7 +497,7 @@ importers:
         version: 10.0.0
       msgpackr:
         specifier: 'catalog:'
-        version: 2.1.4
+        version: 2.1.6
       pino:
         specifier: 'catalog:'
         version: 10.4.0
@@ -506,7 +506,7 @@ importers:
         version: 0.2.2
       ws:
         specifier: 'catalog:'
-        version: 8.23.0
+        version: 8.23.4
     devDependencies:
       '@electric-sql/pglite':
         specifier: 'catalog:'
@@ -616,10 +616,10 @@ importers:
         version: link:../raft
       msgpackr:
         specifier: 'catalog:'
-        version: 2.1.4
+        version: 2.1.6
       ws:
         specifier: 'catalog:'
-        version: 8.23.0
+        version: 8.23.4
     devDependencies:
       '@types/ws':
         specifier: 'catalog:'
@@ -698,7 +698,7 @@ importers:
         version: 10.0.0
       msgpackr:
         specifier: 'catalog:'
-        version: 2.1.4
+        version: 2.1.6
       mysql2:
         specifier: 'catalog:'
         version: 3.24.5(@types/node@20.19.43)
@@ -725,7 +725,7 @@ importers:
         version: 7.8.2
       ws:
         specifier: 'catalog:'
-        version: 8.23.0
+        version: 8.23.4
 
 packages:
 
@@ -2618,6 +2618,9 @@ packages:
   msgpackr@2.1.4:
     resolution: {integrity: sha512-TvP18sX5U3MXoHHSUZen/FagaNTEJObyb8OlnJcNbqN6Ux/oCwYJrHhCOzi31bItyW/Efz1IDnRDKQ23j4ZuvA==}
 
+  msgpackr@2.1.6:
+    resolution: {integrity: sha512-2hvi26eiyGGxkn3vghdeGJ2q84YE3/8M7hBLh0ZTBDblR4Mls7FRRCNi+ywAy5IhaOL0rSZCulW7cokXu2YX0g==}
+
   mysql2@3.24.5:
     resolution: {integrity: sha512-X6Ujsr2QSkkLpkQGjxzpKRAPn9nu4axpR63ntBzquFVEvPOArgbUQ1sJjFKI7hnaYtiVZxa17Z7q18KSubW0IQ==}
     engines: {node: '>= 8.0'}
@@ -3196,8 +3199,8 @@ packages:
     resolution: {integrity: sha512-YVGIj2kamLSTxw6NsZjoBxfSwsn0ycdesmc4p+Q21c5zPuZ1pl+NfxVdxPtdHvmNVOQ6XSYG4AUtyt/Fi7D16Q==}
     engines: {node: '>=10'}
 
-  ws@8.23.0:
-    resolution: {integrity: sha512-wCkmX8QMOrKjgO8HW2WyDbTSGeqkocxgDzS9iR79rEAexty6/2qzilx3Ag8Tqf9ykop3irLKle0MtVn5qjVnoQ==}
+  ws@8.23.4:
+    resolution: {integrity: sha512-fCvBW950sCPQdxt9hnxMvBNfEuoVX+yoX47AfFV1lrNkH2UVa51ek9M44MbNYqJ8yL6akB3JNdzSYGjeDv3DMw==}
     engines: {node: '>=10.0.0'}
     peerDependencies:
       bufferutil: ^4.0.1
@@ -4864,6 +4867,10 @@ snapshots:
     optionalDependencies:
       msgpackr-extract: 3.0.7
 
+  msgpackr@2.1.6:
+    optionalDependencies:
+      msgpackr-extract: 3.0.7
+
   mysql2@3.24.5(@types/node@20.19.43):
     dependencies:
       '@types/node': 20.19.43
@@ -5413,7 +5420,7 @@ snapshots:
       string-width: 4.2.3
       strip-ansi: 6.0.1
 
-  ws@8.23.0: {}
+  ws@8.23.4: {}
 
   xtend@4.0.2: {}
 

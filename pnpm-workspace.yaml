@@ -34,7 +34,7 @@ catalog:
   knip: 6.44.2
   level: 10.0.0
   linkedom: 0.18.15
-  msgpackr: 2.1.4
+  msgpackr: 2.1.6
   mysql2: 3.24.5
   node-sqlite3-wasm: 0.8.60
   oxc-resolver: 11.24.2
@@ -56,7 +56,7 @@ catalog:
   valibot: 1.5.0
   vite: 8.3.8
   vitest: 4.1.12
-  ws: 8.23.0
+  ws: 8.23.4
 
 # Later versions of this Fastify dependency need Node.js 22.
 overrides:

@@ -20,6 +20,8 @@ export const isInQuorate = (name) => isPrivate(name) && !name.startsWith("@quora
 
 /** The dependencies of `quorate`. Its other libraries are small, and are bundled. */
 const dependencies = ["level", "msgpackr", "pino", "ws"];
+/** These parse what the network sends, so an application must get their fixes without a release of Quorate. */
+const acceptsPatches = ["msgpackr", "ws"];
 /** The ranges are wide, because npm refuses an install that conflicts with an optional peer. */
 const optionalPeers = {
   "@electric-sql/pglite": ">=0.5.0",
@@ -89,16 +91,17 @@ export function notices(modules) {
 function dependencyFields(folder) {
   const { version, dependencies: own = {}, peerDependencies, peerDependenciesMeta } = manifestOf(folder);
   const installed = (name) => readJson(`${root}packages/${folder}/node_modules/${name}/package.json`).version;
-  const pinned = (names) => Object.fromEntries(names.map((name) => [name, installed(name)]));
+  const rangeOf = (name) => `${acceptsPatches.includes(name) ? "~" : ""}${installed(name)}`;
+  const ranges = (names) => Object.fromEntries(names.map((name) => [name, rangeOf(name)]));
   if (folder !== "quorate")
     return {
-      dependencies: pinned(Object.keys(own).filter((name) => !isPrivate(name))),
+      dependencies: ranges(Object.keys(own).filter((name) => !isPrivate(name))),
       peerDependencies: { ...peerDependencies, quorate: version },
       peerDependenciesMeta,
     };
   return {
     bin: { quorate: "dist/bin.js" },
-    dependencies: pinned(dependencies),
+    dependencies: ranges(dependencies),
     peerDependencies: optionalPeers,
     peerDependenciesMeta: Object.fromEntries(
       Object.keys(optionalPeers).map((name) => [name, { optional: true }]),

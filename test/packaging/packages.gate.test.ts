@@ -65,6 +65,12 @@ it("the bundle has the licenses of the packages in it", () => {
   }
 });
 
+it("an application can install patch releases of the libraries that parse network input", () => {
+  const { dependencies } = JSON.parse(readFileSync(`${project}/node_modules/quorate/package.json`, "utf8"));
+  const patches = expect.stringMatching(/^~\d+\.\d+\.\d+$/);
+  expect(dependencies).toMatchObject({ msgpackr: patches, ws: patches });
+});
+
 /** Runs `script`, and returns the sources of Quorate that its thread has loaded. Native modules fail the test. */
 async function loadedSources(script: string): Promise<string[]> {
   const listing = `(async () => { ${script} })().then(() => console.log(Object.keys(require.cache).join("\\n")));`;
