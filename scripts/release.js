@@ -1,7 +1,9 @@
 /** Releases all packages at one version. See "Releasing" in CONTRIBUTING.md. */
 import { execFileSync, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { basename } from "node:path";
 import { parseArgs } from "node:util";
 
 const usage = "Usage: pnpm release --dry-run | --publish | --prepare VERSION [--repository URL]";
@@ -75,6 +77,32 @@ function blockers(version) {
   ].filter(Boolean);
 }
 
+/** Returns the checksum of a version on the registry, or undefined if the registry does not have that version. */
+function publishedIntegrity(specifier) {
+  const view = spawnSync("npm", ["view", specifier, "dist.integrity"], { encoding: "utf8" });
+  if (view.status === 0) return view.stdout.trim() || undefined;
+  if (/\bE404\b/.test(view.stderr)) return undefined;
+  throw new Error(`Cannot ask the registry for ${specifier}. Try again.\n${view.error ?? view.stderr}`);
+}
+
+/**
+ * Returns true if an interrupted release has published this tarball. A commit always gives the same tarballs, so any
+ * other content under that version is not from this release.
+ */
+function isPublished(tarball, version) {
+  const specifier = basename(tarball)
+    .replace(`-${version}.tgz`, `@${version}`)
+    .replace(/^quorate-/, "@quorate/");
+  const theirs = publishedIntegrity(specifier);
+  const ours = `sha512-${createHash("sha512").update(readFileSync(tarball)).digest("base64")}`;
+  if (theirs === undefined || theirs === ours) return theirs === ours;
+  throw new Error(
+    `The registry has ${specifier} with other content (${theirs}) than this commit gives (${ours}). Nothing was ` +
+      "published. To continue a release, use its commit and its versions of Node.js and npm. Otherwise, check who " +
+      "owns the package with npm owner ls, and prepare another version.",
+  );
+}
+
 function release(isDryRun) {
   const { version } = packages[0].manifest;
   const problems = blockers(version)
@@ -91,10 +119,8 @@ function release(isDryRun) {
     else run(".ci/run", "--full");
     pnpm("tarballs");
     const tag = version.includes("-") ? "next" : "latest";
-    for (const name of readdirSync(`${clone}/tarballs`).sort()) {
-      // Skip published versions, so that an interrupted release can be repeated.
-      const published = name.replace(`-${version}.tgz`, `@${version}`).replace(/^quorate-/, "@quorate/");
-      if (!isDryRun && spawnSync("npm", ["view", published, "version"]).status === 0) continue;
+    const names = readdirSync(`${clone}/tarballs`).sort();
+    for (const name of names.filter((each) => !isPublished(`${clone}/tarballs/${each}`, version))) {
       const options = ["--access", "public", "--tag", tag, ...(isDryRun ? ["--dry-run"] : [])];
       run("npm", "publish", `./tarballs/${name}`, ...options);
     }
