@@ -48,6 +48,9 @@ catalogs:
     '@types/pg':
       specifier: 8.23.1
       version: 8.23.1
+    '@types/snappyjs':
+      specifier: 0.7.1
+      version: 0.7.1
     '@types/ws':
       specifier: 8.18.2
       version: 8.18.2
@@ -138,6 +141,9 @@ catalogs:
     rxjs:
       specifier: 7.8.2
       version: 7.8.2
+    snappyjs:
+      specifier: 0.7.0
+      version: 0.7.0
     sorted-btree:
       specifier: 2.1.0
       version: 2.1.0
@@ -602,6 +608,13 @@ importers:
       level:
         specifier: 'catalog:'
         version: 10.0.0
+      snappyjs:
+        specifier: 'catalog:'
+        version: 0.7.0
+    devDependencies:
+      '@types/snappyjs':
+        specifier: 'catalog:'
+        version: 0.7.1
 
   packages/transport:
     dependencies:
@@ -1679,6 +1692,9 @@ packages:
 
   '@types/pg@8.23.1':
     resolution: {integrity: sha512-fKVHpikPdg4GKks3JuLEhvwSyvwzF23hnabPy6DD8ljVbC7+6J5dQzdv4arV6jqq57djnMgs1HKBxX4P8aBI3A==}
+
+  '@types/snappyjs@0.7.1':
+    resolution: {integrity: sha512-OxjzJ6cQZstysMh6PEwZWmK9qlKZyezHJKOkcUkZDooSFuog2votUEKkxMaTq51UQF3cJkXKQ+XGlj4FSl8JQQ==}
 
   '@types/ws@8.18.2':
     resolution: {integrity: sha512-67MQl+fpWKVTT1NYdnmo3U4sc/xPo/zQBncVnI74qmQa0z/b+1g6iYqNmGCPbxO+zz2aklb08a0oHfegiVd0/w==}
@@ -2926,6 +2942,9 @@ packages:
     resolution: {integrity: sha512-j7WyPdf0CJoutMzMoPLF/bVXHtKZIT9Rb4eGeEbWw8X2t5oirjPgpL+OpaENZrILYaXqYwnVH+qgUwVbl+pUJQ==}
     engines: {node: '>= 18'}
 
+  snappyjs@0.7.0:
+    resolution: {integrity: sha512-u5iEEXkMe2EInQio6Wv9LWHOQYRDbD2O9hzS27GpT/lwfIQhTCnHCTqedqHIHe9ZcvQo+9au6vngQayipz1NYw==}
+
   sonic-boom@4.2.1:
     resolution: {integrity: sha512-w6AxtubXa2wTXAUsZMMWERrsIRAdrK0Sc+FUytWvYAhBJLyuI4llrMIC1DtlNSdI99EI86KZum2MMq3EAZlF9Q==}
 
@@ -3994,6 +4013,8 @@ snapshots:
       '@types/node': 26.6.7
       pg-protocol: 1.16.1
       pg-types: 2.2.0
+
+  '@types/snappyjs@0.7.1': {}
 
   '@types/ws@8.18.2':
     dependencies:
@@ -5216,6 +5237,8 @@ snapshots:
       unicode-emoji-modifier-base: 1.0.0
 
   smol-toml@1.9.1: {}
+
+  snappyjs@0.7.0: {}
 
   sonic-boom@4.2.1:
     dependencies:

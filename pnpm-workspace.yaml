@@ -20,6 +20,7 @@ catalog:
   "@peculiar/x509": 3.1.0
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
+  "@types/snappyjs": 0.7.1
   "@types/ws": 8.18.2
   bullmq: 6.9.0
   commander: 14.0.3
@@ -50,6 +51,7 @@ catalog:
   reflect-metadata: 0.2.2
   rolldown: 1.2.19
   rxjs: 7.8.2
+  snappyjs: 0.7.0
   sorted-btree: 2.1.0
   typescript: 7.0.2
   uplot: 1.6.32

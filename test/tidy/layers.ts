@@ -16,7 +16,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   raft: ["@quorate/base"],
   protocol: ["@quorate/base"],
   transport: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "ws", "msgpackr"],
-  storage: ["@quorate/base", "@quorate/raft", "crc-32", "level"],
+  storage: ["@quorate/base", "@quorate/raft", "crc-32", "level", "snappyjs"],
   client: ["@quorate/base", "@quorate/protocol", "@quorate/transport", "croner"],
   etcd: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport", "protobufjs"],
   kv: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport"],

@@ -65,7 +65,6 @@ export async function openLevelBatchStore(
 ): Promise<LevelBatchStore> {
   const { Level } = await loadLevel();
   // Entries are deleted soon after they are written and are rarely read, so compression would only cost CPU time.
-  // `decodeTable` relies on this setting.
   const database: Database = new Level(path, {
     keyEncoding: "view",
     valueEncoding: "view",

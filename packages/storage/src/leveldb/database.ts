@@ -6,7 +6,7 @@
  * tools therefore decide on this reader's result, which consists of the records that match their checksums.
  */
 import { join } from "node:path";
-import { partitionPoint } from "@quorate/base";
+import { errorText, partitionPoint, QuorateError } from "@quorate/base";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { KeyVersion } from "./encoding.ts";
 import { decodeManifest, decodeWriteAheadLog } from "./logFile.ts";
@@ -43,7 +43,8 @@ export interface StoredDatabase extends Pick<BatchStore, "get" | "range"> {
 
 /** A second name of a write-ahead log, which LevelDB does not know and therefore cannot delete. */
 export const keptSuffix = ".kept";
-const dataFileName = /^(\d+)\.(ldb|log|log\.kept)$/;
+/** Before version 1.14, LevelDB gave tables the extension `sst`. It still reads those. */
+const dataFileName = /^(\d+)\.(ldb|sst|log|log\.kept)$/;
 
 interface DataFile {
   readonly name: string;
@@ -65,6 +66,7 @@ interface Latest {
   readonly isLogged: boolean;
 }
 
+/** Rejects with `UNSUPPORTED_VERSION` if a file has intact bytes that cannot be decoded. */
 export async function readDatabase(folder: string, source: FileSource): Promise<StoredDatabase> {
   const { exists, files, fault } = await findFiles(folder, source);
   const faults = fault === undefined ? [] : [fault];
@@ -73,11 +75,16 @@ export async function readDatabase(folder: string, source: FileSource): Promise<
   for (const { name, kind, file } of files) {
     const content = await file.read(0, file.bytes);
     const isLogged = kind !== "ldb";
-    const { versions, isCorrupt } = isLogged ? decodeWriteAheadLog(content) : decodeTable(content);
+    const { versions, isCorrupt } = decoded(
+      join(folder, name),
+      content,
+      isLogged ? decodeWriteAheadLog : decodeTable,
+    );
     if (isCorrupt && isLogged) tornLogs.push(name);
     else if (isCorrupt) faults.push(`${name} is corrupt`);
+    // The value from a compressed block has no place in the file, so it stays in memory.
     const locate = ({ value }: KeyVersion): Latest["value"] =>
-      value === undefined || isLogged
+      isLogged || value?.buffer !== content.buffer
         ? value
         : { file, offset: value.byteOffset - content.byteOffset, length: value.length };
     for (const version of versions) {
@@ -100,6 +107,24 @@ export async function readDatabase(folder: string, source: FileSource): Promise<
 }
 
 /**
+ * The decoders skip all bytes that do not match a checksum. If one throws, the bytes are therefore as some program
+ * wrote them, and a repair or a rebuild must not drop them.
+ */
+function decoded<Result>(path: string, content: Buffer, decode: (content: Buffer) => Result): Result {
+  try {
+    return decode(content);
+  } catch (cause) {
+    throw new QuorateError(
+      "UNSUPPORTED_VERSION",
+      `Cannot decode ${path}, although it matches its checksums: ${errorText(cause)}. Another program has probably ` +
+        "opened the database. Nothing was changed. Keep this directory. If the other members form a majority, start " +
+        "the node with an empty directory. If they do not, use another node or a backup.",
+      { cause },
+    );
+  }
+}
+
+/**
  * Opens the files that the manifest lists. If it is corrupt or outdated, returns all files, because the sequence
  * numbers also order their content. Any other file is obsolete or unfinished, and LevelDB deletes it.
  */
@@ -114,7 +139,7 @@ async function findFiles(
   const all = await openDataFiles(folder, source);
   const exists = current !== undefined;
   if (!exists && all.length === 0) return { exists, files: [] };
-  const manifest = content && decodeManifest(content);
+  const manifest = content && decoded(join(folder, manifestName!), content, decodeManifest);
   if (manifest === undefined)
     return { exists, files: all, fault: `${manifestName ?? "CURRENT"} is missing or corrupt` };
   const { logNumber, tables } = manifest;
@@ -133,7 +158,8 @@ async function findFiles(
 async function openDataFiles(folder: string, source: FileSource): Promise<readonly DataFile[]> {
   const files: DataFile[] = [];
   for (const name of (await source.list(folder)).toSorted()) {
-    const [, number, kind] = dataFileName.exec(name) ?? [];
+    const [, number, extension] = dataFileName.exec(name) ?? [];
+    const kind = extension === "sst" ? "ldb" : extension;
     const file = kind === undefined ? undefined : await source.open(join(folder, name));
     if (file !== undefined)
       files.push({ name, number: Number(number), kind: kind as DataFile["kind"], file });

@@ -9,13 +9,24 @@ export interface KeyVersion {
   readonly value: Buffer | undefined;
 }
 
-/** The type of a version that is not a deletion. */
-export const valueType = 1;
+/** Returns true for the type of a version with a value, and false for that of a deletion. Throws for any other. */
+export function hasValue(type: number): boolean {
+  if (type > 1) throw new Error(`an operation has the unknown type ${type}`);
+  return type === 1;
+}
 
-/** Returns true if `stored` is LevelDB's masked CRC-32C of `bytes`. */
+/** Returns the CRC-32C of `bytes`. If `sum` is that of the bytes before them, returns the checksum of both. */
+export function checksumOf(bytes: Uint8Array, sum: number = 0): number {
+  return crc32c.buf(bytes, sum);
+}
+
+/** Returns a checksum in the form in which LevelDB stores it. */
+export function masked(sum: number): number {
+  return (((sum >>> 15) | (sum << 17)) + 0xa282ead8) >>> 0;
+}
+
 export function hasChecksum(bytes: Uint8Array, stored: number): boolean {
-  const sum = crc32c.buf(bytes);
-  return (((sum >>> 15) | (sum << 17)) + 0xa282ead8) >>> 0 === stored;
+  return masked(checksumOf(bytes)) === stored;
 }
 
 /** Reads consecutive fields. It never throws: a field beyond the end reads as zero or as too short. */

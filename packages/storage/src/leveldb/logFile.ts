@@ -1,10 +1,10 @@
 /** Decodes LevelDB's write-ahead log and its manifest, which have the format in doc/log_format.md of its source. */
-import { Cursor, hasChecksum, type KeyVersion, valueType } from "./encoding.ts";
+import { Cursor, hasChecksum, hasValue, type KeyVersion } from "./encoding.ts";
 
 const blockBytes = 32_768;
 /** A fragment starts with a checksum (4 bytes), a length (2) and a type (1). */
 const headerBytes = 7;
-const fragmentTypes = { full: 1, first: 2, last: 4 };
+const fragmentTypes = { full: 1, first: 2, middle: 3, last: 4 };
 
 interface LogFile {
   readonly records: readonly Buffer[];
@@ -33,7 +33,8 @@ function decodeLogFile(file: Buffer): LogFile {
       const [type, content] = [block[at + 6], block.subarray(at + headerBytes, end)];
       if (type === fragmentTypes.full) records.push(content);
       else if (type === fragmentTypes.first) fragments = [content];
-      else fragments?.push(content);
+      else if (type === fragmentTypes.middle || type === fragmentTypes.last) fragments?.push(content);
+      else throw new Error(`a record has the unknown type ${type}`);
       if (type === fragmentTypes.last && fragments !== undefined) records.push(Buffer.concat(fragments));
       if (type === fragmentTypes.full || type === fragmentTypes.last) fragments = undefined;
     }
@@ -53,7 +54,7 @@ export function decodeWriteAheadLog(file: Buffer): { versions: readonly KeyVersi
     for (let sequence = Number(batch.readBigUInt64LE(0)); cursor.hasMore; sequence += 1) {
       const type = cursor.varint();
       const key = cursor.string();
-      versions.push({ key, sequence, value: type === valueType ? cursor.string() : undefined });
+      versions.push({ key, sequence, value: hasValue(type) ? cursor.string() : undefined });
     }
   }
   return { versions, isCorrupt };
@@ -67,7 +68,17 @@ export interface Manifest {
   readonly tables: ReadonlyMap<number, number>;
 }
 
-const tags = { comparator: 1, logNumber: 2, compactionPointer: 5, deletedTable: 6, newTable: 7 };
+const tags = {
+  comparator: 1,
+  logNumber: 2,
+  nextFileNumber: 3,
+  lastSequence: 4,
+  compactionPointer: 5,
+  deletedTable: 6,
+  newTable: 7,
+  previousLogNumber: 9,
+};
+const knownTags = new Set(Object.values(tags));
 
 /** Each record of a manifest changes the set of files (db/version_edit.cc). Returns undefined if it is corrupt. */
 export function decodeManifest(file: Buffer): Manifest | undefined {
@@ -77,6 +88,7 @@ export function decodeManifest(file: Buffer): Manifest | undefined {
   for (const record of records) {
     for (const cursor = new Cursor(record); cursor.hasMore; ) {
       const tag = cursor.varint();
+      if (!knownTags.has(tag)) throw new Error(`a field has the unknown tag ${tag}`);
       if (tag === tags.comparator) {
         cursor.string();
         continue;

@@ -1,12 +1,16 @@
 /**
- * Decodes an uncompressed LevelDB table (doc/table_format.md in its source):
+ * Decodes a LevelDB table (doc/table_format.md in its source):
  *
  *   data blocks   filter block   metaindex block   index block   footer
  *
- * Each block is followed by a type and a checksum. The footer locates the last two blocks, and the index locates the
- * data blocks.
+ * Each block is followed by a type and a checksum. The footer locates the last two blocks, the index locates the data
+ * blocks, and the metaindex locates the filter.
+ *
+ * A node compresses nothing and always writes a filter. Any other program that opens the database, even only to read
+ * it, moves the write-ahead log to a table with its own settings.
  */
-import { Cursor, hasChecksum, type KeyVersion, valueType } from "./encoding.ts";
+import { uncompress } from "snappyjs";
+import { Cursor, checksumOf, hasChecksum, hasValue, type KeyVersion, masked } from "./encoding.ts";
 
 const footerBytes = 48;
 const magic = Buffer.from("57fb808b247547db", "hex");
@@ -15,16 +19,22 @@ const trailerBytes = 5;
 const keySuffixBytes = 8;
 /** A block ends with the offset of every 16th pair, and with the number of those offsets. */
 const restartInterval = 16;
+const blockTypes = { plain: 0, snappy: 1 };
+/** Snappy needs at least 3 bytes for 64. */
+const maxSnappyRatio = 22;
 
 interface Extent {
   readonly offset: number;
   readonly size: number;
 }
 
-/** Returns the versions in the blocks that match their checksums. Their values are views of `file`. */
+/**
+ * Returns the versions in the blocks that match their checksums. Their values are views of `file`, unless the block is
+ * compressed.
+ */
 export function decodeTable(file: Buffer): { versions: readonly KeyVersion[]; isCorrupt: boolean } {
-  const layout = layoutOf(file);
-  const blocks = layout?.data.map((extent) => verifiedBlock(file, extent)) ?? blocksWithoutIndex(file);
+  const { data, filters } = layoutOf(file);
+  const blocks = (data ?? extentsWithoutIndex(file)).map((extent) => verifiedBlock(file, extent));
   const versions: KeyVersion[] = [];
   for (const block of blocks) {
     for (const [key, value] of block === undefined ? [] : pairsOf(block)) {
@@ -33,36 +43,42 @@ export function decodeTable(file: Buffer): { versions: readonly KeyVersion[]; is
       versions.push({
         key: key.subarray(0, end),
         sequence,
-        value: key[end] === valueType ? value : undefined,
+        value: hasValue(key.readUInt8(end)) ? value : undefined,
       });
     }
   }
-  const isWhole = layout?.other.every((extent) => verifiedBlock(file, extent) !== undefined) ?? false;
+  const isWhole = data !== undefined && filters?.every((extent) => isIntact(file, extent)) === true;
   return { versions, isCorrupt: !isWhole || blocks.includes(undefined) };
 }
 
-/** Locates the blocks before the index. Returns undefined if the footer or the index is corrupt. */
-function layoutOf(file: Buffer): { data: readonly Extent[]; other: readonly Extent[] } | undefined {
-  if (file.length < footerBytes || !file.subarray(-magic.length).equals(magic)) return undefined;
+/** Locates the blocks before the metaindex. A list is undefined if its block or the footer is corrupt. */
+function layoutOf(file: Buffer): Partial<Record<"data" | "filters", readonly Extent[] | undefined>> {
+  if (file.length < footerBytes || !file.subarray(-magic.length).equals(magic)) return {};
   const footer = new Cursor(file, file.length - footerBytes);
-  const metaindex = extentAt(footer);
-  const index = verifiedBlock(file, extentAt(footer));
-  if (index === undefined) return undefined;
-  const data = pairsOf(index).map(([, value]) => extentAt(new Cursor(value)));
-  const offset = data.reduce((end, { size }) => end + size + trailerBytes, 0);
-  const filter = { offset, size: metaindex.offset - trailerBytes - offset };
-  return { data, other: [filter, metaindex] };
+  const [filters, data] = [extentAt(footer), extentAt(footer)].map((extent) => {
+    const list = verifiedBlock(file, extent);
+    return list && pairsOf(list).map(([, value]) => extentAt(new Cursor(value)));
+  });
+  return { data, filters };
 }
 
 function extentAt(cursor: Cursor): Extent {
   return { offset: cursor.varint(), size: cursor.varint() };
 }
 
-function verifiedBlock(file: Buffer, { offset, size }: Extent): Buffer | undefined {
+function isIntact(file: Buffer, { offset, size }: Extent): boolean {
   const end = offset + size;
-  if (size < 0 || end + trailerBytes > file.length) return undefined;
-  const isIntact = hasChecksum(file.subarray(offset, end + 1), file.readUInt32LE(end + 1));
-  return isIntact ? file.subarray(offset, end) : undefined;
+  if (end + trailerBytes > file.length) return false;
+  return hasChecksum(file.subarray(offset, end + 1), file.readUInt32LE(end + 1));
+}
+
+function verifiedBlock(file: Buffer, extent: Extent): Buffer | undefined {
+  if (!isIntact(file, extent)) return undefined;
+  const end = extent.offset + extent.size;
+  const [block, type] = [file.subarray(extent.offset, end), file[end]];
+  if (type === blockTypes.plain) return block;
+  if (type === blockTypes.snappy) return uncompress(block, maxSnappyRatio * block.length);
+  throw new Error(`a block has the unknown compression type ${type}`);
 }
 
 /** Each key is stored without the prefix that it shares with the previous key (table/block_builder.cc). */
@@ -83,21 +99,38 @@ function pairAt(cursor: Cursor): readonly [sharedBytes: number, suffix: Buffer, 
   return [sharedBytes, cursor.bytes(suffixBytes), cursor.bytes(valueBytes)];
 }
 
-/** Finds the data blocks from the start of the file, by testing after each pair whether its block ends there. */
-function blocksWithoutIndex(file: Buffer): (Buffer | undefined)[] {
-  const blocks: Buffer[] = [];
-  const cursor = new Cursor(file);
-  for (let offset = 0, pairs = 1; cursor.hasMore; pairs += 1) {
+/** Finds the data blocks from the start of the file, up to the first one that is corrupt. */
+function extentsWithoutIndex(file: Buffer): readonly Extent[] {
+  const extents: Extent[] = [];
+  for (let offset = 0; ; ) {
+    // The first key of a block shares 0 bytes. A compressed block starts with its length instead.
+    const extent = file[offset] === 0 ? plainExtentAt(file, offset) : compressedExtentAt(file, offset);
+    if (extent === undefined) return extents;
+    extents.push(extent);
+    offset += extent.size + trailerBytes;
+  }
+}
+
+/** Tests after each pair whether the block ends there. */
+function plainExtentAt(file: Buffer, offset: number): Extent | undefined {
+  for (let cursor = new Cursor(file, offset), pairs = 1; cursor.hasMore; pairs += 1) {
     pairAt(cursor);
     const restarts = Math.ceil(pairs / restartInterval);
     const end = cursor.offset + 4 * (restarts + 1);
     if (end > file.length || file.readUInt32LE(end - 4) !== restarts) continue;
-    const block = verifiedBlock(file, { offset, size: end - offset });
-    if (block === undefined) continue;
-    blocks.push(block);
-    offset = end + trailerBytes;
-    cursor.offset = offset;
-    pairs = 0;
+    const extent = { offset, size: end - offset };
+    if (isIntact(file, extent)) return extent;
   }
-  return blocks;
+  return undefined;
+}
+
+/** Tests at each byte that could be the block's type whether its checksum follows. */
+function compressedExtentAt(file: Buffer, offset: number): Extent | undefined {
+  for (let from = offset, sum = 0; ; ) {
+    const end = file.indexOf(blockTypes.snappy, from);
+    if (end === -1 || end + trailerBytes > file.length) return undefined;
+    sum = checksumOf(file.subarray(from, end + 1), sum);
+    if (masked(sum) === file.readUInt32LE(end + 1)) return { offset, size: end - offset };
+    from = end + 1;
+  }
 }
