@@ -1,13 +1,25 @@
-/** Data directories whose files are intact, but are not as a node writes them. */
-import { readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+/** Data directories that are not as a node leaves them, although no checksum fails. */
+import { execFileSync, spawnSync } from "node:child_process";
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
 import type { LogStore } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
-import { withDirectoryLog } from "@quorate/storage/internal";
+import { replaceDirectory, withDirectoryLog } from "@quorate/storage/internal";
 import { Level } from "level";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { Cursor, checksumOf, masked } from "../../packages/storage/src/leveldb/encoding.ts";
+import { missingRequirement } from "../harness/real/requirements.ts";
 import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, logOf, nodeA, persist, textOf } from "./builders.ts";
 
@@ -135,3 +147,87 @@ it.each<[string, (directory: string) => unknown]>([
     expect(fingerprint(join(directory, "log")) === before).toBe(true);
   },
 );
+
+describe("a file of 3 GiB", () => {
+  const refusalOf = (path: string) => ({
+    code: "STORAGE_FAILED",
+    message: expect.stringContaining(`${path} has 3221225472 bytes`),
+  });
+
+  it.each<[string, (directory: string) => string]>([
+    ["CURRENT", (at) => join(at, "log/CURRENT")],
+    ["a write-ahead log", (at) => newest(at, ".log")],
+    ["a table", (at) => newest(at, ".ldb")],
+    ["the superblock", (at) => join(at, "superblock")],
+    ["the identity file", (at) => join(at, "identity.json")],
+  ])("is refused by a start and by the offline tools: %s", async (_, pathIn) => {
+    const directory = await written();
+    const path = pathIn(directory);
+    const [{ size }, before] = [statSync(path), fingerprint(join(directory, "log"))];
+    truncateSync(path, 3 * 2 ** 30);
+    await expect(open(directory)).rejects.toMatchObject(refusalOf(path));
+    await expect(inspectDirectory(directory)).rejects.toMatchObject(refusalOf(path));
+    truncateSync(path, size);
+    expect(fingerprint(join(directory, "log")) === before).toBe(true);
+  });
+
+  it("can be moved away without loss if it is the manifest", async () => {
+    const directory = await written();
+    const path = manifestIn(directory);
+    truncateSync(path, 3 * 2 ** 30);
+    await expect(open(directory)).rejects.toMatchObject(refusalOf(path));
+    rmSync(path);
+    expect(await inspectDirectory(directory)).toMatchObject({ startupOutcome: "voter" });
+    await expectAllEntries(directory);
+  });
+});
+
+describe("a mount point inside the directory", () => {
+  const missing = missingRequirement(["mount", "umount"], true);
+  const refusalOf = (path: string) => ({
+    code: "WRONG_DIRECTORY",
+    message: expect.stringContaining(`${path} is a mount point`),
+  });
+
+  /** A bind mount has the same device number as its parent. Returns the directory and a function that unmounts. */
+  async function withMount(name: string): Promise<[directory: string, unmount: () => void]> {
+    const directory = join(temporaryDirectory(), "with space");
+    cpSync(await written(), directory, { recursive: true });
+    const path = join(directory, name);
+    if (name === "snapshots") mkdirSync(path);
+    execFileSync("mount", ["--bind", path, path]);
+    const unmount = (): void => void spawnSync("umount", ["-l", path]);
+    onTestFinished(unmount);
+    return [directory, unmount];
+  }
+
+  it.for(["log", "snapshots", "superblock"])(
+    "prevents a rebuild, but no start: %s",
+    async (name, { skip }) => {
+      if (missing !== undefined) skip(missing);
+      const [directory, unmount] = await withMount(name);
+      const rebuild = () =>
+        replaceDirectory(directory, { archiveId: "test" }, async (staging) => (await open(staging)).close());
+      const before = readdirSync(directory);
+      await expect(rebuild()).rejects.toMatchObject(refusalOf(join(directory, name)));
+      expect(readdirSync(directory)).toEqual(before);
+      await expectAllEntries(directory);
+      unmount();
+      await rebuild();
+    },
+  );
+
+  it("prevents a repair, as doctor predicts", async ({ skip }) => {
+    if (missing !== undefined) skip(missing);
+    const [directory, unmount] = await withMount("log");
+    rmSync(manifestIn(directory));
+    const refusal = refusalOf(join(directory, "log"));
+    expect(await inspectDirectory(directory)).toMatchObject({
+      startupOutcome: "refused",
+      verdict: refusal.message,
+    });
+    await expect(open(directory)).rejects.toMatchObject(refusal);
+    unmount();
+    await expectAllEntries(directory);
+  });
+});

@@ -107,7 +107,21 @@ async function createDurably(path: string, chunks: readonly Uint8Array[]): Promi
   await syncDirectory(dirname(path));
 }
 
-function readWhole(path: string): Promise<Buffer> {
+/** Far above the files that a node writes, and below what Node.js can read with one call or convert to a string. */
+const maxReadBytes = 500 * 1_048_576;
+
+/** Throws if a file is too large to be read into memory. */
+export function assertReadable(path: string, bytes: number): void {
+  if (bytes <= maxReadBytes) return;
+  throw new QuorateError(
+    "STORAGE_FAILED",
+    `${path} has ${bytes} bytes, but a node reads at most ${maxReadBytes} of such a file. Nothing was changed. Move ` +
+      "the file out of the data directory, and keep it. Then `quorate doctor` shows whether the node can start without it.",
+  );
+}
+
+async function readWhole(path: string): Promise<Buffer> {
+  assertReadable(path, (await retryTransient(() => stat(path))).size);
   return naming(
     path,
     retryTransient(() => readFile(path)),
@@ -308,7 +322,9 @@ export async function readAt(handle: FileHandle, offset: number, maxBytes: numbe
   const bytes = Buffer.allocUnsafeSlow(maxBytes);
   let length = 0;
   while (length < maxBytes) {
-    const { bytesRead } = await handle.read(bytes, length, maxBytes - length, offset + length);
+    // Node.js aborts the process if one call asks for 2 GiB.
+    const wanted = Math.min(maxBytes - length, maxReadBytes);
+    const { bytesRead } = await handle.read(bytes, length, wanted, offset + length);
     if (bytesRead === 0) break;
     length += bytesRead;
   }

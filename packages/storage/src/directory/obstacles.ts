@@ -1,6 +1,6 @@
 /** Finds what would make a start fail although the data is usable. */
-import { access, constants } from "node:fs/promises";
-import { join } from "node:path";
+import { access, constants, readFile, realpath } from "node:fs/promises";
+import { basename, join } from "node:path";
 import { errorCode, errorText } from "@quorate/base";
 import type { StoredDatabase } from "../leveldb/database.ts";
 import { slotBytes, slotCount } from "../log/slots.ts";
@@ -30,6 +30,8 @@ export async function writeObstacle(layout: Layout, database: StoredDatabase): P
         : "Correct the owner and the mode of that file";
     return `The node would not start, because this user cannot write its files (${errorText(error)}). ${remedy}.`;
   }
+  const mount = database.faults.length > 0 ? await mountObstacle(directory, [log]) : undefined;
+  if (mount !== undefined) return `The node would not start, because it must repair its database. ${mount}`;
   const [{ freeBytes, freeFiles }, neededBytes] = [await spaceOf(directory), startBytes(database)];
   const full = "The node may fail to start. The disk is full:";
   if (freeBytes < neededBytes)
@@ -37,6 +39,26 @@ export async function writeObstacle(layout: Layout, database: StoredDatabase): P
   if (freeFiles < startFiles + neededBytes / tableBytes)
     return `${full} it has ${freeFiles} free inodes. Delete other files or enlarge the volume.`;
   return undefined;
+}
+
+/**
+ * Finds a mount point among the `paths` in `directory`, because it cannot be renamed. The device number would not show
+ * a bind mount, so this function reads the mount table, which only Linux has.
+ */
+export async function mountObstacle(
+  directory: string,
+  paths: readonly string[],
+): Promise<string | undefined> {
+  const table = (await readFile("/proc/self/mountinfo", "utf8").catch(ignoreMissing)) ?? "";
+  const unescaped = (_: string, octal: string): string => String.fromCharCode(Number.parseInt(octal, 8));
+  const mounts = table.split("\n").map((line) => line.split(" ")[4]?.replace(/\\(\d{3})/g, unescaped));
+  const real = await realpath(directory);
+  const found = paths.find((path) => mounts.includes(join(real, basename(path))));
+  if (found === undefined) return undefined;
+  return (
+    `${found} is a mount point, so it cannot be replaced. Unmount it, and copy its content to the same path. ` +
+    "Only the whole data directory can be a mount point."
+  );
 }
 
 /** Returns an upper estimate of the space that a start needs. */

@@ -6,7 +6,7 @@ import type { SnapshotFile } from "@quorate/raft";
 import type { FileSource, ReadableFile } from "../leveldb/database.ts";
 import { slotBytes as blockBytes } from "../log/slots.ts";
 import { isSnapshotName, type SnapshotSource } from "../snapshots/format.ts";
-import { filesIn, ignoreMissing, naming, openFile, readAt } from "./files.ts";
+import { assertReadable, filesIn, ignoreMissing, naming, openFile, readAt } from "./files.ts";
 
 /** Any read error rejects, because the data may be intact. A start reads in this way. */
 export class OpenFiles implements FileSource {
@@ -21,8 +21,11 @@ export class OpenFiles implements FileSource {
     if (handle === undefined) return undefined;
     this.#handles.push(handle);
     const { size } = await naming(path, handle.stat());
-    const read = (offset: number, maxBytes: number): Promise<Buffer> =>
-      this.readFrom(handle, path, offset, Math.max(0, Math.min(maxBytes, size - offset)));
+    const read = async (offset: number, maxBytes: number): Promise<Buffer> => {
+      const length = Math.max(0, Math.min(maxBytes, size - offset));
+      assertReadable(path, length);
+      return this.readFrom(handle, path, offset, length);
+    };
     return { bytes: size, read };
   }
 

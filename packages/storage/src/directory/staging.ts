@@ -16,6 +16,7 @@ import { basename, join, resolve } from "node:path";
 import { QuorateError } from "@quorate/base";
 import { createDirectory, filesIn, ignoreMissing, syncDirectory } from "./files.ts";
 import { isNodeFile, type Layout } from "./layout.ts";
+import { mountObstacle } from "./obstacles.ts";
 import { retryTransient } from "./transientErrors.ts";
 
 export const stagingName = ".staging";
@@ -42,6 +43,7 @@ export async function replaceData<Result>(
   archiveId: string | undefined,
   build: (staging: string) => Promise<Result>,
 ): Promise<Result> {
+  await assertMovable(layout, archiveId);
   const staging = join(layout.directory, stagingName);
   let result: Result;
   try {
@@ -56,6 +58,14 @@ export async function replaceData<Result>(
   }
   await installStaged(layout);
   return result;
+}
+
+/** After the commit point, a file that cannot be moved would make every later start fail. */
+async function assertMovable(layout: Layout, archiveId: string | undefined): Promise<void> {
+  const { directory, log, snapshots, superblock, identity } = layout;
+  const moved = archiveId === repairId ? [log] : [log, snapshots, superblock, identity];
+  const obstacle = await mountObstacle(directory, moved);
+  if (obstacle !== undefined) throw new QuorateError("WRONG_DIRECTORY", `${obstacle} Nothing was changed.`);
 }
 
 /** Deletes partial data. The empty staging directory still marks a restore as unfinished. */
