@@ -1,5 +1,5 @@
 import { hashState, readOnlyTransaction, revisionStatus, type StoreState } from "@quorate/kv/machine";
-import { singleKeyRange, type Transaction, type TransactionOp } from "@quorate/protocol";
+import { type Compare, singleKeyRange, type Transaction, type TransactionOp } from "@quorate/protocol";
 import { describe, expect, it, vi } from "vitest";
 import { createLog, type Log, put, read, recordsAfter, remove, restoredCopy } from "./harness/log.ts";
 
@@ -113,6 +113,19 @@ describe("a read in a transaction", () => {
       expect(log.run(txn({ kind: "increment", key: "z", by: 1 }, op, op)).kind).toBe("tooLarge");
     }
     expect(log.state.revision).toBe(600);
+  });
+
+  it("counts a key 16 times if its value is compared with a number, and once otherwise", () => {
+    const log = createLog();
+    const value = Buffer.from("2.2250738585072011e-308");
+    for (let n = 0; n < 512; n += 1) log.run(put(`k${n}`, value));
+    const bytes = { kind: "value", key: "", to: "", operator: "=", value } as const;
+    const number = { ...bytes, format: "json" } as const;
+    const run = (count: number, compare: Compare) =>
+      log.run({ ...txn(), compares: Array(count).fill(compare) });
+    expect(run(128, bytes)).toMatchObject({ succeeded: true });
+    expect(run(8, number)).toMatchObject({ succeeded: true });
+    expect(run(9, number).kind).toBe("tooLarge");
   });
 });
 

@@ -12,6 +12,16 @@ it("a small command that rewrites a stored value weighs as much as that value", 
 });
 
 const empty = { kind: "transaction", compares: [], onSuccess: [], onFailure: [] } as const;
+
+it("a range weighs more than ten times as much if it is compared with a number", () => {
+  const log = createLog();
+  for (let n = 0; n < 512; n += 1) log.run(put(`k${n}`, "1"));
+  const compare = { kind: "value", key: "", to: "", operator: "=", value: Buffer.from("1") } as const;
+  const weightOf = (format: "text" | "json") =>
+    writeCost(log.state, { ...empty, compares: [{ ...compare, format }] }, 20).weight;
+  expect(weightOf("json")).toBeGreaterThan(10 * weightOf("text"));
+});
+
 const deletion = { kind: "delete", key: "old" } as const;
 
 it.each<[string, number, TransactionOp[]]>([

@@ -84,5 +84,5 @@ export {
   type StoreState,
   viewOf,
 } from "./state.ts";
-export { readOnlyTransaction } from "./transaction.ts";
+export { readOnlyTransaction, visitsPerKey } from "./transaction.ts";
 export { UnsupportedVersionError } from "./version.ts";

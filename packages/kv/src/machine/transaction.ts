@@ -119,6 +119,9 @@ const sequenceKeyDeleted: CommandResult = {
  */
 const visitsPerChange = 3;
 
+/** How much each key counts if a range is compared with a number. The slowest decimals take that long to parse. */
+const visitsPerNumber = 16;
+
 export function* runTransaction(context: ApplyContext, transaction: Transaction): Steps<CommandResult> {
   const { state, sender } = context;
   if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached))
@@ -218,23 +221,40 @@ function selectBranch(plan: Plan, { compares, onSuccess, onFailure }: Transactio
 function compareHolds(plan: Plan, compare: Compare): boolean {
   const { state } = plan;
   if (compare.kind === "holds") return holdsLease(state, compare.lease);
-  if (compare.to === undefined) return holdsFor(plan, compare, state.pairs.record(compare.key));
+  const number = operandOf(compare);
+  if (compare.to === undefined) return holdsFor(plan, compare, number, state.pairs.record(compare.key));
+  const parseVisits = visitsPerKey(compare) - 1;
   const valueBytes = compare.kind === "value" ? compare.value.length : 0;
   let isEmpty = true;
   for (const pair of state.pairs.records({ from: compare.key, to: compare.to })) {
-    plan.visits += visitsFor(pair.key.length + Math.min(valueBytes, pair.value.length));
-    if (plan.visits > maxTransactionVisits || !holdsFor(plan, compare, pair)) return false;
+    plan.visits += parseVisits + visitsFor(pair.key.length + Math.min(valueBytes, pair.value.length));
+    if (plan.visits > maxTransactionVisits || !holdsFor(plan, compare, number, pair)) return false;
     isEmpty = false;
   }
-  return !isEmpty || holdsFor(plan, compare, undefined);
+  return !isEmpty || holdsFor(plan, compare, number, undefined);
 }
 
-function holdsFor(plan: Plan, compare: KeyCompare, pair: PairRecord | undefined): boolean {
+/** Returns how much each short key counts towards `maxTransactionVisits`, if `compare` has a range. */
+export function visitsPerKey(compare: KeyCompare): number {
+  return operandOf(compare) === undefined ? 1 : visitsPerNumber;
+}
+
+/** Returns the number in a condition that compares values as numbers. */
+function operandOf(compare: KeyCompare): number | undefined {
+  return compare.kind === "value" && compare.format === "json" ? numberIn(compare.value) : undefined;
+}
+
+/** `number` is the result of `operandOf`. */
+function holdsFor(
+  plan: Plan,
+  compare: KeyCompare,
+  number: number | undefined,
+  pair: PairRecord | undefined,
+): boolean {
   if (compare.kind === "alias") return isOrdered(Number(aliasOf(pair) - compare.alias), compare.operator);
   if (compare.kind !== "value")
     return isOrdered((pair?.[compare.kind] ?? 0) - compare.number, compare.operator);
   const { value, format, operator } = compare;
-  const number = format === "json" ? numberIn(value) : undefined;
   if (pair === undefined)
     return number === undefined ? format !== undefined && operator === "!=" : isOrdered(-number, operator);
   if (number !== undefined) {

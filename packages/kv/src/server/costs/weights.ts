@@ -21,7 +21,7 @@ import {
   pairOverheadBytes,
   type Transaction,
 } from "@quorate/protocol";
-import type { SessionState, StoreState } from "../../machine/index.ts";
+import { type SessionState, type StoreState, visitsPerKey } from "../../machine/index.ts";
 
 export interface WriteCost {
   /** The cost in bytes: the command takes about as long as writing a value of this size. */
@@ -74,7 +74,12 @@ export function transactionCost(store: StoreState, transaction: Transaction): Wr
   for (const compare of allCompares(transaction)) {
     estimate.weight += readWeight;
     if (compare.kind !== "holds" && compare.to !== undefined)
-      addScan(estimate, { from: compare.key, to: compare.to }, compare.kind === "value");
+      addScan(
+        estimate,
+        { from: compare.key, to: compare.to },
+        compare.kind === "value",
+        visitsPerKey(compare),
+      );
   }
   for (const op of allOps(transaction)) {
     estimate.weight += changeWeight;
@@ -100,10 +105,11 @@ function measure(
 }
 
 /** Returns the size of the values in the range. */
-function addScan(estimate: Estimate, range: KeyRange, comparesValues: boolean): number {
+function addScan(estimate: Estimate, range: KeyRange, comparesValues: boolean, keyVisits = 1): number {
   const { count, keyBytes, valueBytes } = measure(estimate, range, maxTransactionVisits);
+  const visits = Math.min(keyVisits * count, maxTransactionVisits);
   estimate.weight +=
-    readWeight * count + keyBytes + (comparesValues ? Math.min(valueBytes, maxTransactionResponseBytes) : 0);
+    readWeight * visits + keyBytes + (comparesValues ? Math.min(valueBytes, maxTransactionResponseBytes) : 0);
   return valueBytes;
 }
 
