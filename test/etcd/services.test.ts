@@ -26,6 +26,23 @@ it("a lease survives a failover while it is renewed, and then expires with its k
     expect(stream.responses.map((each) => each.TTL)).toEqual([2, 0, 2, 0, 2, 0, 2, 0, 0]);
   }));
 
+it("every node lists the leases in the order of their expiry, and then of their grants", () =>
+  virtualCluster({}, async (world) => {
+    const listedBy = async (node: string) =>
+      (await callNode(world, node, "LeaseLeases", {})).responses[0]?.leases?.map(({ ID }) => Number(ID));
+    expect(await listedBy("n1")).toEqual([]);
+    for (const ID of [3n, 1n, 4n, 2n])
+      await callNode(world, "n1", "LeaseGrant", { ID, TTL: ID === 2n ? 30 : 60 });
+    expect(await listedBy("n2")).toEqual([2, 3, 1, 4]);
+    await callNode(world, "n1", "LeaseKeepAlive", { ID: 3n });
+    for (const node of world.nodes) expect(await listedBy(node)).toEqual([2, 1, 4, 3]);
+    // A new leader starts all timers at the same time.
+    const survivor = world.nodes.find((name) => name !== world.leader) as string;
+    world.crash(world.leader as string);
+    await world.until(() => world.leader !== undefined);
+    expect(await listedBy(survivor)).toEqual([2, 3, 1, 4]);
+  }));
+
 it("a node without a leader ends only the watches that require one, and reports no lease as ended", () =>
   virtualCluster({}, async (world) => {
     await callNode(world, "n1", "LeaseGrant", { ID: 1n, TTL: 60 });

@@ -228,6 +228,7 @@ export const requestExamples = examples<RequestBody>({
   listAccess: [{}],
   listAlarms: [{}],
   upgrade: [{}],
+  sessionExpiries: [{ sessions: [session, 9] }],
   listMembers: [{}],
   changeMembers: [
     {
@@ -408,6 +409,7 @@ export const responseExamples = examples<ResponseBody>({
   announcement: [{ term, leader: "a", configuration: 4 }],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
+  sessionExpiries: [{ expiriesMs: [60_000, -1] }],
   status: [
     {
       status: {

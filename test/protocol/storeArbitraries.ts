@@ -196,6 +196,10 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
     }),
     fc.record({ kind: fc.constant("watchCredit" as const), watch: naturals, consumedBytes: naturals }),
     fc.record({ kind: fc.constant("sessionTime" as const), session: counts }),
+    fc.record({
+      kind: fc.constant("sessionExpiries" as const),
+      sessions: fc.array(counts, { minLength: 1 }),
+    }),
     fc.record({ kind: fc.constant("unwatch" as const), watch: naturals }),
   );
 }
@@ -260,6 +264,10 @@ export function storeResponses(
       count: naturals,
     }),
     fc.record({ kind: fc.constant("sessionTime" as const), remainingMs: fc.integer({ min: -1 }) }),
+    fc.record({
+      kind: fc.constant("sessionExpiries" as const),
+      expiriesMs: fc.array(fc.integer({ min: -1 }), { minLength: 1 }),
+    }),
     fc.record({ kind: fc.constant("compacted" as const), oldestRevision: naturals }),
     fc.record({ kind: fc.constantFrom("watching", "watchProgress", "overflowed"), revision: naturals }),
     fc.record({

@@ -66,8 +66,8 @@ export interface Backend {
   watch(request: WatchRequest, sink: WatchSink, account: Account): BackendWatch;
   /** Looks up an etcd lease. The lease is stored as a Quorate session whose alias is the lease id. */
   lease(id: bigint): { readonly session: number; readonly ttlMs: number; keys(): ByteString[] } | undefined;
-  /** Returns the ids of all etcd leases. Leases that are granted or revoked later do not affect the result. */
-  leaseIds(): Iterable<bigint>;
+  /** Returns all etcd leases. Leases that are granted or revoked later do not affect the result. */
+  leases(): Iterable<readonly [id: bigint, session: number]>;
   clientUrlOf(member: MemberId): string | undefined;
   /** Returns true if the store is at its quota, or a voter is low on disk space. */
   isFull(): boolean;

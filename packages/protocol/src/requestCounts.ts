@@ -98,6 +98,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "listQueues":
     case "peekMessages":
     case "sessionTime":
+    case "sessionExpiries":
       return "read";
     case "keepAlive":
     case "renew":

@@ -76,6 +76,7 @@ const levels: Record<string, Level> = {
   endDeadSessions: "admin",
   closeAliasedSession: "owner",
   sessionTime: "owner",
+  sessionExpiries: "monitor",
   listSessions: "monitor",
   transfer: "admin",
   upgrade: "admin",

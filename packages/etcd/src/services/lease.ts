@@ -1,6 +1,6 @@
 /** The Lease service. TTLs are in seconds. */
 
-import { randomHex, type Steps } from "@quorate/base";
+import { invariant, randomHex } from "@quorate/base";
 import { maxAliasedSessionTtlMs, mayRead } from "@quorate/protocol";
 import { etcdError, expectResult } from "../errors.ts";
 import type { RequestOf, ResponseOf } from "../wire/schema.ts";
@@ -13,6 +13,7 @@ const maxKeepAlivesPerStream = 256;
 /** While the node has this many keep-alives in flight, each stream renews only one lease at a time. */
 const maxKeepAlivesPerNode = 2_048;
 const keysPerStep = 256;
+const leasesPerStep = 1_024;
 
 export async function grant(
   context: Context,
@@ -63,16 +64,47 @@ export async function timeToLive(
   };
 }
 
+interface Expiry {
+  readonly ID: bigint;
+  readonly session: number;
+  readonly expiryMs: number;
+}
+
+/**
+ * Lists the lease that expires first at the start, as etcd does (`leasesByExpiry` in its lease package). Only the
+ * leader knows the expiries. If two are equal, the lease that was granted first comes first.
+ */
 export async function leases(context: Context): Promise<ResponseOf<"LeaseLeases">> {
   await context.authorize("listSessions", "monitor");
   await context.backend.catchUp();
-  return context.run(listLeases(context));
+  const header = context.header();
+  const found: Expiry[] = [];
+  for (const page of pagesOf(context.backend.leases())) {
+    const sessions = page.map(([, session]) => session);
+    const response = await context.leader.request({ kind: "sessionExpiries", sessions });
+    invariant(response.kind === "sessionExpiries", "the response matches the request", {
+      kind: response.kind,
+    });
+    await context.step(() => {
+      for (const [at, [ID, session]] of page.entries()) {
+        const expiryMs = response.expiriesMs[at] ?? -1;
+        if (expiryMs >= 0) found.push({ ID, session, expiryMs });
+      }
+      // The earlier pages are already in order, so this step is much shorter than one sort at the end.
+      found.sort((one, other) => one.expiryMs - other.expiryMs || one.session - other.session);
+    });
+  }
+  return { header, leases: await context.step(() => found.map(({ ID }) => ({ ID }))) };
 }
 
-function* listLeases(context: Context): Steps<ResponseOf<"LeaseLeases">> {
-  const response = { header: context.header(), leases: [] as { ID: bigint }[] };
-  for (const ID of context.backend.leaseIds()) if (response.leases.push({ ID }) % 1_024 === 0) yield;
-  return response;
+function* pagesOf<Item>(items: Iterable<Item>): Iterable<readonly Item[]> {
+  let page: Item[] = [];
+  for (const item of items) {
+    if (page.push(item) < leasesPerStep) continue;
+    yield page;
+    page = [];
+  }
+  if (page.length > 0) yield page;
 }
 
 /** Renews leases concurrently and responds in order. If no leader confirms a renewal, the stream fails. */

@@ -77,7 +77,7 @@ export function etcdBackend(parts: NodeParts, ports: BackendPorts): EtcdBackend 
       const state = store.sessions.get(session);
       return state && { session, ttlMs: state.ttlMs, keys: () => state.keys.keysArray() };
     },
-    leaseIds: () => store.aliases.clone().keys(),
+    leases: () => store.aliases.clone().entries(),
     clientUrlOf: (member) => store.etcdUrls.get(nodeIdOf(member)),
     isFull: () => quotaAlarm(store) !== undefined || raft.lowDisks().length > 0,
     close() {

@@ -40,6 +40,7 @@ export const requestRules: RequestRules = {
   awaitSession: ({ session }) => [{ kind: "own", session }],
   sessionTime: ({ session }) => [{ kind: "own", session }],
   listSessions: "monitor",
+  sessionExpiries: "monitor",
 
   // To route its requests, every client must know the members and the leader.
   status: "user",

@@ -158,6 +158,8 @@ export const requestBody = union({
   listAlarms: {},
   /** Leader only. Raises the cluster version to the newest one that a member supports. */
   upgrade: {},
+  /** Leader only. Returns the time at which each session may expire. Renews none of them. */
+  sessionExpiries: { sessions: listOf(positive, maxListLimit) },
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;

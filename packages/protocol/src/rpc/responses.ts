@@ -146,6 +146,8 @@ export const responseBody = union({
    * `configuration` is the index of the newest configuration, so that a client learns of new members.
    */
   announcement: { term: nonNegative, leader: idField, configuration: nonNegative },
+  /** The times are on the leader's clock, so only their order has a meaning. -1 means that the session has ended. */
+  sessionExpiries: { expiriesMs: listOf(integer(-1), maxListLimit) },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

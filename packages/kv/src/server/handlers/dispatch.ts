@@ -19,6 +19,7 @@ import type {
   QueueRequest,
   ReportedMember,
   ReportedStatus,
+  RequestBody,
   ResponseBody,
   WriteResponse,
 } from "@quorate/protocol";
@@ -197,7 +198,8 @@ export class RequestHandler {
         });
         return;
       case "sessionTime":
-        this.#sessionTime(body.session, context);
+      case "sessionExpiries":
+        this.#sessionTime(body, context);
         return;
       case "status": {
         // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
@@ -242,11 +244,19 @@ export class RequestHandler {
     }
   }
 
-  #sessionTime(session: number, { read, respond }: RequestContext): void {
+  #sessionTime(
+    body: Extract<RequestBody, { kind: "sessionTime" | "sessionExpiries" }>,
+    { read, respond }: RequestContext,
+  ): void {
     this.#reads.add(
       (point) =>
         read(() => {
-          const remainingMs = this.#ports.leadership.current?.sessionExpirer.remainingMs(session, point);
+          const expirer = this.#ports.leadership.current?.sessionExpirer;
+          if (body.kind === "sessionExpiries") {
+            const expiriesMs = expirer?.expiriesMs(body.sessions, point);
+            return expiriesMs === undefined ? this.failed(notLeader()) : { kind: body.kind, expiriesMs };
+          }
+          const remainingMs = expirer?.remainingMs(body.session, point);
           return remainingMs === undefined ? this.failed(notLeader()) : { kind: "sessionTime", remainingMs };
         }),
       (error) => respond(this.failed(error)),

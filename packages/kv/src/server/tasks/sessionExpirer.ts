@@ -114,6 +114,17 @@ export class SessionExpirer {
     return Math.max(0, Math.floor(Math.min(leftMs, ttlMs - found.idleMs, Number.MAX_SAFE_INTEGER)));
   }
 
+  /** Like `remainingMs`, but returns times in `bootMs`, so that the results of several calls can be compared. */
+  expiriesMs(sessions: readonly number[], point: ReadPoint): number[] | undefined {
+    if (!rules.isConfirmedBy(this.#tracker, point)) return undefined;
+    return sessions.map((session) => {
+      const found = this.#session(session);
+      if (found === undefined) return -1;
+      const expiryMs = rules.expiryMs(this.#tracker, session, effectiveTtlMs(found));
+      return Math.max(0, Math.floor(Math.min(expiryMs, Number.MAX_SAFE_INTEGER)));
+    });
+  }
+
   /** Called when an entry opens a session. */
   opened(session: number): void {
     const state = this.#session(session);
