@@ -98,9 +98,9 @@ describe("a refusal", () => {
   };
   const wrong: Record<string, [Hello, string, RegExp]> = {
     "an unknown protocol version": [
-      { protocol: "8-9" },
+      { protocol: "98-99" },
       "VERSION",
-      /versions 8-9, but this node supports versions 7-7/,
+      /versions 98-99, but this node supports versions 8-8/,
     ],
     "a malformed version": [{ protocol: "one" }, "VERSION", /an invalid version range/],
     "a reversed version range": [{ protocol: "9-1" }, "VERSION", /an invalid version range/],

@@ -7,6 +7,7 @@ import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { runRebuild } from "../../../packages/cli/src/commands/maintenance.ts";
+import { peerVersions } from "../../../packages/transport/src/codec/hello.ts";
 import { dialOptions } from "../../transport/tcp.ts";
 import { addressOf, type Running, random, runNode, untilWithin } from "./memoryNode.ts";
 
@@ -35,7 +36,7 @@ async function serving(...ids: string[]): Promise<void> {
 function forgedHello(node: string, to: string, address = addressOf(node)): Hello {
   return {
     role: "peer",
-    protocol: "7-7",
+    protocol: `${peerVersions.min}-${peerVersions.max}`,
     node,
     to,
     address,
