@@ -1,4 +1,5 @@
 # Run with `promtool test rules alerts.test.yml`. Each alert has a case in which it fires and one in which it must not.
+# Most cases have no nodes, so they select `job!=""` to ignore the alert about that.
 rule_files: [alerts.yml]
 tests:
   - name: QuorateNodeDown fires
@@ -6,6 +7,8 @@ tests:
     input_series:
       - series: 'up{job="quorate",instance="a"}'
         values: 0x30
+      - series: 'quorate_raft_has_leader{job="quorate",instance="b"}'
+        values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -14,6 +17,8 @@ tests:
     interval: 1m
     input_series:
       - series: 'up{job="quorate",instance="a"}'
+        values: 1x30
+      - series: 'quorate_raft_has_leader{job="quorate",instance="a"}'
         values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -24,6 +29,8 @@ tests:
     input_series:
       - series: 'quorate_raft_has_leader{job="quorate",instance="a"}'
         values: 0x30
+      - series: 'quorate_raft_has_leader{job="quorate",instance="b"}'
+        values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -37,6 +44,89 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  # Counting the minutes in which an alert fired also detects an interruption.
+  - name: QuorateNoLeader lasts while the survivor restarts, cannot be scraped, and vanishes
+    interval: 1m
+    input_series:
+      - series: 'up{job="quorate",namespace="prod",instance="a"}'
+        values: 1x14 0x9 stale
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="a"}'
+        values: 1x9 0x4 stale
+      - series: 'up{job="quorate",namespace="prod",instance="b"}'
+        values: 1x9 0x14 stale
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="b"}'
+        values: 1x9 stale
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="c"}'
+        values: _x60 1x20
+    promql_expr_test:
+      - expr: sum by (job, namespace) (count_over_time(ALERTS{alertname="QuorateNoLeader",alertstate="firing",instance=""}[3h]))
+        eval_time: 80m
+        exp_samples: [{ labels: '{job="quorate",namespace="prod"}', value: 49 }]
+  - name: QuorateNoLeader finds dead clusters beside a healthy one, whatever the name of their job
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="a"}'
+        values: 1x30
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="staging",instance="a"}'
+        values: 1x9 stale
+      - series: 'quorate_raft_has_leader{job="billing",namespace="prod",instance="a"}'
+        values: 1x9 stale
+      - series: 'up{job="quorate-new",namespace="prod",instance="a"}'
+        values: 0x30
+      - series: 'up{job="unrelated",namespace="prod",instance="a"}'
+        values: 0x30
+    promql_expr_test:
+      - expr: sum by (job, namespace) (count_over_time(ALERTS{alertname="QuorateNoLeader",alertstate="firing",instance=""}[3h]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{job="quorate",namespace="staging"}', value: 20 }
+          - { labels: '{job="billing",namespace="prod"}', value: 20 }
+          - { labels: '{job="quorate-new",namespace="prod"}', value: 30 }
+  - name: QuorateNoLeader needs no target
+    interval: 1m
+    alert_rule_test:
+      - alertname: QuorateNoLeader
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: No node of the cluster reports a leader.
+              runbook: docs/guide/monitoring.md#quoratenoleader
+  - name: QuorateNoLeader forgets a removed cluster after a day
+    interval: 4m
+    input_series:
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="a"}'
+        values: 1x400
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="staging",instance="a"}'
+        values: 1 stale
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS)
+        eval_time: 23h
+        exp_samples: [{ labels: '{namespace="staging"}', value: 1 }]
+      - expr: count by (namespace) (ALERTS)
+        eval_time: 25h
+        exp_samples: []
+  - name: QuorateNoLeader ignores a roll that changes the labels of the pods, and then a pod that is down
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="2a",pod="q-2",revision="old"}'
+        values: 1x4 stale
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="2b",pod="q-2",revision="new"}'
+        values: _x6 0 1x24
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="1a",pod="q-1",revision="old"}'
+        values: 1x6 stale
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="1b",pod="q-1",revision="new"}'
+        values: _x7 0 1x23
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="0a",pod="q-0",revision="old"}'
+        values: 1x7 stale
+      - series: 'quorate_raft_has_leader{job="quorate",namespace="prod",instance="0b",pod="q-0",revision="new"}'
+        values: _x8 0 1x5 stale
+      - series: 'up{job="quorate",namespace="prod",instance="0b"}'
+        values: _x8 1x6 0x15
+    promql_expr_test:
+      - expr: sum by (job, namespace) (count_over_time(ALERTS{alertname="QuorateNoLeader",alertstate="firing"}[3h]))
+        eval_time: 30m
+        exp_samples: []
   # A replica is in a crash loop, and the leader changes.
   - name: QuorateQuorumAtRisk fires
     interval: 1m
@@ -46,7 +136,7 @@ tests:
       - series: 'quorate_quorum_at_risk{job="quorate",instance="b"}'
         values: 0x12 1x3 0 1x12
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateQuorumAtRisk"}', value: 1 }]
   # A rolling restart takes three minutes for each replica.
@@ -58,16 +148,29 @@ tests:
       - series: 'quorate_quorum_at_risk{job="quorate",instance="b"}'
         values: 0x16 1x2 0x10
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
+  - name: QuorateQuorumAtRisk follows the leader to a pod with other labels
+    interval: 1m
+    input_series:
+      - series: 'quorate_quorum_at_risk{job="quorate",namespace="prod",instance="a",node="x"}'
+        values: 1x12 0x17
+      - series: 'quorate_quorum_at_risk{job="quorate",namespace="prod",instance="b",node="y"}'
+        values: 0x12 1x17
+      - series: 'quorate_quorum_at_risk{job="quorate",namespace="staging",instance="a"}'
+        values: 0x30
+    promql_expr_test:
+      - expr: sum by (job, namespace) (count_over_time(ALERTS{alertname="QuorateQuorumAtRisk",alertstate="firing"}[3h]))
+        eval_time: 30m
+        exp_samples: [{ labels: '{job="quorate",namespace="prod"}', value: 21 }]
   - name: QuorateTwoClusters fires
     interval: 1m
     input_series:
       - series: 'quorate_raft_other_cluster{job="quorate",instance="a"}'
         values: 1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateTwoClusters"}', value: 1 }]
   - name: QuorateTwoClusters does not fire
@@ -76,7 +179,7 @@ tests:
       - series: 'quorate_raft_other_cluster{job="quorate",instance="a"}'
         values: 0x19 1 0x9
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateLeadershipFlapping fires
@@ -85,7 +188,7 @@ tests:
       - series: 'quorate_raft_leader_changes_total{job="quorate",instance="a"}'
         values: 0+1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateLeadershipFlapping"}', value: 1 }]
   - name: QuorateLeadershipFlapping does not fire
@@ -94,7 +197,7 @@ tests:
       - series: 'quorate_raft_leader_changes_total{job="quorate",instance="a"}'
         values: 1x10 2 3 4x17
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateSlowDisk fires
@@ -107,7 +210,7 @@ tests:
       - series: 'quorate_disk_write_duration_seconds_bucket{job="quorate",instance="a",le="+Inf"}'
         values: 0+100x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateSlowDisk"}', value: 1 }]
   - name: QuorateSlowDisk does not fire
@@ -120,7 +223,7 @@ tests:
       - series: 'quorate_disk_write_duration_seconds_bucket{job="quorate",instance="a",le="+Inf"}'
         values: 0+100x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateDiskStalled fires
@@ -131,7 +234,7 @@ tests:
       - series: 'quorate_raft_durable_index{job="quorate",instance="a"}'
         values: 5x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateDiskStalled"}', value: 1 }]
   - name: QuorateDiskStalled does not fire
@@ -142,7 +245,7 @@ tests:
       - series: 'quorate_raft_durable_index{job="quorate",instance="a"}'
         values: 5+9x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateDiskSpaceLow fires
@@ -161,7 +264,7 @@ tests:
       - series: 'quorate_disk_size_bytes{job="quorate",instance="b"}'
         values: 1000x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateDiskSpaceLow"}', value: 2 }]
   - name: QuorateDiskSpaceLow does not fire
@@ -174,7 +277,7 @@ tests:
       - series: 'quorate_disk_size_bytes{job="quorate",instance="a"}'
         values: 1500x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateMemberLagging fires
@@ -187,7 +290,7 @@ tests:
       - series: 'quorate_raft_role{job="quorate",instance="a",role="leader"}'
         values: 1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateMemberLagging"}', value: 1 }]
   - name: QuorateMemberLagging does not fire
@@ -200,7 +303,7 @@ tests:
       - series: 'quorate_raft_role{job="quorate",instance="a",role="leader"}'
         values: 1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateMemberLagging ignores the view of a follower
@@ -213,7 +316,7 @@ tests:
       - series: 'quorate_raft_role{job="quorate",instance="a",role="leader"}'
         values: 0x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateQuotaNearlyFull fires
@@ -224,7 +327,7 @@ tests:
       - series: 'quorate_store_quota_bytes{job="quorate",instance="a"}'
         values: 100x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateQuotaNearlyFull"}', value: 1 }]
   - name: QuorateQuotaNearlyFull does not fire
@@ -235,7 +338,7 @@ tests:
       - series: 'quorate_store_quota_bytes{job="quorate",instance="a"}'
         values: 100x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateQuotaExceedsMemory fires
@@ -246,7 +349,7 @@ tests:
       - series: 'quorate_memory_limit_bytes{job="quorate",instance="a"}'
         values: 256x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateQuotaExceedsMemory"}', value: 1 }]
   - name: QuorateQuotaExceedsMemory does not fire
@@ -257,7 +360,7 @@ tests:
       - series: 'quorate_memory_limit_bytes{job="quorate",instance="a"}'
         values: 512x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateLimitNearlyReached fires
@@ -266,7 +369,7 @@ tests:
       - series: 'quorate_limit_usage_ratio{job="quorate",instance="a",limit="watches"}'
         values: 0.81x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateLimitNearlyReached"}', value: 1 }]
   - name: QuorateLimitNearlyReached does not fire
@@ -275,7 +378,7 @@ tests:
       - series: 'quorate_limit_usage_ratio{job="quorate",instance="a",limit="watches"}'
         values: 0.79x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateCertificateExpiring fires
@@ -284,7 +387,7 @@ tests:
       - series: 'quorate_certificate_expiry_timestamp_seconds{job="quorate",instance="a"}'
         values: 1000000x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateCertificateExpiring"}', value: 1 }]
   - name: QuorateCertificateExpiring does not fire
@@ -293,16 +396,64 @@ tests:
       - series: 'quorate_certificate_expiry_timestamp_seconds{job="quorate",instance="a"}'
         values: 2000000x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
+  # One job fails at 1:00 and succeeds at 2:00. The other never succeeds. The values count the minutes of the alert.
+  - name: QuorateBackupFailing fires
+    interval: 1m
+    input_series:
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="quorate-backup",instance="a"}'
+        values: 0x59 3600x59 7200x59
+      - series: 'kube_cronjob_status_last_successful_time{namespace="prod",cronjob="quorate-backup",instance="a"}'
+        values: 60x120 7260x58
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="new-quorate-backup",instance="a"}'
+        values: _x60 3600x59 7200x59
+    promql_expr_test:
+      - expr: sum by (cronjob) (count_over_time(ALERTS{alertname="QuorateBackupFailing",alertstate="firing"}[3h]))
+        eval_time: 179m
+        exp_samples:
+          - { labels: '{cronjob="quorate-backup"}', value: 26 }
+          - { labels: '{cronjob="new-quorate-backup"}', value: 85 }
+  - name: QuorateBackupFailing does not fire
+    interval: 1m
+    input_series:
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="slow-quorate-backup",instance="a"}'
+        values: 0x59 3600x59
+      - series: 'kube_cronjob_status_last_successful_time{namespace="prod",cronjob="slow-quorate-backup",instance="a"}'
+        values: _x29 1740x59 5340x30
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="daily-quorate-backup",instance="a"}'
+        values: 0x119
+      - series: 'kube_cronjob_status_last_successful_time{namespace="prod",cronjob="daily-quorate-backup",instance="a"}'
+        values: 60x119
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="busy-quorate-backup",instance="a"}'
+        values: 60+60x119
+      - series: 'kube_cronjob_status_last_successful_time{namespace="prod",cronjob="busy-quorate-backup",instance="a"}'
+        values: 50+60x119
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="postgres-backup",instance="a"}'
+        values: 0x119
+    promql_expr_test:
+      - expr: sum by (cronjob) (count_over_time(ALERTS{alertname="QuorateBackupFailing",alertstate="firing"}[3h]))
+        eval_time: 119m
+        exp_samples: []
+  - name: QuorateBackupFailing lasts while kube-state-metrics is replaced
+    interval: 1m
+    input_series:
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="quorate-backup",instance="a"}'
+        values: 0x49 stale
+      - series: 'kube_cronjob_status_last_schedule_time{namespace="prod",cronjob="quorate-backup",instance="b"}'
+        values: _x55 0x45
+    promql_expr_test:
+      - expr: sum by (cronjob) (count_over_time(ALERTS{alertname="QuorateBackupFailing",alertstate="firing"}[3h]))
+        eval_time: 100m
+        exp_samples: [{ labels: '{cronjob="quorate-backup"}', value: 66 }]
   - name: QuorateScheduleMissed fires
     interval: 1m
     input_series:
       - series: 'quorate_schedule_runs_total{job="quorate",instance="a",name="billing",status="missed"}'
         values: 0x9 1x20
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateScheduleMissed"}', value: 1 }]
   - name: QuorateScheduleMissed does not fire
@@ -311,7 +462,7 @@ tests:
       - series: 'quorate_schedule_runs_total{job="quorate",instance="a",name="billing",status="missed"}'
         values: 1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateJobAlarm fires
@@ -320,7 +471,7 @@ tests:
       - series: 'quorate_job_alarm{job="quorate",instance="a",kind="schedule",name="billing",problem="overdue"}'
         values: 1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateJobAlarm"}', value: 1 }]
   - name: QuorateJobAlarm does not fire
@@ -329,7 +480,7 @@ tests:
       - series: 'quorate_job_alarm{job="quorate",instance="a",kind="schedule",name="billing",problem="overdue"}'
         values: _x15 1 stale
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
   - name: QuorateRecipeBlocked fires
@@ -338,7 +489,7 @@ tests:
       - series: 'quorate_client_blocked_recipes{job="quorate",instance="a"}'
         values: 1x30
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="QuorateRecipeBlocked"}', value: 1 }]
   - name: QuorateRecipeBlocked does not fire
@@ -347,6 +498,6 @@ tests:
       - series: 'quorate_client_blocked_recipes{job="quorate",instance="a"}'
         values: 0x17 1 0x10
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []

@@ -1,4 +1,5 @@
 # Prometheus alert rules. docs/guide/monitoring.md has a runbook entry for each.
+# The nodes with the same `job` and `namespace` labels count as one cluster.
 groups:
   - name: quorate
     rules:
@@ -10,15 +11,22 @@ groups:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
           runbook: docs/guide/monitoring.md#quoratenodedown
       - alert: QuorateNoLeader
-        expr: quorate_raft_has_leader == 0
+        # A node reports that it has no leader, or no node of a cluster reports one. A cluster exists if it has targets,
+        # or had nodes within a day. If Prometheus knows no cluster at all, vector(1) stands for the missing one.
+        expr: >-
+          quorate_raft_has_leader == 0
+          or (
+            group by (job, namespace) (up{job=~".*quorate.*"} or last_over_time(quorate_raft_has_leader[1d]))
+            or on () vector(1)
+          ) unless on (job, namespace) quorate_raft_has_leader == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has no leader."
+          summary: "{{ with $labels.instance }}{{ . }} has no leader.{{ else }}No node of the cluster reports a leader.{{ end }}"
           runbook: docs/guide/monitoring.md#quoratenoleader
       - alert: QuorateQuorumAtRisk
         # Every rolling restart puts the quorum at risk for a while, and a crash loop ends the risk for moments.
-        expr: sum_over_time((max without (instance, pod) (quorate_quorum_at_risk))[15m:1m]) >= 10
+        expr: sum_over_time((max by (job, namespace) (quorate_quorum_at_risk))[15m:1m]) >= 10
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -98,6 +106,20 @@ groups:
         annotations:
           summary: "A certificate on {{ $labels.instance }} expires within 14 days."
           runbook: docs/guide/monitoring.md#quoratecertificateexpiring
+      - alert: QuorateBackupFailing
+        # The run that was last due has not succeeded, and the chart ends a run after 30 minutes. A success just before
+        # it counts, because runs can follow each other without a gap. The ranges bridge a restart of kube-state-metrics.
+        expr: >-
+          max by (namespace, cronjob) (
+            last_over_time(kube_cronjob_status_last_schedule_time{cronjob=~".*quorate.*-backup"}[10m])
+            unless last_over_time(kube_cronjob_status_last_schedule_time[10m])
+              - last_over_time(kube_cronjob_status_last_successful_time[10m]) < 300
+          )
+        for: 35m
+        labels: { severity: warning }
+        annotations:
+          summary: "The latest run of the CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} took no backup."
+          runbook: docs/guide/monitoring.md#quoratebackupfailing
       - alert: QuorateScheduleMissed
         expr: max without (instance, pod, status) (increase(quorate_schedule_runs_total{status="missed"}[1h])) > 0
         for: 1m

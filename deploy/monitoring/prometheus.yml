@@ -1,4 +1,4 @@
-# Scrapes one cluster. Use one job per cluster, with "quorate" in its name.
+# Scrapes one cluster. Use one job per cluster, with "quorate" in its name. Keep that word out of the names of other jobs.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yml]
