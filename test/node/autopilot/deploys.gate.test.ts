@@ -1,6 +1,6 @@
 /** What a deploy relies on: the readiness of a replica, the handover of its vote, and the warning about the quorum. */
 import { silentLogger } from "@quorate/base";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { QuorumRisk } from "../../../packages/node/src/autopilot/quorumRisk.ts";
 import { type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
@@ -188,5 +188,34 @@ describe("QUORUM_AT_RISK", () => {
         return lines.length;
       };
       expect([25, 25, 25, 100, 31].map(linesAfterOutage)).toEqual([0, 0, 0, 1, 2]);
+    }));
+});
+
+describe("the warning about a missing leader", () => {
+  /** Returns a function that names the nodes that have logged `text` since this call. */
+  function followLogs({ stage }: Replicas): (text: string) => string[] {
+    const { calls } = vi.spyOn(stage.world.trace, "note").mock;
+    return (text) => calls.filter(([, line]) => String(line).includes(text)).map(([node]) => node);
+  }
+
+  it("comes from a survivor, from a restarted node and from a new one, and ends with the outage", () =>
+    withReplicas({ nodes: "12345", peers: "12345", ...patient }, async (fleet, world) => {
+      const nodesThatLogged = followLogs(fleet);
+      fleet.kill("2345");
+      await fleet.deploy("26", "12345");
+      await world.sleep(28_000);
+      expect(nodesThatLogged("has had no leader")).toEqual([]);
+      await world.sleep(40_000);
+      expect(nodesThatLogged("has had no leader").sort()).toEqual(["n1", "n2", "n6"]);
+      await fleet.deploy("345", "12345");
+      await fleet.reaches("12345+6");
+      expect(nodesThatLogged("no longer waits").sort()).toEqual(["n1", "n2", "n6"]);
+    }));
+
+  it("does not come from a plain client", () =>
+    withReplicas({ nodes: "123456", members: "123+??", ...patient }, async (fleet, world) => {
+      const nodesThatLogged = followLogs(fleet);
+      await world.sleep(35_000);
+      expect(nodesThatLogged("has had no leader")).toEqual([]);
     }));
 });

@@ -32,6 +32,7 @@ import type { BootstrapRecord, Departure } from "../ports/index.ts";
 import { continuesFromLog } from "../ports/stateMachine.ts";
 import { CoreDriver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
+import { LeaderlessWarning } from "./leaderlessWarning.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { commandRefusal, coreOptions, resolveRaftOptions } from "./options.ts";
@@ -102,6 +103,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #localMembership: LocalMembership;
   readonly #warnings: Warnings;
   readonly #roles: RoleLogger;
+  readonly #leaderless: LeaderlessWarning;
   readonly #disk: DiskMonitor;
   readonly #standing: StandingDriver;
   #closing: Promise<void> | undefined;
@@ -117,6 +119,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
+    this.#leaderless = new LeaderlessWarning(options.clock, options.logger, () => this.status());
     this.#disk = new DiskMonitor({ ...options, state: () => this.#driver?.state });
     this.#warnings = new Warnings(options.clock, (message, level) =>
       options.logger[level]({ member: this.member }, message),
@@ -165,6 +168,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (lifecycle.kind === "initialized") this.#run();
     else this.#admitted.resolve();
     this.#peers.startGreeting();
+    this.#leaderless.update();
     logger.info(
       { member: this.member, standing: this.#standing.state.kind, bootCount: log.bootCount },
       "The node started.",
@@ -372,6 +376,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #emit(event: NodeEvent): void {
+    if (event.kind === "roleChanged" || event.kind === "standingChanged") this.#leaderless.update();
     for (const listener of this.#listeners) this.#guard(() => listener(event));
     this.#options.statusChanged?.();
   }

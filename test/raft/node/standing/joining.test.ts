@@ -16,9 +16,18 @@ it("a node whose secret is refused says so, and stops only if it has a deadline"
   expect(refused(true).actions).toEqual([{ kind: "fail", error }]);
   expect(refused(false)).toMatchObject({
     state: { search: { reason: { message: expect.stringContaining(error.message) } } },
-    actions: [{ kind: "log" }, { kind: "send" }],
+    actions: [{ kind: "log", level: "warn" }, { kind: "send" }],
   });
 });
+
+it.each(["TIMED_OUT", "UNAVAILABLE", "NOT_LEADER"] as const)(
+  "a node without data does not warn of %s, which a restart of the members causes",
+  (code) => {
+    const error = new QuorateError(code, "No answer.", { retryable: true });
+    const { actions } = transition({ kind: "joining", search: newSearch }, { kind: "failed", error }, facts);
+    expect(actions).toMatchObject([{ kind: "log", level: "info" }, { kind: "send" }]);
+  },
+);
 
 describe("a join with a deadline", () => {
   const code = "MEMBERSHIP_CHANGE_REJECTED";

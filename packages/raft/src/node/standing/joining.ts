@@ -110,14 +110,14 @@ function surveyed(state: Searching, { nodes, error }: Survey, facts: Facts): Tra
     const message =
       `This node cannot reach its cluster ${search.clusterId}, and does not join the unrelated cluster ` +
       `${nodes[0].clusterId}. Restore its cluster, or restart this node.`;
-    return retry(state, { reason: notice("JOINING", message) }, facts);
+    return retry(state, { reason: notice("JOINING", message) }, facts, "warn");
   }
   const members = found.map(({ nodeId, address }) => ({ nodeId, address }));
   if (otherIds.length > 0) {
     const message =
       `This node cannot join, because its peers belong to the clusters ${[clusterId, ...otherIds].join(" and ")}. ` +
       "Stop the nodes of the cluster that lacks your data.";
-    return retry(state, { reason: notice("JOINING", message), members }, facts, ...joinOnly);
+    return retry(state, { reason: notice("JOINING", message), members }, facts, "warn", ...joinOnly);
   }
 
   // A plain client had no data to lose, so it keeps waiting.
@@ -209,7 +209,11 @@ function failed(state: Searching, error: QuorateError, facts: Facts): Transition
   const detail = answer.code === "TIMED_OUT" ? "No leader responds." : answer.message;
   const reason = notice("JOINING", `This node cannot join its cluster yet. ${detail}`);
   const wasRefused = answer.code === "MEMBERSHIP_CHANGE_REJECTED";
-  return retry(state, { reason, mayBeAdded, wasRefused }, facts);
+  // The members may be restarting. If that lasts, `LeaderlessWarning` reports this reason.
+  const isUnanswered =
+    answer.code === "TIMED_OUT" || answer.code === "UNAVAILABLE" || answer.code === "NOT_LEADER";
+  const level = isUnanswered && !state.search.hasDeadline ? "info" : "warn";
+  return retry(state, { reason, mayBeAdded, wasRefused }, facts, level);
 }
 
 /** Reports why the node cannot join, and starts over. A plain client is no longer one, because it has no cluster. */
@@ -217,13 +221,14 @@ function retry(
   state: Searching,
   news: Partial<Search>,
   facts: Facts,
+  level: "info" | "warn",
   ...actions: readonly Action[]
 ): Transition {
   const search = { ...state.search, ...news };
   return to(
     { kind: state.kind === "added" ? "added" : "joining", search },
     ...actions,
-    ...logChange(state.search, search, "warn"),
+    ...logChange(state.search, search, level),
     survey(search, facts),
   );
 }
