@@ -1,6 +1,7 @@
 /** Credentials, prefixes, sessions, revocation and the audit log, at the frame level. */
 
 import type { Caller } from "@quorate/base";
+import type { Guard } from "@quorate/kv";
 import {
   asPrincipal,
   type Command,
@@ -12,9 +13,11 @@ import {
   maxUsers,
   prefixRange,
   type RequestBody,
+  type ResponseBody,
 } from "@quorate/protocol";
+import type { NodeStatus } from "@quorate/raft";
 import { clientHello, hashSecret } from "@quorate/transport/links";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
 import { settle } from "../../transport/harness.ts";
 import { WatchWire } from "../harness/clientWire.ts";
@@ -254,6 +257,50 @@ describe("the audit log", () => {
         message: expect.any(String),
       },
     ]);
+  });
+
+  it.each([
+    ["has no leader", { notReadyReason: "This node has no leader." }, true, 0],
+    ["has not caught up since its start", {}, false, 0],
+    ["has not applied its whole log", { lastIndex: 999 }, true, 0],
+    ["is up to date", {}, true, 1],
+  ])(
+    "records an unknown token only if it should be known: a follower that %s",
+    (_, changes, hasCaughtUp, count) => {
+      const status = { ...fixture.node.status(), role: "follower", ...changes } as NodeStatus;
+      vi.spyOn(fixture.node, "status").mockReturnValue(status);
+      fixture.node.hasCaughtUp = hasCaughtUp;
+      expect(handshake({ kind: "token", token: formatToken("new", 999, secret) })).toBe("STARTING");
+      expect([fixture.audit.length, fixture.server.access.audit.denials]).toEqual([count, count]);
+    },
+  );
+
+  it("of a node that is behind records a wrong secret, but not an unknown certificate", () => {
+    fixture.node.startTerm(2, false);
+    handshake({ kind: "certificate", name: "new" });
+    handshake({
+      kind: "token",
+      token: formatToken("reader", fixture.ids.get("reader") ?? 0, "6".repeat(64)),
+    });
+    expect(fixture.audit).toMatchObject([{ audit: "denied", actor: { via: "token" } }]);
+  });
+
+  it("omits the requests that a stopping node repeats until it may hand over its vote", () => {
+    const changes = [{ kind: "handOver", member: fixture.node.member }] as const;
+    const failure = {
+      code: "MEMBERSHIP_CHANGE_REJECTED",
+      message: "",
+      retryable: false,
+      outcome: "none",
+    } as const;
+    for (const name of ["peer", "admin"]) {
+      const guard = fixture.server.access.authenticate(fixture.caller(name)) as Guard;
+      guard.recorderFor({ kind: "changeMembers", changes, ifIndex: -1 })?.({
+        kind: "failed",
+        failure,
+      } as ResponseBody);
+    }
+    expect(fixture.audit).toMatchObject([{ actor: { user: "admin" } }]);
   });
 
   it("counts a flood of denials, and still records other users", async () => {

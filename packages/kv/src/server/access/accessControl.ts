@@ -27,7 +27,7 @@ export class AccessControl {
   authenticate(caller: Caller): Guard | Refusal {
     if (caller.kind === "token") return this.#byToken(caller, caller.token);
     if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name);
-    if (!hasFullAccess(caller)) return this.#refuse(caller, "This node requires a credential.", false);
+    if (!hasFullAccess(caller)) return this.#refuse(caller, "This node requires a credential.");
     const { kind, ...node } = caller;
     return new Guard(this.#ports, { via: kind, ...node }, undefined, this.accounts.node);
   }
@@ -40,7 +40,7 @@ export class AccessControl {
 
   #byToken(caller: Caller, token: string): Guard | Refusal {
     const parsed = parseToken(token);
-    if (parsed === undefined) return this.#refuse(caller, "The token is malformed.", false);
+    if (parsed === undefined) return this.#refuse(caller, "The token is malformed.");
     const { principal, secret } = parsed;
     const given = bytesOf(hashSecret(secret));
     const stored = this.#ports.store.access.users
@@ -57,8 +57,9 @@ export class AccessControl {
     const user = this.#ports.store.access.users.get(name);
     if (user !== undefined)
       return this.#byPrincipal(caller, { user: name, via: "certificate", id: user.id }, true);
+    if (this.#isBehind) return this.#postpone(caller, true);
     const reason = `The certificate names the user ${JSON.stringify(name.slice(0, 64))}, who does not exist.`;
-    return this.#refuse(caller, reason, this.#ports.node.status().notReadyReason !== undefined);
+    return this.#refuse(caller, reason);
   }
 
   #byPrincipal(caller: Caller, principal: Principal, isProven: boolean): Guard | Refusal {
@@ -72,18 +73,30 @@ export class AccessControl {
         this.accounts.of(found),
       );
     const { role, appliedIndex, lastIndex } = node.status();
+    const { via, user, id } = principal;
     // A credential's id is the index of the log entry that created it. A leader's log contains every issued credential,
     // so the leader treats an id above its last index as invalid.
-    const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
-    const { via, user } = principal;
-    return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);
+    const mayBeNew = id > appliedIndex && (role !== "leader" || id <= lastIndex);
+    if (mayBeNew) return this.#postpone(caller, id <= lastIndex || this.#isBehind);
+    return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`);
   }
 
-  #refuse(caller: Caller, problem: string, mayLag: boolean): Refusal {
-    const reason = mayLag
-      ? `This node does not know the ${caller.kind}. Either the ${caller.kind} is invalid, or this node is behind.`
-      : problem;
+  /** A plain client is ready, but never catches up. */
+  get #isBehind(): boolean {
+    const { node } = this.#ports;
+    return !node.hasCaughtUp || node.status().notReadyReason !== undefined;
+  }
+
+  /** A node that is behind records no denial, because it refuses valid credentials after every restart. */
+  #postpone(caller: Caller, isBehind: boolean): Refusal {
+    const reason = `This node does not know the ${caller.kind}. Either the ${caller.kind} is invalid, or this node is behind.`;
+    if (isBehind) this.audit.postponed(caller, reason);
+    else this.audit.refused(caller, reason);
+    return { kind: "refuse", code: "STARTING", reason };
+  }
+
+  #refuse(caller: Caller, reason: string): Refusal {
     this.audit.refused(caller, reason);
-    return { kind: "refuse", code: mayLag ? "STARTING" : "UNAUTHENTICATED", reason };
+    return { kind: "refuse", code: "UNAUTHENTICATED", reason };
   }
 }

@@ -80,6 +80,11 @@ export class AuditLog {
     );
   }
 
+  /** Notes a credential that this node cannot check yet. That is not a denial, so the record has no `audit` field. */
+  postponed({ kind, address }: Caller, reason: string): void {
+    this.#logger.debug({ via: kind, address }, reason);
+  }
+
   /**
    * If the request is an administrative action, returns a function that records the response. Revoking an etcd lease is
    * such an action if `isForeignAlias` reports that the lease belongs to someone else. The record is rate-limited
@@ -101,6 +106,8 @@ export class AuditLog {
       const failure = response.kind === "failed" ? response.failure : undefined;
       // Log nothing, because the request had no effect. The client sends it again, usually to another node.
       if (failure?.retryable && failure.outcome === "none") return;
+      // A stopping node repeats this request until the cluster can do without its vote.
+      if (failure?.outcome === "none" && actor.user === undefined && isHandOver(action)) return;
       // `denied` has logged this request.
       if (failure?.code === "PERMISSION_DENIED") return;
       const result = failure?.code ?? (response.kind === "executed" ? response.result.kind : response.kind);
@@ -151,6 +158,10 @@ function adminActionOf(
   const closesItself =
     command.kind === "closeSession" && origin.kind === "session" && origin.session === command.session;
   return closesItself ? undefined : command;
+}
+
+function isHandOver(action: RequestBody | Command): boolean {
+  return action.kind === "changeMembers" && action.changes.every(({ kind }) => kind === "handOver");
 }
 
 function changedNothing(action: RequestBody | Command, response: ResponseBody): boolean {

@@ -24,7 +24,7 @@ import type { Account } from "./accounts.ts";
 import type { Actor, AuditLog } from "./audit.ts";
 
 export interface GuardPorts {
-  readonly node: Pick<RaftNode<unknown>, "status">;
+  readonly node: Pick<RaftNode<unknown>, "status" | "hasCaughtUp">;
   readonly store: StoreState;
   readonly audit: AuditLog;
   /** Called synchronously after users or roles change, with their previous state. */
