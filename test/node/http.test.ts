@@ -120,6 +120,27 @@ describe("a node's HTTP server", () => {
     expect(await shown()).toEqual([503, false]);
   });
 
+  it("denies no user for lack of a role before the node's first catch-up", async () => {
+    const node = await inlineNode();
+    const headers = { authorization: `Bearer ${await node.users.add("ann")}` };
+    const answer = async () => [
+      (await get(node, "/metrics", headers)).status,
+      node.server.access.audit.denials,
+    ];
+    expect(await answer()).toEqual([403, 1]);
+    using _ = vi.spyOn(node.raft, "hasCaughtUp", "get").mockReturnValue(false);
+    expect(await answer()).toEqual([503, 1]);
+  });
+
+  it("does not report a missing leader on a plain client, which never has one", async () => {
+    const node = await inlineNode();
+    const status = { ...node.raft.status(), standing: "client", leader: undefined } as const;
+    using _ = vi.spyOn(node.raft, "status").mockReturnValue(status);
+    const { body } = await get(node, "/metrics");
+    expect(body).toMatch(/^quorate_ready /m);
+    expect(body).not.toMatch(/^quorate_raft_has_leader /m);
+  });
+
   it("counts a response as unsent until its request ends", async () => {
     const node = (await singleNode()) as AssembledNode;
     const routes = new NodeRoutes();

@@ -9,7 +9,7 @@
  */
 import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/base";
 import { metricsType } from "@quorate/client/internal";
-import type { AuditLog, Guard } from "@quorate/kv";
+import { type AuditLog, type Guard, notCaughtUp } from "@quorate/kv";
 import { type AccessLevel, revokedDrainMs } from "@quorate/protocol";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
@@ -179,7 +179,11 @@ export class NodeRoutes {
       return textResponse(401, `${guard.reason} Send the header Authorization: Bearer TOKEN.`);
     }
     const lacking = guard.lacks(route.access);
-    if (lacking !== undefined) return textResponse(403, guard.deny(request.path, lacking).message);
+    if (lacking !== undefined) {
+      // The user may have received the role in an entry that this node has not applied again since its restart.
+      if (!node.sources.raft.hasCaughtUp) return textResponse(503, notCaughtUp().message);
+      return textResponse(403, guard.deny(request.path, lacking).message);
+    }
     request.authenticated();
     // The delay lets a waiting request receive its error. After that, unread responses are discarded.
     const stopListening = guard.onRevoked(() => {

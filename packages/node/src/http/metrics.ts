@@ -147,7 +147,12 @@ export class NodeMetrics {
         Number(this.#sources.server.membership.warnings().some(({ code }) => code === "QUORUM_AT_RISK")),
       ),
       gauge("raft_term", "Current Raft term", status.term),
-      gauge("raft_has_leader", "1 if this node knows a leader", Number(status.leader !== undefined)),
+      {
+        name: "raft_has_leader",
+        kind: "gauge",
+        help: "1 if this node knows a leader (absent on a plain client)",
+        samples: status.standing === "client" ? [] : [{ value: Number(status.leader !== undefined) }],
+      },
       gauge(
         "raft_recovering",
         "1 if this node lost acknowledged entries and cannot vote yet",
