@@ -3,14 +3,23 @@ image: quorate:0.1.0
 imagePullSecrets: []
 
 # Use 3 or 5. Replicas that you add later become spares until you raise the target number of voters.
+# 0 stops the cluster and its backups, and keeps the volumes.
 replicas: 3
 clusterDomain: cluster.local
 
 # Set this to false once the cluster runs. Pods that have lost their volumes then wait, instead of creating a new cluster.
 bootstrap: true
 
-# A Secret whose key "secret" holds the peer secret. If this is empty, the chart generates one and keeps it across
-# upgrades. Set it if you render the chart without access to the cluster, as Argo CD does.
+# An upgrade that would stop a ready pod while another is not ready is refused. If the unready pod needs the new release,
+# set this to the number that the refusal prints. That one revision is then accepted, and restarts no pod by itself.
+repairRevision: 0
+
+# The name of a volume claim, such as data-quorate-0 or quorate-backup. If this is set, a maintenance pod mounts that
+# volume, so that you can run quorate doctor, rebuild and snapshot restore. See deploy/kubernetes.md.
+maintenance: ""
+
+# A Secret whose key "secret" holds the peer secret. If this is empty, the chart generates one once, and never changes
+# or deletes it. Set this if you render the chart without access to the cluster, as Argo CD does.
 existingSecret: ""
 
 # A Secret with the output of `quorate cert`: ca.crt, and node-POD.crt and node-POD.key for each pod. If this is set,

@@ -16,11 +16,17 @@ app.kubernetes.io/component: node
 
 {{- define "quorate.scheme" -}}{{ if .Values.tlsSecret }}wss{{ else }}ws{{ end }}{{- end -}}
 
+{{/* Takes a list of the chart's context and a pod's name. */}}
+{{- define "quorate.address" -}}
+{{- $chart := first . -}}
+{{ include "quorate.scheme" $chart }}://{{ last . }}.{{ include "quorate.name" $chart }}.{{ $chart.Release.Namespace }}.svc.{{ $chart.Values.clusterDomain }}:7101
+{{- end -}}
+
 {{/* POD=ADDRESS for each pod, separated by commas. */}}
 {{- define "quorate.peers" -}}
-{{- $name := include "quorate.name" . -}}
 {{- range $n := until (int .Values.replicas) -}}
-{{ if $n }},{{ end }}{{ $name }}-{{ $n }}={{ include "quorate.scheme" $ }}://{{ $name }}-{{ $n }}.{{ $name }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}:7101
+{{- $pod := printf "%s-%d" (include "quorate.name" $) $n -}}
+{{ if $n }},{{ end }}{{ $pod }}={{ include "quorate.address" (list $ $pod) }}
 {{- end -}}
 {{- end -}}
 
@@ -35,19 +41,7 @@ app.kubernetes.io/component: node
 kubectl exec --namespace {{ .Release.Namespace }} {{ include "quorate.name" . }}-0 -- quorate user add backup --roles backup | kubectl create secret generic --namespace {{ .Release.Namespace }} {{ include "quorate.backupSecret" . }} --from-file=token=/dev/stdin
 {{- end -}}
 
-{{/* The variables of a node and of the commands that run in its pod. QUORATE_ID must come first. */}}
-{{- define "quorate.env" -}}
-- { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }
-{{- if .Values.tlsSecret }}
-- { name: QUORATE_TLS_CA, value: /etc/quorate/ca.crt }
-- { name: QUORATE_TLS_CERT, value: /etc/quorate/node-$(QUORATE_ID).crt }
-- { name: QUORATE_TLS_KEY, value: /etc/quorate/node-$(QUORATE_ID).key }
-{{- else }}
-- { name: QUORATE_SECRET_FILE, value: /etc/quorate/secret }
-{{- end }}
-{{- end -}}
-
-{{/* Ends with the list of volumes, to which the caller adds "credentials". */}}
+{{/* Ends with the list of volumes, to which the caller adds its own. */}}
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: false
 # Service links would add variables that start with QUORATE_.
@@ -66,15 +60,17 @@ volumes:
   - { name: temporary, emptyDir: {} }
 {{- end -}}
 
+{{/* Ends with the list of mounts, to which the caller may add its own. */}}
 {{- define "quorate.container" -}}
 image: {{ .Values.image | quote }}
+# Kubernetes' default, which it would otherwise keep from the first image, even if that name was wrong.
+imagePullPolicy: {{ regexMatch "(:latest|(^|/)[^:/]+)$" .Values.image | ternary "Always" "IfNotPresent" }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 volumeMounts:
   - { name: data, mountPath: /var/lib/quorate }
-  - { name: credentials, mountPath: /etc/quorate, readOnly: true }
   - { name: temporary, mountPath: /tmp }
 {{- end -}}
 

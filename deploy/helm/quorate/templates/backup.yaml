@@ -15,10 +15,12 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
+  suspend: {{ eq (int .Values.replicas) 0 }}
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
       backoffLimit: 3
+      # The alert QuorateBackupFailing waits five minutes longer.
       activeDeadlineSeconds: 1800
       template:
         metadata:
@@ -40,6 +42,7 @@ spec:
           containers:
             - name: backup
               {{- include "quorate.container" . | nindent 14 }}
+                - { name: credentials, mountPath: /etc/quorate, readOnly: true }
               resources: {{ toJson .Values.backup.resources }}
               env:
                 - { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }

@@ -1,10 +1,11 @@
-{{- if not (or .Values.tlsSecret .Values.existingSecret) }}
+{{- if not (or .Values.tlsSecret .Values.existingSecret (lookup "v1" "Secret" .Release.Namespace (include "quorate.name" .))) }}
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ include "quorate.name" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  # A hook is not part of a revision, so a rollback cannot bring back a secret that has been rotated.
+  annotations: { helm.sh/hook: "pre-install,pre-upgrade" }
 data:
-  {{- $current := lookup "v1" "Secret" .Release.Namespace (include "quorate.name" .) }}
-  secret: {{ dig "data" "secret" (randAlphaNum 48 | b64enc) $current }}
+  secret: {{ randAlphaNum 48 | b64enc }}
 {{- end }}

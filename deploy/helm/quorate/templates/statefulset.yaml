@@ -1,3 +1,11 @@
+{{- $roll := include "quorate.roll" . | fromJson }}
+{{- $refusal := "Nothing was changed, because the quorum is at risk.\nNot ready: %s\nThis upgrade would also stop: %s\nUpgrade again when all pods are ready." }}
+{{- if $roll.removed }}
+{{- fail (printf $refusal (join " " $roll.unready) (join " " $roll.removed)) }}
+{{- else if and $roll.restarted (ne (int .Values.repairRevision) .Release.Revision) }}
+{{- $remedy := printf "\nIf a pod needs this release to become ready, add: --set repairRevision=%d" .Release.Revision }}
+{{- fail (print (printf $refusal (join " " $roll.unready) (join " " $roll.restarted)) $remedy) }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -9,56 +17,20 @@ spec:
   # The bootstrap needs all pods, so they must start before the first one is ready.
   podManagementPolicy: Parallel
   minReadySeconds: 5
+  {{- if $roll.restarted }}
+  # This revision is a repair, so only the pods that the operator deletes get it.
+  updateStrategy: { type: OnDelete }
+  {{- else }}
+  # Helm must own rollingUpdate to remove it for a repair.
+  updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: 0 } }
+  {{- end }}
   selector:
     matchLabels: {{- include "quorate.nodeLabels" . | nindent 6 }}
   template:
     metadata:
       labels: {{- include "quorate.nodeLabels" . | nindent 8 }}
-      annotations: {{ toJson .Values.podAnnotations }}
-    spec:
-      {{- include "quorate.pod" . | nindent 6 }}
-        - name: credentials
-          secret:
-            secretName: {{ coalesce .Values.tlsSecret .Values.existingSecret (include "quorate.name" .) }}
-            defaultMode: 0440
-      topologySpreadConstraints:
-        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-        - topologyKey: {{ . }}
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{- include "quorate.nodeLabels" $ | nindent 14 }}
-        {{- end }}
-      containers:
-        - name: quorate
-          {{- include "quorate.container" . | nindent 10 }}
-          resources: {{ toJson .Values.resources }}
-          command: [quorate, node]
-          ports: [{ name: quorate, containerPort: 7101 }]
-          env:
-            - { name: QUORATE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: QUORATE_PEERS, value: {{ include "quorate.peers" . | quote }} }
-            - { name: QUORATE_LISTEN, value: "{{ include "quorate.scheme" . }}://0.0.0.0:7101" }
-            - { name: QUORATE_DATA_DIR, value: /var/lib/quorate/data }
-            - { name: QUORATE_BOOTSTRAP, value: {{ quote .Values.bootstrap }} }
-            {{- include "quorate.env" . | nindent 12 }}
-            {{- range .Values.extraEnv }}
-            - {{ toJson . }}
-            {{- end }}
-          {{- $scheme := empty .Values.tlsSecret | ternary "HTTP" "HTTPS" }}
-          # /healthz does not depend on a quorum, so an outage never restarts the remaining nodes.
-          startupProbe:
-            httpGet: { path: /healthz, port: quorate, scheme: {{ $scheme }} }
-            periodSeconds: 2
-            failureThreshold: 300
-          livenessProbe:
-            httpGet: { path: /healthz, port: quorate, scheme: {{ $scheme }} }
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: { path: /readyz, port: quorate, scheme: {{ $scheme }} }
-            periodSeconds: 3
-            timeoutSeconds: 3
+      annotations: {{ merge (dict "checksum/pod" (include "quorate.nodeChecksum" .)) (.Values.podAnnotations | default dict) | toJson }}
+    {{- include "quorate.nodePod" . | nindent 4 }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec: {{- include "quorate.claim" .Values.storage | nindent 8 }}
