@@ -11,7 +11,8 @@ const parts = {
   // Includes every nightly file that the next three parts do not.
   soak: ["ps", `${nightlyFiles} --exclude 'test/{deploy,docs,etcd,packaging,power}/**'`, long],
   integrations: [
-    "curl debootstrap docker-compose etcd ip kubernetes node22 patroni podman postgresql python3-etcd",
+    "containerd coredns curl debootstrap docker-compose etcd ip kubernetes node22 openssl patroni podman " +
+      "postgresql python3-etcd util-linux",
     `${nightlyFiles} test/deploy test/etcd`,
     long,
   ],

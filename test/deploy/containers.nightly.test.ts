@@ -1,27 +1,20 @@
 /** Builds images and runs them under Podman, while a client on the host increments a counter. */
-import { spawn } from "node:child_process";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
-import { createInterface } from "node:readline";
-import { expect, it, onTestFailed, onTestFinished, type TestContext } from "vitest";
+import { expect, it, onTestFinished, type TestContext } from "vitest";
 import { missingRequirement } from "../harness/real/requirements.ts";
 import { until } from "../harness/real/waiting.ts";
 import { runtime, tarball } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
-import { PodmanHost } from "./podmanHost.ts";
+import { expectNoFailure, expectWrites, startCounter } from "./counter.ts";
+import { baseImage, PodmanHost } from "./podmanHost.ts";
 import { finishedRuns, service } from "./service.ts";
 
-interface Increment {
-  readonly value?: number;
-  readonly error?: string;
-  readonly durationMs: number;
-}
-
 const ids = ["a", "b", "c"];
+const endpoints = [7101, 7102, 7103].map((port) => `ws://127.0.0.1:${port}`);
 const withSecret = "QUORATE_SECRET=the-secret-of-the-containers";
 const patient = { withinMs: 120_000 };
 const read = (path: string): string => readFileSync(path, "utf8");
-const [, base = "", major] = /^FROM (node:(\d+).*)/m.exec(read(`${root}/deploy/Dockerfile`)) ?? [];
 
 /** Returns a host that has the base image, and in its directory the tarball and a copy of `deploy`. */
 async function startHost(skip: TestContext["skip"]): Promise<PodmanHost> {
@@ -32,39 +25,8 @@ async function startHost(skip: TestContext["skip"]): Promise<PodmanHost> {
   const packed = await tarball("quorate");
   cpSync(packed, `${host.directory}/tarballs/${basename(packed)}`);
   cpSync(`${root}/deploy`, `${host.directory}/deploy`, { recursive: true });
-  await host.provideBase(base, () => runtime(`node${major}`, skip));
+  await host.provideBase(baseImage.name, () => runtime(`node${baseImage.major}`, skip));
   return host;
-}
-
-/** Returns a list that grows with each call of the client. The client ends with the host. */
-function startCounter(host: PodmanHost): readonly Increment[] {
-  const endpoints = [7101, 7102, 7103].map((port) => `ws://127.0.0.1:${port}`);
-  const client = `${root}/test/deploy/counterClient.js`;
-  const [command, ...args] = host.wrap([withSecret, process.execPath, client, ...endpoints]);
-  const { stdout } = spawn(command, args, { stdio: ["ignore", "pipe", "inherit"] });
-  const increments: Increment[] = [];
-  createInterface(stdout).on("line", (line) => increments.push(JSON.parse(line)));
-  onTestFailed(() => console.log("The last increments:", increments.slice(-3)));
-  return increments;
-}
-
-const valuesOf = (increments: readonly Increment[]): number[] =>
-  increments.flatMap(({ value }) => value ?? []);
-
-/** Waits for 100 more acknowledgements. Each has a higher value than the last, unless a write was lost. */
-async function expectWrites(increments: readonly Increment[], when: string): Promise<void> {
-  const before = valuesOf(increments).length;
-  await until(`writes succeed ${when}`, () => valuesOf(increments).length >= before + 100, patient);
-  const values = valuesOf(increments);
-  const reused = values.filter((value, at) => value <= (values[at - 1] ?? 0));
-  expect(reused, `values that show a lost write ${when}`).toEqual([]);
-  expect(values.at(-1), "no increment is applied twice").toBeLessThanOrEqual(increments.length);
-}
-
-function expectNoFailure(increments: readonly Increment[], title: string): void {
-  const longestMs = increments.reduce((longest, { durationMs }) => Math.max(longest, durationMs), 0);
-  console.log(`${title}: ${increments.length} increments, of which the slowest took ${longestMs} ms.`);
-  expect(increments.filter(({ error }) => error !== undefined)).toEqual([]);
 }
 
 it("the Compose file loses no write in a kill, a rolling restart, and down and up", async ({ skip }) => {
@@ -81,7 +43,7 @@ it("the Compose file loses no write in a kill, a rolling restart, and down and u
   };
   await host.build("deploy/Dockerfile", (await compose("config --images")).split("\n"));
   await up();
-  const increments = startCounter(host);
+  const increments = startCounter(host, [withSecret], endpoints);
   await expectWrites(increments, "at first");
 
   // `podman kill` would turn the restart policy off.
@@ -109,7 +71,7 @@ it("the Compose file loses no write in a kill, a rolling restart, and down and u
 async function buildService(host: PodmanHost): Promise<void> {
   const fastify = /^ +fastify: (.*)/m.exec(read(`${root}/pnpm-workspace.yaml`))?.[1];
   writeFileSync(`${host.directory}/service.mjs`, service);
-  const dockerfile = `FROM ${base}
+  const dockerfile = `FROM ${baseImage.name}
 WORKDIR /app
 COPY tarballs service.mjs ./
 RUN npm install --ignore-scripts ./quorate-*.tgz fastify@${fastify}
@@ -139,7 +101,7 @@ it("three rolls of containers that embed their nodes keep the quorum and repeat 
   await host.run("podman network create service");
   for (const [at, id] of ids.entries()) await start(id, at);
   for (const [at, id] of ids.entries()) await ready(id, at);
-  const increments = startCounter(host);
+  const increments = startCounter(host, [withSecret], endpoints);
   await expectWrites(increments, "at first");
 
   for (let roll = 0; roll < 3; roll += 1) {

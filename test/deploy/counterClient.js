@@ -1,12 +1,14 @@
 /**
- * Increments a counter until it is killed. Prints a JSON line with the outcome of each call.
+ * Increments a counter until its standard input ends. Prints a JSON line with the outcome of each call.
  *
  *   node counterClient.js ENDPOINT...
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 
-const { kv } = connect({ endpoints: process.argv.slice(2), secret: process.env.QUORATE_SECRET });
+const { QUORATE_SECRET: secret, QUORATE_TOKEN: token, QUORATE_TLS_CA: caFile } = process.env;
+const { kv } = connect({ endpoints: process.argv.slice(2), secret, token, tls: caFile && { caFile } });
+process.stdin.on("end", () => process.exit()).resume();
 for (;;) {
   const startMs = performance.now();
   const outcome = await kv.increment("counter").then(

@@ -1,9 +1,15 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { until, within } from "../harness/real/waiting.ts";
 import { emptyProject, run } from "../packaging/project.ts";
+import { root } from "../tidy/repoFiles.ts";
+
+const [, name = "", major = ""] =
+  /^FROM (node:(\d+).*)/m.exec(readFileSync(`${root}/deploy/Dockerfile`, "utf8")) ?? [];
+/** The image that `deploy/Dockerfile` starts from, and its major version of Node.js. */
+export const baseImage: { readonly name: string; readonly major: string } = { name, major };
 
 /**
  * The first process of the namespaces. Its input ends when the test process does, even after SIGKILL. The
@@ -107,7 +113,7 @@ export class PodmanHost {
 
   /** Builds an image. Its npm uses the machine's registry and certificate authorities. */
   async build(dockerfile: string, tags: readonly string[]): Promise<void> {
-    const setting = async (name: string) => (await run("npm", ["config", "get", name], "/")).trim();
+    const setting = async (key: string) => (await run("npm", ["config", "get", key], "/")).trim();
     const [registry, cafile] = await Promise.all([setting("registry"), setting("cafile")]);
     writeFileSync(`${this.directory}/npmrc`, `registry=${registry}\ncafile=${cafile}\n`);
     await this.#runOnline([

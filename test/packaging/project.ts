@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterAll, type TestContext } from "vitest";
 import { root } from "../tidy/repoFiles.ts";
 
-const runtimes = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
+export const runtimes: string = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
 const folder = mkdtempSync(`${tmpdir()}/quorate-packages-`);
 afterAll(() => rmSync(folder, { recursive: true, force: true }), 120_000);
 
