@@ -252,7 +252,10 @@ describe("the chart", () => {
     await until("there are five voters", async () => (await voters()) === 5, patient);
     await runbook("Scale", [2]);
     expect(await voters()).toBe(3);
+    const trusted = () => host.run("kubectl exec quorate-0 -- cat /etc/quorate/ca.crt");
+    const old = await trusted();
     await runbook("Rotate a Secret", [0, 2]);
+    expect(await trusted()).not.toContain(old);
     await expectWrites(increments, "at last");
     expectNoFailure(increments, "Scaling and a new certificate authority");
   });
