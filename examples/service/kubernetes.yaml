@@ -107,6 +107,8 @@ spec:
             # Otherwise, the node listens at its own name, which may still resolve to the address of the previous pod.
             - { name: QUORATE_LISTEN, value: "ws://0.0.0.0:7101" }
             - { name: QUORATE_SECRET_FILE, value: /etc/quorate/secret }
+            # For the command quorate, which learns the other members from this node.
+            - { name: QUORATE_ENDPOINTS, value: "ws://127.0.0.1:7101" }
             # Set this to "false" once the cluster runs, so that lost volumes cannot lead to a new, empty cluster.
             - { name: QUORATE_BOOTSTRAP, value: "true" }
           lifecycle:

@@ -29,9 +29,10 @@ function blockOf(page: string, heading: string, at: number): string {
 }
 
 /** Runs code blocks of a section of the runbook in one shell. */
-function runbook(heading: string, blocks: readonly number[], image = "quorate:1"): Promise<string> {
-  const texts = blocks.map((at) => blockOf("deploy/kubernetes.md", heading, at));
-  return host.run(`IMAGE=${image}\n${texts.join("")}`);
+function runbook(heading: string, blocks: readonly number[], variables = "IMAGE=quorate:1"): Promise<string> {
+  const page = "deploy/kubernetes.md";
+  const texts = blocks.map((at) => blockOf(page, heading, at));
+  return host.run([blockOf(page, "Names", 0), variables, ...texts].join("\n"));
 }
 
 const guide = (at: number) => host.run(blockOf("docs/guide/services.md", "Kubernetes", at));
@@ -85,11 +86,11 @@ async function evictEach(name: string): Promise<void> {
   }
 }
 
-/** Runs the command that the chart's notes demand. */
-function obey(notes: string): Promise<string> {
-  const command = /^ACTION NEEDED.*\n\n {2}(kubectl .*)/m.exec(notes)?.[1];
-  expect(command, notes).toBeDefined();
-  return host.run(command!);
+/** Returns the commands that the chart's notes demand. */
+function actionsIn(notes: string): string[] {
+  const commands = notes.match(/(?<=^ACTION NEEDED.*\n\n {2})kubectl .*/gm);
+  if (commands === null) throw new Error(`The notes demand nothing:\n${notes}`);
+  return commands;
 }
 
 beforeEach(async ({ skip }) => {
@@ -117,7 +118,7 @@ describe("the chart", () => {
     expect(await runbook("Install", [1])).toContain("TLS is off");
     const increments = await startClient();
     await runbook("Install", [2]);
-    expect(await runbook("Upgrade", [0], "quorate:2")).not.toContain("ACTION NEEDED");
+    expect(await runbook("Upgrade", [0], "IMAGE=quorate:2")).not.toContain("ACTION NEEDED");
     expect(await images()).toEqual(Array(3).fill("quorate:2"));
     await evictEach("quorate");
 
@@ -143,18 +144,12 @@ describe("the chart", () => {
     await expect(host.run(`${upgrade} --set replicas=2`)).rejects.toThrow(/would also stop: quorate-2\n/);
 
     // A repair that does not help stops no pod either, and its value does not apply to the next upgrade.
-    await obey(
-      await host.run(`${upgrade} --set image=${wrongImage} ${/--set repairRevision=\d+/.exec(refusal)}`),
-    );
+    const useless = `${upgrade} --set image=${wrongImage} ${/--set repairRevision=\d+/.exec(refusal)}`;
+    await host.run(actionsIn(await host.run(useless))[0]!);
     const second = await host.run(`${upgrade} --set image=quorate:2`).catch(String);
     expect(second).toContain("UPGRADE FAILED");
     const repair = `${upgrade} --set image=quorate:2 ${/--set repairRevision=\d+/.exec(second)}`;
-    await obey(await host.run(repair));
-    await until(
-      "quorate-0 is ready",
-      () => host.run("kubectl wait pod/quorate-0 --for condition=Ready"),
-      patient,
-    );
+    await host.run(actionsIn(await host.run(repair)).join("\n"));
     expect((await uids()).slice(1)).toEqual(others);
     await host.run(repair);
     await rollout();
@@ -163,7 +158,7 @@ describe("the chart", () => {
     // Kubernetes replaces the highest pod first, so its correction needs nothing.
     await host.run(`${upgrade} --set image=${wrongImage}`);
     await until("quorate-2 has the wrong image", async () => (await images())[2] === wrongImage, patient);
-    await runbook("Upgrade", [0], "quorate:1");
+    await runbook("Upgrade", [0]);
     expect(await images()).toEqual(Array(3).fill("quorate:1"));
     await expectWrites(increments, "at last");
     expectNoFailure(increments, "Upgrades while a pod is down");
@@ -172,7 +167,7 @@ describe("the chart", () => {
   it("gets a corrected release and a rollback to every pod of a cluster without a quorum", async () => {
     await host.run(`helm install quorate deploy/helm/quorate --set image=${wrongImage}`);
     await until("the pods exist", () => uids(), patient);
-    await obey(await host.run(`${upgrade} --set image=quorate:1`));
+    await host.run(actionsIn(await host.run(`${upgrade} --set image=quorate:1`)).join("\n"));
     await rollout();
     const increments = await startClient();
 
@@ -197,17 +192,19 @@ describe("the chart", () => {
     await expect(runbook("Inspect a pod that keeps crashing", [0])).rejects.toThrow(
       /The node would not start.*superblock/,
     );
-    await runbook("Inspect a pod that keeps crashing", [1]);
     await runbook("Replace a volume", [0]);
     expect((await uids()).slice(1)).toEqual(others);
     expectNoFailure(increments, "A crashing pod");
 
     await quorate("put kept yes");
-    await until("quorate-0 has the key", () => quorate("get kept --endpoints localhost:7101"));
-    await host.run("kubectl delete pvc data-quorate-{1,2} --wait=false; kubectl delete pod quorate-{1,2}");
+    await until("quorate-2 has the key", () =>
+      host.run("kubectl exec quorate-2 -- grep -rq kept /var/lib/quorate/data"),
+    );
+    await host.run("kubectl delete pvc data-quorate-{0,1} --wait=false; kubectl delete pod quorate-{0,1}");
     await until("the loss is reported", () => host.run("kubectl logs quorate-1 | grep rebuild"), patient);
-    await expect(runbook("Rebuild from one volume", [0])).rejects.toThrow(/--confirm quorate-0/);
-    await runbook("Rebuild from one volume", [1]);
+    const survivor = "SURVIVOR=quorate-2";
+    await expect(runbook("Rebuild from one volume", [1], survivor)).rejects.toThrow(/--confirm quorate-2/);
+    await runbook("Rebuild from one volume", [2], survivor);
     expect(await quorate("get kept")).toBe("yes");
     await expectWritesAgain(increments);
   });
@@ -219,7 +216,8 @@ describe("the chart", () => {
     await runbook("Copy a backup", [0]);
     await quorate("put later yes");
     await host.run("helm uninstall quorate; kubectl wait --for delete pod quorate-{0,1,2} --timeout 2m");
-    if (volumes === "deleted") await host.run("kubectl delete pvc data-quorate-{0,1,2}");
+    if (volumes === "deleted")
+      await host.run("kubectl delete pvc --selector app.kubernetes.io/instance=quorate");
 
     await runbook("Restore a backup", [0]);
     await runbook("Copy a backup", [1]);
@@ -271,7 +269,7 @@ async function expectWritesAgain(increments: readonly Increment[]): Promise<numb
 }
 
 it("the example's manifest fails no write in a roll and evictions, and its check stops a deploy", async () => {
-  await guide(0);
+  expect(await guide(0)).not.toContain("UNREACHABLE");
   const secret = await host.run("kubectl get secret notes -o jsonpath={.data.secret} | base64 --decode");
   const increments = startCounter(host, [`QUORATE_SECRET=${secret}`], endpointsOf("notes", "notes-peers"));
   await expectWrites(increments, "at first");

@@ -4,7 +4,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ include "quorate.name" . }}-backup
-  labels: {{- include "quorate.labels" . | nindent 4 }}
+  # The claim lacks the release's labels, so that deleting the nodes' claims by label does not delete the backups.
   annotations: { helm.sh/resource-policy: keep }
 spec: {{- include "quorate.claim" .Values.backup | nindent 2 }}
 ---
