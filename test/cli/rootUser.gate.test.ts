@@ -98,6 +98,24 @@ it("follows no link of another user on the way to a directory of root", async ()
   expect(readdirSync(ofRoot)).toEqual([]);
 });
 
+it.each([
+  { mode: 0o2775, gid: owner },
+  { mode: 0o777, gid: 0 },
+  { mode: 0o1777, gid: 0 },
+])("refuses a directory of root that others can write to: %o", async ({ mode, gid }) => {
+  const dataDir = await stoppedNode();
+  lchownSync(dataDir, 0, gid);
+  chmodSync(dataDir, mode);
+  const { stderr } = await quorate("rebuild", dataDir, "--confirm", "a");
+  expect(stderr).toContain("is writable by other users");
+});
+
+it("lets root create a directory in a sticky folder, such as /tmp", async () => {
+  const folder = temporaryDirectory();
+  chmodSync(folder, 0o1777);
+  expect(await restore(await backup(), `${folder}/data`)).toMatchObject({ code: 0 });
+});
+
 it("lets root use its own directory and links, even inside another user's directory", async () => {
   const folder = giveToOwner(temporaryDirectory());
   mkdirSync(`${folder}/volume`);

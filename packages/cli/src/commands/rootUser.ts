@@ -4,21 +4,26 @@ import { dirname, resolve } from "node:path";
 import { UsageError } from "../errors.ts";
 
 /**
- * Throws if this process runs as root, and another user owns `directory` or a symbolic link on the way to it. For a
- * missing directory, its nearest parent counts. The message has the command to run instead.
+ * Throws if this process runs as root, and another user can write to `directory` or owns a symbolic link on the way to
+ * it. For a missing directory, its nearest parent counts.
  */
 export function refuseRootInForeignDirectory(directory: string): void {
   if (process.geteuid?.() !== 0) return;
   let path = resolve(directory);
   while (!existsSync(path)) path = dirname(path);
   const decisive = foreignLinkOnWayTo(path) ?? realpathSync(path);
-  const { uid } = lstatSync(decisive);
-  if (uid === 0) return;
+  const { uid, gid, mode } = lstatSync(decisive);
+  // In a sticky parent such as /tmp, no other user can replace the directory that root creates.
+  const isSticky = (mode & 0o1000) !== 0 && path !== resolve(directory);
+  const isShared = !isSticky && (mode & (gid === 0 ? 0o002 : 0o022)) !== 0;
+  if (uid === 0 && !isShared) return;
+  const [reason, user] =
+    uid === 0 ? ["is writable by other users", "USER"] : [`belongs to the user ${uid}`, `'#${uid}'`];
   const command = ["quorate", ...process.argv.slice(2)].map(quotedForShell).join(" ");
   throw new UsageError(
-    `Root does not change ${directory}, because ${decisive} belongs to the user ${uid}. Nothing was changed.\n` +
-      `Run the command as that user: sudo -u '#${uid}' ${command}\n` +
-      "If the node itself runs as root, first make root the owner of its data directory.",
+    `Root does not change ${directory}, because ${decisive} ${reason}. Nothing was changed.\n` +
+      `Run the command as the node's user: sudo -u ${user} ${command}\n` +
+      "If the node itself runs as root, give it a data directory that only root can write to.",
   );
 }
 
