@@ -140,15 +140,14 @@ describe("the chart", () => {
     const refusal = await host.run(`${upgrade} --set image=${wrongImage}`).catch(String);
     await pause(observationMs);
     expect((await uids()).slice(1)).toEqual(others);
-    expect(refusal).toMatch(/UPGRADE FAILED.*\nNot ready: quorate-0\n/);
-    await expect(host.run(`${upgrade} --set replicas=2`)).rejects.toThrow(/would also stop: quorate-2\n/);
+    expect(refusal).toMatch(/UPGRADE FAILED.*\n.*others are not ready \(quorate-0\)/);
 
     // A repair that does not help stops no pod either, and its value does not apply to the next upgrade.
-    const useless = `${upgrade} --set image=${wrongImage} ${/--set repairRevision=\d+/.exec(refusal)}`;
+    const useless = `${upgrade} --set image=${wrongImage} ${/--set confirmRevision=\d+/.exec(refusal)}`;
     await host.run(actionsIn(await host.run(useless))[0]!);
     const second = await host.run(`${upgrade} --set image=quorate:2`).catch(String);
     expect(second).toContain("UPGRADE FAILED");
-    const repair = `${upgrade} --set image=quorate:2 ${/--set repairRevision=\d+/.exec(second)}`;
+    const repair = `${upgrade} --set image=quorate:2 ${/--set confirmRevision=\d+/.exec(second)}`;
     await host.run(actionsIn(await host.run(repair)).join("\n"));
     expect((await uids()).slice(1)).toEqual(others);
     await host.run(repair);
@@ -160,6 +159,12 @@ describe("the chart", () => {
     await until("quorate-2 has the wrong image", async () => (await images())[2] === wrongImage, patient);
     await runbook("Upgrade", [0]);
     expect(await images()).toEqual(Array(3).fill("quorate:1"));
+
+    // An upgrade without a change would still revert an image that kubectl has set.
+    await host.run("kubectl set image statefulset/quorate quorate=quorate:2");
+    await rollout();
+    await breakPods("quorate-0");
+    await expect(host.run(upgrade)).rejects.toThrow(/could take the quorum/);
     await expectWrites(increments, "at last");
     expectNoFailure(increments, "Upgrades while a pod is down");
   });
@@ -248,6 +253,9 @@ describe("the chart", () => {
     const voters = async () => (await quorate("member list")).match(/\bvoter\b/g)?.length;
     await runbook("Scale", [0, 1]);
     await until("there are five voters", async () => (await voters()) === 5, patient);
+    await expect(host.run(`${upgrade} --set replicas=3`)).rejects.toThrow(/removes pods that may be voters/);
+    // A leader takes longest to give up its vote.
+    await quorate("transfer quorate-4");
     await runbook("Scale", [2]);
     expect(await voters()).toBe(3);
     const trusted = () => host.run("kubectl exec quorate-0 -- cat /etc/quorate/ca.crt");

@@ -10,9 +10,9 @@ clusterDomain: cluster.local
 # Set this to false once the cluster runs. Pods that have lost their volumes then wait, instead of creating a new cluster.
 bootstrap: true
 
-# An upgrade that would stop a ready pod while another is not ready is refused. If the unready pod needs the new release,
-# set this to the number that the refusal prints. That one revision is then accepted, and restarts no pod by itself.
-repairRevision: 0
+# The chart refuses an upgrade that could take the quorum: one that shrinks the cluster, or that would restart a ready
+# pod while another is not ready. The refusal says when to set this, and to which number. It applies to one revision.
+confirmRevision: 0
 
 # The name of a volume claim, such as data-quorate-0 or quorate-backup. If this is set, a maintenance pod mounts that
 # volume, so that you can run quorate doctor, rebuild and snapshot restore. See deploy/kubernetes.md.

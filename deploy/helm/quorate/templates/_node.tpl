@@ -60,12 +60,12 @@ spec:
 {{- end -}}
 
 {{/*
-Compares the running pods with this release, and returns lists of their names as JSON:
+Compares the running pods with this release, and returns JSON:
 
-  unready    The pods that are missing or not ready.
+  unready    The names of the pods that are missing or not ready.
   outdated   Those of them that have another release.
   restarted  The ready pods that Kubernetes would restart without waiting for an unready pod.
-  removed    The ready pods that Kubernetes would remove without waiting for an unready pod.
+  shrinks    True if the release removes some of the pods, but not all.
 
 Kubernetes replaces pods from the highest number down. With podManagementPolicy Parallel, it waits only for the pods above the
 next one, and ignores the disruption budget (kubernetes/kubernetes#96218). Without access to the cluster, all pods are missing.
@@ -74,24 +74,25 @@ next one, and ignores the disruption budget (kubernetes/kubernetes#96218). Witho
 {{- $name := include "quorate.name" . -}}
 {{- $checksum := include "quorate.nodeChecksum" . -}}
 {{- $replicas := int .Values.replicas -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 -}}
-{{- $unready := list }}{{ $outdated := list }}{{ $restarted := list }}{{ $removed := list -}}
-{{- range $n := max $running $replicas | int | until -}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- /* kubectl set image does not change the checksum, but Helm reverts it. */ -}}
+{{- $changesImage := and $running (ne .Values.image (first $running.spec.template.spec.containers).image) -}}
+{{- $unready := list }}{{ $outdated := list }}{{ $restarted := list -}}
+{{- range $n := until $replicas -}}
   {{- $podName := printf "%s-%d" $name $n -}}
   {{- $pod := lookup "v1" "Pod" $.Release.Namespace $podName -}}
-  {{- $isOutdated := and $pod (ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $pod)) -}}
+  {{- $isOutdated := and $pod (or $changesImage (ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $pod))) -}}
   {{- $isReady := false -}}
   {{- range dig "status" "conditions" list $pod -}}
     {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}{{ $isReady = true }}{{ end -}}
   {{- end -}}
-  {{- if ge $n $replicas -}}
-    {{- if and $isReady $unready }}{{ $removed = append $removed $podName }}{{ end -}}
-  {{- else if $isReady -}}
-    {{- if and $isOutdated $unready }}{{ $restarted = append $restarted $podName }}{{ end -}}
-  {{- else -}}
+  {{- if not $isReady -}}
     {{- $unready = append $unready $podName -}}
     {{- if $isOutdated }}{{ $outdated = append $outdated $podName }}{{ end -}}
+  {{- else if and $isOutdated $unready -}}
+    {{- $restarted = append $restarted $podName -}}
   {{- end -}}
 {{- end -}}
-{{- dict "unready" $unready "outdated" $outdated "restarted" $restarted "removed" $removed | toJson -}}
+{{- $shrinks := and (gt $replicas 0) (lt $replicas (dig "spec" "replicas" 0 $running | int)) -}}
+{{- dict "unready" $unready "outdated" $outdated "restarted" $restarted "shrinks" $shrinks | toJson -}}
 {{- end -}}

@@ -1,10 +1,13 @@
 {{- $roll := include "quorate.roll" . | fromJson }}
-{{- $refusal := "Nothing was changed, because the quorum is at risk.\nNot ready: %s\nThis upgrade would also stop: %s\nUpgrade again when all pods are ready." }}
-{{- if $roll.removed }}
-{{- fail (printf $refusal (join " " $roll.unready) (join " " $roll.removed)) }}
-{{- else if and $roll.restarted (ne (int .Values.repairRevision) .Release.Revision) }}
-{{- $remedy := printf "\nIf a pod needs this release to become ready, add: --set repairRevision=%d" .Release.Revision }}
-{{- fail (print (printf $refusal (join " " $roll.unready) (join " " $roll.restarted)) $remedy) }}
+{{- $risks := list }}
+{{- if $roll.shrinks }}
+{{- $risks = append $risks "It removes pods that may be voters. First lower the number of voters with quorate member target, and wait until quorate member list shows only the remaining pods as voters. Then confirm." }}
+{{- end }}
+{{- if $roll.restarted }}
+{{- $risks = append $risks (printf "It would restart ready pods (%s) while others are not ready (%s). Upgrade again when all are ready. If they need this release to become ready, confirm: it then restarts no ready pod." (join " " $roll.restarted) (join " " $roll.unready)) }}
+{{- end }}
+{{- if and $risks (ne (int .Values.confirmRevision) .Release.Revision) }}
+{{- fail (printf "Nothing was changed, because this upgrade could take the quorum.\n%s\nTo confirm, add: --set confirmRevision=%d" (join "\n" $risks) .Release.Revision) }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
