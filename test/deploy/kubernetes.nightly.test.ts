@@ -126,7 +126,7 @@ describe("the chart", () => {
     await runbook("Enlarge the volumes", [0]);
     await rollout();
     expect(await uids()).toEqual(before);
-    await runbook("Replace a volume", [0]);
+    await runbook("Replace a volume", [0], "POD=quorate-0");
     expect(await host.run("kubectl get pvc data-quorate-0 -o jsonpath={.spec.resources}")).toContain("16Gi");
     await expectWrites(increments, "at last");
     expectNoFailure(increments, "Rolls, evictions and volumes");
@@ -194,10 +194,10 @@ describe("the chart", () => {
       patient,
     );
     const [, ...others] = await uids();
-    await expect(runbook("Inspect a pod that keeps crashing", [0])).rejects.toThrow(
+    await expect(runbook("Inspect a pod that keeps crashing", [0], "POD=quorate-0")).rejects.toThrow(
       /The node would not start.*superblock/,
     );
-    await runbook("Replace a volume", [0]);
+    await runbook("Replace a volume", [0], "POD=quorate-0");
     expect((await uids()).slice(1)).toEqual(others);
     expectNoFailure(increments, "A crashing pod");
 
@@ -208,8 +208,8 @@ describe("the chart", () => {
     await host.run("kubectl delete pvc data-quorate-{0,1} --wait=false; kubectl delete pod quorate-{0,1}");
     await until("the loss is reported", () => host.run("kubectl logs quorate-1 | grep rebuild"), patient);
     const survivor = "SURVIVOR=quorate-2";
-    await expect(runbook("Rebuild from one volume", [1], survivor)).rejects.toThrow(/--confirm quorate-2/);
-    await runbook("Rebuild from one volume", [2], survivor);
+    await expect(runbook("Rebuild from one volume", [0], survivor)).rejects.toThrow(/--confirm quorate-2/);
+    await runbook("Rebuild from one volume", [1], survivor);
     expect(await quorate("get kept")).toBe("yes");
     await expectWritesAgain(increments);
   });

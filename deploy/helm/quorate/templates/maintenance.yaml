@@ -40,7 +40,7 @@ spec:
         - name: maintenance
           {{- include "quorate.container" $ | nindent 10 }}
           # A rebuild or a restore needs the memory of a node. Beside a running node, the host may not have that much.
-          resources: {{ and $pod (not $isBesideNode) | empty | ternary $.Values.backup.resources $.Values.resources | toJson }}
+          resources: {{ or $isBesideNode (empty $pod) | ternary $.Values.backup.resources $.Values.resources | toJson }}
           command: [sleep, infinity]
           workingDir: /var/lib/quorate
           {{- with $pod }}
