@@ -63,9 +63,9 @@ async function startClient(scheme = "ws"): Promise<readonly Increment[]> {
   return increments;
 }
 
-async function breakPods(pods: string): Promise<void> {
-  await host.run(`kubectl set image pod ${pods} '*=${wrongImage}'`);
-  await host.run(`kubectl wait pod ${pods} --for condition=Ready=false --timeout 2m`);
+async function breakPod(pod: string): Promise<void> {
+  await host.run(`kubectl set image pod ${pod} '*=${wrongImage}'`);
+  await host.run(`kubectl wait pod ${pod} --for condition=Ready=false --timeout 2m`);
 }
 
 /** Evicts a pod as `kubectl drain` does, which the disruption budget can refuse. */
@@ -135,7 +135,7 @@ describe("the chart", () => {
   it("refuses to stop a second pod, and lets a repair reach the first", async () => {
     await runbook("Install", [1]);
     const increments = await startClient();
-    await breakPods("quorate-0");
+    await breakPod("quorate-0");
     const [, ...others] = await uids();
     const refusal = await host.run(`${upgrade} --set image=${wrongImage}`).catch(String);
     await pause(observationMs);
@@ -163,7 +163,7 @@ describe("the chart", () => {
     // An upgrade without a change would still revert an image that kubectl has set.
     await host.run("kubectl set image statefulset/quorate quorate=quorate:2");
     await rollout();
-    await breakPods("quorate-0");
+    await breakPod("quorate-0");
     await expect(host.run(upgrade)).rejects.toThrow(/could take the quorum/);
     await expectWrites(increments, "at last");
     expectNoFailure(increments, "Upgrades while a pod is down");
@@ -294,7 +294,7 @@ it("the example's manifest fails no write in a roll and evictions, and its check
   expect((await uids("notes")).filter((uid) => first.includes(uid))).toEqual([]);
   await evictEach("notes");
 
-  await breakPods("notes-0");
+  await breakPod("notes-0");
   const before = await uids("notes");
   await change("image: notes:1", `image: ${wrongImage}`);
   await expect(guide(1)).rejects.toThrow(/timed out/);

@@ -8,22 +8,23 @@ import { emptyProject, run, runtimes, tarball } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { baseImage, PodmanHost } from "./podmanHost.ts";
 
-const folders = [
-  `${runtimes}/kubernetes/bin`,
-  `${runtimes}/coredns/bin`,
-  `${runtimes}/containerd/usr/bin`,
-  `${runtimes}/node${baseImage.major}/bin`,
-];
-const path = [`${root}/node_modules/.bin`, ...folders.slice(0, -1), process.env.PATH].join(":");
+const programs = ["kubernetes", "coredns", "containerd/usr"].map((name) => `${runtimes}/${name}/bin`);
+const path = [`${root}/node_modules/.bin`, ...programs, process.env.PATH].join(":");
+const nodeOfImage = `${runtimes}/node${baseImage.major}/bin/node`;
+
+function copyDeployFiles(directory: string): void {
+  for (const folder of ["deploy", "examples/service"])
+    cpSync(`${root}/${folder}`, `${directory}/${folder}`, { recursive: true });
+}
 
 /** Returns the reason to skip a test, or undefined if this machine can run the cluster. */
 export function missingForKubernetes(): string | undefined {
   const commands = ["buildah", "curl", "debootstrap", "etcd", "ip", "nsenter", "openssl", "podman"];
-  const folder = folders.find((one) => !existsSync(one));
+  const missing = [...programs, nodeOfImage].find((one) => !existsSync(one));
   return (
     missingRequirement(commands, true) ??
     (existsSync("/sys/fs/cgroup/freezer/tasks") ? undefined : "needs cgroup v1 to confine the kubelet") ??
-    (folder && `needs ${folder}, which .ci/install installs`)
+    (missing && `needs ${missing}, which .ci/install installs`)
   );
 }
 
@@ -33,10 +34,9 @@ async function buildImages(images: string): Promise<void> {
   try {
     const packed = await tarball("quorate");
     cpSync(packed, `${host.directory}/tarballs/${basename(packed)}`);
-    for (const folder of ["deploy", "examples/service"])
-      cpSync(`${root}/${folder}`, `${host.directory}/${folder}`, { recursive: true });
+    copyDeployFiles(host.directory);
     writeFileSync(`${host.directory}/pause`, `FROM ${baseImage.name}\nUSER 65535\nCMD ["sleep", "infinity"]`);
-    await host.provideBase(baseImage.name, () => `${folders.at(-1)}/node`);
+    await host.provideBase(baseImage.name, () => nodeOfImage);
     const builds = {
       "deploy/Dockerfile": ["quorate:1", "quorate:2"],
       "examples/service/Dockerfile": ["notes:1"],
@@ -61,8 +61,7 @@ export class KubernetesHost {
   readonly #closed: Promise<unknown[]>;
 
   private constructor(state: string) {
-    for (const folder of ["deploy", "examples/service"])
-      cpSync(`${root}/${folder}`, `${this.directory}/${folder}`, { recursive: true });
+    copyDeployFiles(this.directory);
     this.#state = state;
     this.#holder = spawn(`${root}/test/deploy/kubernetes.sh`, {
       cwd: state,
