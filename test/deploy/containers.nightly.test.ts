@@ -1,10 +1,9 @@
 /** Builds images and runs them under Podman, while a client on the host increments a counter. */
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
-import { basename } from "node:path";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
 import { missingRequirement } from "../harness/real/requirements.ts";
 import { until } from "../harness/real/waiting.ts";
-import { runtime, tarball } from "../packaging/project.ts";
+import { runtime } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { expectNoFailure, expectWrites, startCounter } from "./counter.ts";
 import { baseImage, PodmanHost } from "./podmanHost.ts";
@@ -22,10 +21,8 @@ async function startHost(skip: TestContext["skip"]): Promise<PodmanHost> {
   skip(missing !== undefined, missing);
   const host = await PodmanHost.create();
   onTestFinished(() => host.close());
-  const packed = await tarball("quorate");
-  cpSync(packed, `${host.directory}/tarballs/${basename(packed)}`);
   cpSync(`${root}/deploy`, `${host.directory}/deploy`, { recursive: true });
-  await host.provideBase(baseImage.name, () => runtime(`node${baseImage.major}`, skip));
+  await host.prepareBuilds(() => runtime(`node${baseImage.major}`, skip));
   return host;
 }
 

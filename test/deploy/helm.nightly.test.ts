@@ -5,11 +5,10 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
-import { homedir } from "node:os";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
 import { NamespaceNetwork } from "../harness/real/namespaceNetwork.ts";
-import { missingRequirement } from "../harness/real/requirements.ts";
+import { missingRequirement, runtimes } from "../harness/real/requirements.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
 
@@ -21,7 +20,6 @@ interface Container {
 }
 type Probe = { readonly httpGet: { path: string; scheme: string } };
 
-const runtimes = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
 process.env.PATH = `${root}/node_modules/.bin:${process.env.PATH}:${runtimes}/kubernetes/bin`;
 const chart = `${root}/deploy/helm/quorate`;
 const patiently = { timeout: 120_000, interval: 500 };

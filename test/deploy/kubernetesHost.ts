@@ -1,10 +1,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename } from "node:path";
-import { missingRequirement } from "../harness/real/requirements.ts";
+import { missingRequirement, runtimes } from "../harness/real/requirements.ts";
 import { within } from "../harness/real/waiting.ts";
-import { emptyProject, run, runtimes, tarball } from "../packaging/project.ts";
+import { emptyProject, run } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { baseImage, PodmanHost } from "./podmanHost.ts";
 
@@ -32,11 +31,9 @@ export function missingForKubernetes(): string | undefined {
 async function buildImages(images: string): Promise<void> {
   const host = await PodmanHost.create();
   try {
-    const packed = await tarball("quorate");
-    cpSync(packed, `${host.directory}/tarballs/${basename(packed)}`);
     copyDeployFiles(host.directory);
     writeFileSync(`${host.directory}/pause`, `FROM ${baseImage.name}\nUSER 65535\nCMD ["sleep", "infinity"]`);
-    await host.provideBase(baseImage.name, () => nodeOfImage);
+    await host.prepareBuilds(() => nodeOfImage);
     const builds = {
       "deploy/Dockerfile": ["quorate:1", "quorate:2"],
       "examples/service/Dockerfile": ["notes:1"],

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { until, within } from "../harness/real/waiting.ts";
-import { emptyProject, run } from "../packaging/project.ts";
+import { emptyProject, run, tarball } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
 
 const [, name = "", major = ""] =
@@ -103,8 +103,14 @@ export class PodmanHost {
     return run(command, args, this.directory);
   }
 
-  /** Pulls an image of Node.js. If that fails, makes a stand-in with the executable that `node` returns. */
-  async provideBase(image: string, node: () => string): Promise<void> {
+  /**
+   * Provides what the Dockerfiles need: the tarball and the base image. If the image cannot be pulled, makes a stand-in
+   * with the executable that `node` returns.
+   */
+  async prepareBuilds(node: () => string): Promise<void> {
+    const packed = await tarball("quorate");
+    cpSync(packed, `${this.directory}/tarballs/${basename(packed)}`);
+    const image = baseImage.name;
     await this.#runOnline(["podman", "pull", image]).catch(async (error) => {
       console.log(`The base image is a stand-in. ${error.message}`);
       await this.#runOnline(["sh", "-ec", standInScript, "sh", image, dirname(dirname(node()))]);

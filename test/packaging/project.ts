@@ -1,12 +1,12 @@
 /** Packs the built checkout, and installs the tarballs in projects outside it. `.ci/install` installs the runtimes. */
 import { execFile } from "node:child_process";
 import { copyFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { homedir, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { afterAll, type TestContext } from "vitest";
+import { runtimes } from "../harness/real/requirements.ts";
 import { root } from "../tidy/repoFiles.ts";
 
-export const runtimes: string = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
 const folder = mkdtempSync(`${tmpdir()}/quorate-packages-`);
 afterAll(() => rmSync(folder, { recursive: true, force: true }), 120_000);
 

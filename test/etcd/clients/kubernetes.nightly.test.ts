@@ -1,15 +1,13 @@
 /** A Kubernetes control plane keeps its state in Quorate while nodes, a scheduler and the API server are killed. */
 import { writeFileSync } from "node:fs";
-import { homedir } from "node:os";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it } from "vitest";
 import { quorateCommand } from "../../harness/real/nodeProcess.ts";
-import { missingRequirement } from "../../harness/real/requirements.ts";
+import { missingRequirement, runtimes } from "../../harness/real/requirements.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { run, start, startNodes } from "../programs.ts";
 
-// .ci/install installs the programs here.
-process.env.PATH += `:${process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`}/kubernetes/bin`;
+process.env.PATH += `:${runtimes}/kubernetes/bin`;
 
 const words = (line: string): string[] => line.split(/\s+/);
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 180_000, interval: 1_000 });

@@ -1,6 +1,10 @@
 import { execFileSync } from "node:child_process";
 import { accessSync, constants, existsSync, readdirSync } from "node:fs";
+import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
+
+/** The folder in which `.ci/install` installs programs. */
+export const runtimes: string = process.env.QUORATE_TEST_RUNTIMES ?? `${homedir()}/.cache/quorate/runtimes`;
 
 export function isInstalled(command: string): boolean {
   return (process.env.PATH ?? "").split(delimiter).some((folder) => {

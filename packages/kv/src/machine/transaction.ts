@@ -223,7 +223,7 @@ function compareHolds(plan: Plan, compare: Compare): boolean {
   if (compare.kind === "holds") return holdsLease(state, compare.lease);
   const number = operandOf(compare);
   if (compare.to === undefined) return holdsFor(plan, compare, number, state.pairs.record(compare.key));
-  const parseVisits = visitsPerKey(compare) - 1;
+  const parseVisits = number === undefined ? 0 : visitsPerNumber - 1;
   const valueBytes = compare.kind === "value" ? compare.value.length : 0;
   let isEmpty = true;
   for (const pair of state.pairs.records({ from: compare.key, to: compare.to })) {

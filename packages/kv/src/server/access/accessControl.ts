@@ -57,7 +57,7 @@ export class AccessControl {
     const user = this.#ports.store.access.users.get(name);
     if (user !== undefined)
       return this.#byPrincipal(caller, { user: name, via: "certificate", id: user.id }, true);
-    if (this.#isBehind) return this.#postpone(caller, true);
+    if (this.#isBehind) return this.#postpone(caller);
     const reason = `The certificate names the user ${JSON.stringify(name.slice(0, 64))}, who does not exist.`;
     return this.#refuse(caller, reason);
   }
@@ -77,8 +77,10 @@ export class AccessControl {
     // A credential's id is the index of the log entry that created it. A leader's log contains every issued credential,
     // so the leader treats an id above its last index as invalid.
     const mayBeNew = id > appliedIndex && (role !== "leader" || id <= lastIndex);
-    if (mayBeNew) return this.#postpone(caller, id <= lastIndex || this.#isBehind);
-    return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`);
+    if (!mayBeNew)
+      return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`);
+    if (id <= lastIndex || this.#isBehind) return this.#postpone(caller);
+    return this.#refuse(caller, unknownReason(caller), "STARTING");
   }
 
   /** A plain client is ready, but never catches up. */
@@ -88,15 +90,18 @@ export class AccessControl {
   }
 
   /** A node that is behind records no denial, because it refuses valid credentials after every restart. */
-  #postpone(caller: Caller, isBehind: boolean): Refusal {
-    const reason = `This node does not know the ${caller.kind}. Either the ${caller.kind} is invalid, or this node is behind.`;
-    if (isBehind) this.audit.postponed(caller, reason);
-    else this.audit.refused(caller, reason);
+  #postpone(caller: Caller): Refusal {
+    const reason = unknownReason(caller);
+    this.audit.postponed(caller, reason);
     return { kind: "refuse", code: "STARTING", reason };
   }
 
-  #refuse(caller: Caller, reason: string): Refusal {
+  #refuse(caller: Caller, reason: string, code: Refusal["code"] = "UNAUTHENTICATED"): Refusal {
     this.audit.refused(caller, reason);
-    return { kind: "refuse", code: "UNAUTHENTICATED", reason };
+    return { kind: "refuse", code, reason };
   }
+}
+
+function unknownReason({ kind }: Caller): string {
+  return `This node does not know the ${kind}. Either the ${kind} is invalid, or this node is behind.`;
 }

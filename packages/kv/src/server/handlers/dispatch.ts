@@ -19,7 +19,6 @@ import type {
   QueueRequest,
   ReportedMember,
   ReportedStatus,
-  RequestBody,
   ResponseBody,
   WriteResponse,
 } from "@quorate/protocol";
@@ -198,8 +197,10 @@ export class RequestHandler {
         });
         return;
       case "sessionTime":
+        this.#sessionTime(body.session, context);
+        return;
       case "sessionExpiries":
-        this.#sessionTime(body, context);
+        this.#sessionExpiries(body.sessions, context);
         return;
       case "status": {
         // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
@@ -244,20 +245,25 @@ export class RequestHandler {
     }
   }
 
-  #sessionTime(
-    body: Extract<RequestBody, { kind: "sessionTime" | "sessionExpiries" }>,
-    { read, respond }: RequestContext,
-  ): void {
+  #sessionTime(session: number, { read, respond }: RequestContext): void {
     this.#reads.add(
       (point) =>
         read(() => {
-          const expirer = this.#ports.leadership.current?.sessionExpirer;
-          if (body.kind === "sessionExpiries") {
-            const expiriesMs = expirer?.expiriesMs(body.sessions, point);
-            return expiriesMs === undefined ? this.failed(notLeader()) : { kind: body.kind, expiriesMs };
-          }
-          const remainingMs = expirer?.remainingMs(body.session, point);
+          const remainingMs = this.#ports.leadership.current?.sessionExpirer.remainingMs(session, point);
           return remainingMs === undefined ? this.failed(notLeader()) : { kind: "sessionTime", remainingMs };
+        }),
+      (error) => respond(this.failed(error)),
+    );
+  }
+
+  #sessionExpiries(sessions: readonly number[], { read, respond }: RequestContext): void {
+    this.#reads.add(
+      (point) =>
+        read(() => {
+          const expiriesMs = this.#ports.leadership.current?.sessionExpirer.expiriesMs(sessions, point);
+          return expiriesMs === undefined
+            ? this.failed(notLeader())
+            : { kind: "sessionExpiries", expiriesMs };
         }),
       (error) => respond(this.failed(error)),
     );
