@@ -130,7 +130,7 @@ describe("quorate schedule", () => {
     const first = replica();
     await until("the schedule exists", () => contender.schedule("list").info());
     const second = replica();
-    const id = /^0: (manual-\d+)\n$/.exec(await finished("schedule", "trigger", "list"))?.[1];
+    const id = /^0: (list@manual-\d+)\n$/.exec(await finished("schedule", "trigger", "list"))?.[1];
     const pid = await pidIn("run");
     first.child.kill("SIGKILL");
     await until("the run has a result", async () => (await contender.schedule("list").history())[0]);

@@ -48,6 +48,14 @@ describe("a client whose cluster is replaced", () => {
     await lists.return?.();
   });
 
+  it("creates its schedule again, instead of taking it for removed", async () => {
+    const { client, replace } = await setUp();
+    await client.schedule("job", "@yearly", () => "ran").trigger({ wait: true });
+    const control = (await replace()).schedule("job");
+    await expect.poll(() => control.info(), { timeout: 30_000 }).toMatchObject({ cron: "@yearly" });
+    expect(await control.trigger({ wait: true })).toMatchObject({ result: "ran" });
+  });
+
   it("writes under a new session if another client has its old session id", async () => {
     const { client, replace } = await setUp();
     await client.kv.put("old", 1);

@@ -31,7 +31,7 @@ async function work(kind, number, durationMs) {
   if (isStopping) record("drained", kind);
 }
 
-cluster.schedule("runs", "* * * * * *", (run) => work("run", Date.parse(run.id) / 1_000, 900), { missed: "all" });
+cluster.schedule("runs", "* * * * * *", (run) => work("run", run.scheduledMs / 1_000, 900), { missed: "all" });
 cluster.queue("messages").process(({ body }) => work("message", body, 900));
 record("start", process.pid);
 await cluster.election("steps").lead(async (lease) => {

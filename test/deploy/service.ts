@@ -7,9 +7,9 @@ import { root } from "../tidy/repoFiles.ts";
  * second, so that a stop usually finds one in flight.
  */
 export const service = `${readFileSync(`${root}/examples/service/service.js`, "utf8")}
-cluster.schedule("runs", "* * * * * *", async ({ id }) => {
+cluster.schedule("runs", "* * * * * *", async ({ scheduledMs }) => {
   await sleep(800);
-  console.log("finished", Date.parse(id) / 1_000);
+  console.log("finished", scheduledMs / 1_000);
 }, { missed: "all" });
 `;
 

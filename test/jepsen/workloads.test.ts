@@ -226,7 +226,7 @@ describe("append", () => {
 });
 
 describe("schedule", () => {
-  const idOf = (second: number) => new Date(second * 1_000).toISOString();
+  const idOf = (second: number) => `schedule@${new Date(second * 1_000).toISOString()}`;
   const at = (f: string, second: number, term: number, step: number) =>
     observe(term, f, { id: idOf(second), term, step, cluster: "x" });
   const read = (seconds: number[], changes = {}) =>

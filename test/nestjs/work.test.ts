@@ -87,7 +87,7 @@ describe("@Cron()", () => {
       const app = await replica("a", [job(work)], { shutdownTimeoutMs: 10_000 });
       await world.until(() => runs === 2);
       await app.close();
-      expect(lines).toEqual([expect.stringMatching(/^The schedule "tick" failed on 2030.*: no paper$/)]);
+      expect(lines).toEqual([expect.stringMatching(/^The schedule "tick" failed on tick@2030.*: no paper$/)]);
       expect((await app.get(ScheduleRegistry).get("tick").info())?.totals.completed).toBe(1);
     }),
   );

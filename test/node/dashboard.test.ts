@@ -124,11 +124,12 @@ it("groups keys into folders, and hides the internal keys by default", async () 
   expect((await get("keys?prefix=b/")).rows).toMatchObject([{ name: "b/c/", keys: 2 }, { name: "b/d" }]);
 });
 
-it("raises an alarm for an overdue schedule and for one without a runner, unless it is paused", async () => {
+it("raises an alarm for an overdue schedule and for one without a runner, unless it is new or paused", async () => {
   const { cluster, post, alarms } = await start();
   const state = await idleState(cluster);
   await cluster.kv.put("quorate/schedule/late", { ...state, nextMs: 1 });
-  await cluster.kv.put("quorate/schedule/left", state);
+  await cluster.kv.put("quorate/schedule/left", { ...state, cursorMs: 1 });
+  await cluster.kv.put("quorate/schedule/new", state);
   const left = 'The schedule "left" has no runner.';
   await alarms().toEqual(['The schedule "late" is overdue and has no runner.', left]);
   expect((await post("schedule?name=late&action=pause")).status).toBe(200);

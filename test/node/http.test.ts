@@ -222,7 +222,7 @@ describe("a node's HTTP server", () => {
     const leases = ["b/x", "quorate/shards/b/x", "web"];
     const puts = [...many, "b/x", "web"].map((name) => ({ put: `quorate/schedule/${name}`, value: state }));
     while (puts.length > 0) await cluster.kv.txn({ then: puts.splice(0, 128) });
-    await cluster.kv.put("quorate/schedule/b/large", { ...state, padding: " ".repeat(9_000) });
+    await cluster.kv.put("quorate/schedule/b/large", { ...state, padding: " ".repeat(17_000) });
     await cluster.kv.put(`quorate/schedule/b/${"n".repeat(600)}`, state);
     await cluster.lease.acquire("web");
     // Add the other leases directly, because the client cannot send a name that is not valid UTF-8.

@@ -26,6 +26,8 @@ interface Progress {
   readonly step: number;
 }
 
+const name = "schedule";
+const idPrefix = `${name}@`;
 const steps = 2;
 const historyLimit = 10_000;
 const timeoutMs = 3_000;
@@ -49,7 +51,7 @@ function open(context: WorkerContext): Worker {
     }
   }
   const options = { missed: "all", ttlMs: leaseTtlMs, historyLimit } as const;
-  const replica = context.client.schedule("schedule", "* * * * * *", job, options);
+  const replica = context.client.schedule(name, "* * * * * *", job, options);
   let lastSeenMs = 0;
   async function hasPassed(timeMs: number): Promise<boolean> {
     for (const endMs = context.now() + timeoutMs; context.now() < endMs; await sleep(200)) {
@@ -83,9 +85,9 @@ function* violationsOf(history: History, results: readonly Result[]): Generator<
     );
   const [started, saved] = [byRun("run-started"), byRun("step-saved")];
   const [firstId] = results.length < historyLimit ? [...started.keys()].sort() : [];
-  const firstMs = Date.parse(firstId ?? results[0]?.id ?? "");
+  const firstMs = Date.parse((firstId ?? results[0]?.id ?? "").slice(idPrefix.length));
   for (const [at, result] of results.entries()) {
-    const expected = new Date(firstMs + at * 1_000).toISOString();
+    const expected = idPrefix + new Date(firstMs + at * 1_000).toISOString();
     const problem = problemOf(result, started.get(result.id) ?? [], saved.get(result.id) ?? []);
     if (result.id < expected) yield { message: `Run ${result.id} was recorded twice or out of order.` };
     if (result.id > expected) yield { message: `Run ${expected} is missing from the history.` };

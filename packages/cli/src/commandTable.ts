@@ -515,7 +515,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Cancel an active or requested run",
         exitCodes: { 5: "the schedule or the run does not exist" },
         options: connection,
-        example: "backup manual-42",
+        example: "backup backup@manual-42",
       },
       {
         usage: "pause <NAME>",
@@ -533,7 +533,7 @@ export const commandTable: readonly CommandSpec[] = [
       },
       {
         usage: "remove <NAME>",
-        about: "Delete a schedule whose replicas have stopped",
+        about: "Delete a schedule, and stop its replicas",
         exitCodes: noSchedule,
         options: connection,
         example: "backup",

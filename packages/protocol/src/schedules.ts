@@ -9,6 +9,7 @@ export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipp
 
 /** Times are in ms since 1970, on the runner's clock. */
 export interface RunProgress {
+  /** See `ScheduleRun.id`. */
   readonly id: string;
   readonly scheduledMs: number;
   readonly startedMs: number;
@@ -44,7 +45,7 @@ export interface RunRecord extends RunProgress {
   readonly error?: string;
   /** For `completed`: the value that the job returned, if any. */
   readonly result?: unknown;
-  /** Says that a pause caused a skip, or why `result` is missing. */
+  /** Says that a pause or a change of the expression dropped the occurrences, or why `result` is missing. */
   readonly reason?: string;
   /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this time. */
   readonly throughMs?: number;
@@ -52,9 +53,9 @@ export interface RunRecord extends RunProgress {
 
 export interface ScheduleInfo {
   readonly name: string;
-  /** The cron expression that the latest runner was configured with. */
+  /** The cron expression of the latest call of `cluster.schedule` on any replica. */
   readonly cron: string;
-  /** The time zone that the latest runner was configured with. */
+  /** The time zone of that call. */
   readonly timeZone: string;
   /** The `holder` of the current runner, or null if there is no runner. */
   readonly runner: string | null;
@@ -73,8 +74,16 @@ export interface ScheduleInfo {
   readonly totals: Readonly<Record<RunStatus, number>>;
 }
 
+export type Expression = Pick<ScheduleInfo, "cron" | "timeZone">;
+
+/** The value stored at `expressionKey(name)`. */
+export interface StoredExpression extends Expression {
+  /** When the expression was set, on the clock of the replica that set it. */
+  readonly sinceMs: number;
+}
+
 /**
- * The value stored at `scheduleKey(name)`. Only the runner writes it. The runner is the replica that holds the lease
+ * The value stored at `scheduleKey(name)`. Only the runner changes it. The runner is the replica that holds the lease
  * with the same name as this key.
  */
 export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "standbys" | "isPaused"> {
@@ -111,6 +120,11 @@ export function requestPrefix(name: string): string {
   return runKey(name, "request/");
 }
 
+/** This key exists until the schedule is removed. The runner copies the expression to the state. */
+export function expressionKey(name: string): string {
+  return `${requestPrefix(name)}expression`;
+}
+
 /** This key exists while the schedule is paused. */
 export function pauseKey(name: string): string {
   return `${requestPrefix(name)}pause`;
@@ -128,12 +142,21 @@ export function cancelKey(name: string, id: string): string {
   return `${requestPrefix(name)}cancel/${id}`;
 }
 
-export function manualRunId(triggerRevision: number): string {
-  return `manual-${triggerRevision}`;
+export function isSameExpression(one: Expression, other: Expression): boolean {
+  return one.cron === other.cron && one.timeZone === other.timeZone;
 }
 
 /** The range of `Date`, less a margin for the offset of a time zone. */
 const maxDateMs = 8.6e15;
+
+function isInRange(value: unknown): boolean {
+  return Number.isFinite(value) && Math.abs(value as number) <= maxDateMs;
+}
+
+export function isExpression(value: unknown): value is StoredExpression {
+  const { cron, timeZone, sinceMs } = Object(value) as StoredExpression;
+  return typeof cron === "string" && typeof timeZone === "string" && isInRange(sinceMs);
+}
 
 /** Validates a stored value, because any client with write access can overwrite a schedule's key. */
 export function isScheduleState(value: unknown): value is ScheduleState {
@@ -153,8 +176,5 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     ...active.flatMap((run) => [run?.crashesIfHit, run?.retryMs ?? 0]),
     ...runStatuses.map((status) => totals?.[status]),
   ];
-  return (
-    texts.every((text) => typeof text === "string") &&
-    numbers.every((number) => Number.isFinite(number) && Math.abs(number) <= maxDateMs)
-  );
+  return texts.every((text) => typeof text === "string") && numbers.every(isInRange);
 }

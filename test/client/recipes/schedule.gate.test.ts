@@ -71,7 +71,7 @@ function connectAt(world: VirtualWorld, name: string, wallMs: number): Cluster {
 /** Describes the history, with times in seconds since `startMs`. */
 async function historyOf(cluster: Cluster): Promise<string> {
   const text = ({ scheduledMs, throughMs = scheduledMs, status }: RunRecord): string =>
-    `${[...new Set([scheduledMs, throughMs])].map((ms) => (ms - startMs) / 1_000).join("-")} ${status}`;
+    `${[...new Set([scheduledMs, throughMs])].map((ms) => Math.floor((ms - startMs) / 1_000)).join("-")} ${status}`;
   return (await cluster.schedule("job").history()).map(text).reverse().join(", ");
 }
 
@@ -274,6 +274,7 @@ describe("a schedule", () => {
       await world.sleep(5_000);
       expect(onError.mock.calls).toMatchObject([[{ code: "INVALID_STATE" }, undefined]]);
       await a.kv.delete("quorate/schedule/job");
+      await world.sleep(2_500);
       expect(await schedule.trigger({ wait: true })).toMatchObject({ status: "completed" });
       expect(a.metrics().blockedRecipes).toEqual([]);
     }));
@@ -295,19 +296,18 @@ describe("a schedule", () => {
       expect(a.metrics().blockedRecipes).toEqual([]);
     }));
 
-  it.each<[ScheduleOptions, string]>([
-    [{}, "60-120 missed, 180 completed, 210 completed"],
-    [{ missed: "all" }, "60 completed, 120 completed, 180 completed, 210 completed"],
-  ])("with %j handles the overdue occurrences of a replaced expression", (options, expected) =>
-    inWorld(async (world, a) => {
-      a.schedule("job", "* * * * *", nothing, options);
-      await world.sleep(500);
-      await a.close();
-      const b = connectAt(world, "b", startMs + 205_000);
-      b.schedule("job", "30 * * * * *", nothing, options);
-      await world.sleep(6_000);
-      expect(await historyOf(b)).toBe(expected);
-    }),
+  it.each<ScheduleOptions>([{}, { missed: "all" }])(
+    "with %j runs no overdue occurrence of a replaced expression",
+    (options) =>
+      inWorld(async (world, a) => {
+        a.schedule("job", "* * * * *", nothing, options);
+        await world.sleep(500);
+        await a.close();
+        const b = connectAt(world, "b", startMs + 205_000);
+        b.schedule("job", "30 * * * * *", nothing, options);
+        await world.sleep(6_000);
+        expect(await historyOf(b)).toBe("60-205 missed, 210 completed");
+      }),
   );
 
   it("moves with more schedules than may send requests at once", () =>
@@ -332,12 +332,11 @@ describe("a schedule", () => {
       const schedule = a.schedule("job", everySecond, (run) => run.checkpoint(++count), { missed: "all" });
       await world.sleep(500);
       world.setWallClock("a", startMs + occurrences * 1_000);
-      await expect(schedule.remove()).rejects.toMatchObject({ code: "IN_USE" });
       await world.until(() => count === occurrences);
       await schedule.close();
       const { entries } = await a.kv.list({ prefix: "" });
       expect((await schedule.info())?.totals.completed).toBe(occurrences);
-      expect(entries).toHaveLength(101);
+      expect(entries).toHaveLength(102);
       expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(22_000);
       expect(await a.lease.list()).toHaveLength(1);
       expect(await schedule.remove()).toBe(true);
@@ -456,7 +455,7 @@ describe("a job that misbehaves", () => {
         const job = vi.fn<() => unknown>().mockImplementationOnce(hang);
         const schedule = a.schedule("job", everySecond, job, { ...quiet, overlap });
         await world.sleep(14_000);
-        const id = new Date(startMs + 1_000).toISOString();
+        const id = "job@2030-06-01T00:00:01.000Z";
         expect(a.metrics().blockedRecipes).toMatchObject([{ message: expect.stringContaining(id) }]);
         expect(await schedule.cancel(id)).toBe(true);
         await world.sleep(12_000);
@@ -545,7 +544,8 @@ describe("an operator", () => {
       await world.sleep(500);
       expect(await schedule.history({ limit: 1 })).toMatchObject([{ id: first, status: "cancelled" }]);
       expect(job).toHaveBeenCalledOnce();
-      expect((await a.kv.count({ prefix: "quorate/run/job#request/" })).count).toBe(0);
+      const { entries } = await a.kv.list({ prefix: "quorate/run/job#request/" });
+      expect(entries).toMatchObject([{ key: "quorate/run/job#request/expression" }]);
     }));
 
   it("stops waiting for a run at the timeout, or if the schedule is removed", () =>

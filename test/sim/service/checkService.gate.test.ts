@@ -72,7 +72,7 @@ it.each([
   ["while a condition waits for it", "02:58:30", { ran: (charges: number[]) => charges.length > 0 }],
 ])("reaches a job that is due %s", async (_, time, eventually) => {
   const replica: (typeof billing)["replica"] = ({ cluster, remote, state }) =>
-    cluster.schedule("s", "0 3 * * *", (run) => remote(() => state.push(Date.parse(run.id)))());
+    cluster.schedule("s", "0 3 * * *", (run) => remote(() => state.push(run.scheduledMs))());
   await expect(
     checkService({ ...billing, replica, eventually, startsAt: new Date(`2031-05-05T${time}Z`) }),
   ).rejects.toThrow("fails with 1 fault");

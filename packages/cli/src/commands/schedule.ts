@@ -134,6 +134,8 @@ function runReplica(
     const schedule = cluster.schedule(name, cron, job, { ...policies, onError });
     void whenAborted(interruption.signal).then(() => schedule.close());
     await schedule.closed;
+    if (!interruption.signal.aborted)
+      process.stderr.write(`quorate: Schedule ${JSON.stringify(name)} was removed.\n`);
     return exitCodes.done;
   });
 }

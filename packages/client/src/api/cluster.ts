@@ -238,10 +238,13 @@ export interface Namespace {
    * includes seconds. The completion of each occurrence is recorded only once. If a replica dies during a run, another
    * replica resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
    *
-   * Throws `INVALID_ARGUMENT` for an invalid name, expression or option.
+   * The cluster stores the expression and the time zone, and the latest call on any replica sets them for all replicas.
+   *
+   * Throws `INVALID_ARGUMENT` for an invalid name, expression or option. Throws `IN_USE` if this client has a replica
+   * of the schedule that it has not closed. If `options.signal` has aborted, only checks the arguments.
    */
   schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
-  /** Inspects or triggers a schedule without running its job in this process. */
+  /** Inspects, triggers or removes a schedule without running its job in this process. */
   schedule(name: string): ScheduleControl;
   /** Returns a group for membership and service discovery. */
   group<Data extends Json = Json>(name: string): Group<Data>;

@@ -45,8 +45,9 @@ export type ScheduleJob = (run: ScheduleRun) => unknown;
 /** One attempt to run an occurrence. */
 export interface ScheduleRun {
   /**
-   * The scheduled time in ISO 8601 format, or `manual-N` for a run requested with `trigger()`. The id is the same in
-   * every attempt.
+   * `NAME@TIME`, as in `billing@2027-01-04T03:00:00.000Z`, or `NAME@manual-N` for a run requested with `trigger()`.
+   * The name includes the prefix of a namespace. The id is the same in every attempt, and no other run of the cluster
+   * has it, so it can serve as an idempotency key.
    */
   readonly id: string;
   /** The scheduled time in ms since 1970. */
@@ -75,7 +76,7 @@ export interface TriggerOptions extends RequestOptions {
 /** Inspects and controls a schedule from any client. */
 export interface ScheduleControl {
   readonly name: string;
-  /** Returns undefined if the schedule has never had a runner, or was removed. */
+  /** Returns undefined if the schedule does not exist. On a replica's client, first stores that replica's expression. */
   info(options?: RequestOptions): Promise<ScheduleInfo | undefined>;
   /** Returns the latest results, newest first. The default `limit` is 100. */
   history(options?: LimitOptions): Promise<readonly RunRecord[]>;
@@ -100,19 +101,22 @@ export interface ScheduleControl {
    */
   cancel(runId: string, options?: RequestOptions): Promise<boolean>;
   /**
-   * Deletes the schedule's keys. Returns false if there were none. Rejects with `IN_USE` while the schedule has a
-   * runner.
+   * Deletes the schedule and its history, and stops its replicas in all processes. No run starts afterwards, and the
+   * signal of an active run aborts. Returns false if the schedule did not exist.
    */
   remove(options?: RequestOptions): Promise<boolean>;
 }
 
 /** One replica of a schedule. It keeps the process alive until it is closed. */
 export interface Schedule extends ScheduleControl, AsyncDisposable {
-  /** Resolves when this replica has stopped. Errors do not stop a replica. They are retried and passed to `onError`. */
+  /**
+   * Resolves when this replica has stopped, because it was closed or the schedule was removed. Errors do not stop a
+   * replica. They are retried and passed to `onError`.
+   */
   readonly closed: Promise<void>;
   /**
-   * Waits a limited time for the current attempts, then lets another replica take over and resume them. Idempotent.
-   * Rejects only if an option is invalid.
+   * Waits a limited time for the current attempts, then lets another replica take over and resume them. To delete the
+   * schedule, call `remove()` instead. Idempotent. Rejects only if an option is invalid.
    */
   close(options?: StopOptions): Promise<void>;
 }

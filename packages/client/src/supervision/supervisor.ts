@@ -212,7 +212,7 @@ export class Supervisor implements TaskOwner {
     return [...this.#tasks].flatMap((task) => task.recentFailure() ?? []).slice(0, maxListed);
   }
 
-  warn(message: string): void {
+  warn(message: string, code: string = "QUORATE_RECIPE_FAILING"): void {
     const nowMs = this.ports.clock.nowMs();
     if (nowMs >= this.#warnings.endMs) this.#warnings = { count: 0, endMs: nowMs + remindAfterMs };
     if (++this.#warnings.count > maxWarningsPerReminder) return;
@@ -220,7 +220,7 @@ export class Supervisor implements TaskOwner {
     const detail = isLast
       ? { detail: "Further warnings are omitted for a minute. See cluster.health()." }
       : {};
-    process.emitWarning(message, { code: "QUORATE_RECIPE_FAILING", ...detail });
+    process.emitWarning(message, { code, ...detail });
   }
 
   #trackJob({ stopping, ended }: SupervisedTask<never>): void {

@@ -83,7 +83,9 @@ export function scheduleAlarms(
   if (state.nextMs === null) return alarms;
   const { grants = [], past = [] } = store.leases.get(key) ?? {};
   // Report a missing runner before the next run is due, because the operator can then still prevent the delay.
-  const isAbandoned = grants.length === 0 && nowMs - (past.at(-1)?.toMs ?? 0) > overdueMs;
+  // The cursor of a new schedule is the time of its creation.
+  const isAbandoned =
+    grants.length === 0 && nowMs - Math.max(past.at(-1)?.toMs ?? 0, state.cursorMs) > overdueMs;
   if (nowMs - state.nextMs > overdueMs)
     alarms.push(alarm("overdue", grants.length === 0 ? "is overdue and has no runner" : "is overdue"));
   else if (isAbandoned) alarms.push(alarm("overdue", "has no runner"));

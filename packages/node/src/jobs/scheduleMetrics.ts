@@ -26,7 +26,7 @@ export interface Schedule {
 
 const firstKey = { limit: 1, reverse: false, keysOnly: true };
 /** A runner writes less than this size. */
-export const maxStateBytes = 8_192;
+export const maxStateBytes = 16_384;
 
 /** Returns undefined unless a runner could have written the pair. The key is also the name of the runner's lease. */
 export function scheduleOf(store: StoreState, { key, value }: StoredKeyValue): Schedule | undefined {

@@ -4,14 +4,17 @@ import { AbortScope, afterEffect, invalidArgument, QuorateError, withTimeout } f
 import {
   cancelKey,
   cancelledTrigger,
+  expressionKey,
+  isExpression,
+  isSameExpression,
   isScheduleState,
-  manualRunId,
   maxRequestTimeoutMs,
   pauseKey,
   runKey,
   type ScheduleState,
   scheduleKey,
   triggerKey,
+  waitsPrefix,
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { TxnCompare, TxnOp } from "../../api/kv.ts";
@@ -19,8 +22,10 @@ import type { LeaseListOptions } from "../../api/lease.ts";
 import type { RunRecord, ScheduleControl, ScheduleInfo, TriggerOptions } from "../../api/schedule.ts";
 import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
+import type { SupervisedTask } from "../../supervision/task.ts";
 import type { RecipePorts } from "../recipe.ts";
-import { readState } from "./stateWriter.ts";
+import type { Registration } from "./registration.ts";
+import { changedTo, manualRunId, parseExpression, readState } from "./state.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
 
@@ -47,28 +52,46 @@ export async function listSchedules(
 async function infoOf(
   { kv, lease }: Store,
   name: string,
-  { cron, timeZone, nextMs, lastCompletedMs, lastRun, consecutiveFailures, active, totals }: ScheduleState,
+  stored: ScheduleState,
   request: RequestOptions,
 ): Promise<ScheduleInfo> {
-  const [{ holder, waiting }, pause] = await Promise.all([
+  const [{ holder, waiting }, pause, expression] = await Promise.all([
     lease.get(scheduleKey(name), request),
     kv.get(pauseKey(name), request),
+    kv.get(expressionKey(name), request),
   ]);
+  const { lastCompletedMs, lastRun, consecutiveFailures, totals } = stored;
+  // Show a change at once, even if the runner has not applied it yet.
+  const isChanged = isExpression(expression?.value) && !isSameExpression(expression.value, stored);
+  const { cron, timeZone, nextMs } = isChanged
+    ? changedTo(parseExpression(name, expression.value), stored, Number.POSITIVE_INFINITY)
+    : stored;
   const current = {
     runner: holder,
     standbys: waiting,
     isPaused: pause !== undefined,
     nextMs,
-    active: active.map(({ crashesIfHit, ...run }) => run),
+    active: stored.active.map(({ crashesIfHit, ...run }) => run),
   };
   return { name, cron, timeZone, ...current, lastCompletedMs, lastRun, consecutiveFailures, totals };
 }
 
-/** If `isReplica` returns true, a request is accepted even if the first runner has not written the state yet. */
-export function scheduleControl(ports: RecipePorts, name: string, isReplica: () => boolean): ScheduleControl {
+/** The replica of a schedule in this client. */
+export interface Replica {
+  readonly registration: Registration;
+  readonly task: Pick<SupervisedTask, "interrupt">;
+}
+
+/** The operations take effect after the call that started the replica, if this client has one. */
+export function scheduleControl(
+  ports: RecipePorts,
+  name: string,
+  currentReplica: () => Replica | undefined,
+): ScheduleControl {
   const ifExists = async <const Then extends readonly TxnOp[]>(then: Then, request: RequestOptions) => {
+    await currentReplica()?.registration.store(request);
     const exists = { key: scheduleKey(name), is: ">", version: 0 } as const;
-    const result = await ports.kv.txn({ if: isReplica() ? [] : [exists], then }, request);
+    const result = await ports.kv.txn({ if: [exists], then }, request);
     if (!result.succeeded) throw notFound(name);
     return result;
   };
@@ -77,7 +100,7 @@ export function scheduleControl(ports: RecipePorts, name: string, isReplica: () 
     const endMs = ports.clock.nowMs() + (request.timeoutMs ?? Number.POSITIVE_INFINITY);
     const key = triggerKey(name);
     const result = await ifExists([{ get: key }, { put: key, value: "" }], request);
-    const id = manualRunId(result.results[0].entry?.createRevision ?? result.revision);
+    const id = manualRunId(name, result.results[0].entry?.createRevision ?? result.revision);
     if (!wait) return id;
     return awaitRecord(ports, name, id, result.revision, endMs, request.signal).catch((error: unknown) => {
       throw afterEffect(error, `The run ${id} was requested.`);
@@ -87,6 +110,7 @@ export function scheduleControl(ports: RecipePorts, name: string, isReplica: () 
     name,
     async info(options = {}) {
       const request = checkOptions("schedule.info", options);
+      await currentReplica()?.registration.store(request);
       const stored = await readState(ports, name, request);
       return stored && infoOf(ports, name, stored.state, request);
     },
@@ -99,7 +123,14 @@ export function scheduleControl(ports: RecipePorts, name: string, isReplica: () 
       await ifExists([{ delete: pauseKey(name) }], checkOptions("schedule.resume", options));
     },
     cancel: async (id, options = {}) => cancel(ports, name, id, checkOptions("schedule.cancel", options)),
-    remove: async (options = {}) => remove(ports, name, checkOptions("schedule.remove", options)),
+    async remove(options = {}) {
+      const request = checkOptions("schedule.remove", options);
+      const replica = currentReplica();
+      await replica?.registration.store(request);
+      const existed = await remove(ports, name, request);
+      replica?.task.interrupt();
+      return existed;
+    },
   };
 }
 
@@ -144,7 +175,7 @@ async function cancel({ kv }: Store, name: string, id: string, request: RequestO
     (await kv.txn({ if: [condition], then: [{ put: key, value }] }, request)).succeeded;
   const key = triggerKey(name);
   const createRevision = (await kv.get(key, request))?.createRevision;
-  const isWaiting = createRevision !== undefined && manualRunId(createRevision) === id;
+  const isWaiting = createRevision !== undefined && manualRunId(name, createRevision) === id;
   if (isWaiting && (await put({ key, createRevision }, key, cancelledTrigger))) return true;
   for (;;) {
     const stored = await readState({ kv }, name, request);
@@ -169,28 +200,10 @@ async function history(
   return records.slice(0, limit);
 }
 
-async function remove({ kv, lease }: Store, name: string, request: RequestOptions): Promise<boolean> {
-  await using fence = await lease.tryAcquire(scheduleKey(name), request);
-  if (fence === undefined) {
-    throw new QuorateError(
-      "IN_USE",
-      `Schedule ${JSON.stringify(name)} has a runner. Before you remove the schedule, stop every process that runs it.`,
-      { retryable: true },
-    );
-  }
-  try {
-    // Delete the state last, so that a partly removed schedule is still listed.
-    for (;;) {
-      const { entries } = await kv.list(
-        { prefix: runKey(name, "") },
-        { ...request, limit: 100, keysOnly: true },
-      );
-      const deletes = entries.map(({ keyBytes }) => ({ delete: keyBytes }));
-      if (deletes.length === 0) break;
-      if (!(await kv.txn({ if: [{ holds: fence }], then: deletes }, request)).succeeded) break;
-    }
-    return (await kv.delete(scheduleKey(name), { ...request, fence })).deleted;
-  } catch (error) {
-    throw afterEffect(error, "A part of the history may have been deleted.");
-  }
+/** The runner sees that `expressionKey` is gone, and none of its writes succeeds without that key. */
+async function remove({ kv }: Store, name: string, request: RequestOptions): Promise<boolean> {
+  const state = scheduleKey(name);
+  const then = [{ delete: state }, { delete: { prefix: runKey(name, "") } }, { delete: waitsPrefix + state }];
+  const { results } = await kv.txn({ then }, request);
+  return results.some(({ deleted }) => deleted > 0);
 }

@@ -3,7 +3,9 @@ import { AbortScope, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/b
 import {
   cancelKey,
   cancelledTrigger,
-  manualRunId,
+  type Expression,
+  expressionKey,
+  isSameExpression,
   pauseKey,
   requestPrefix,
   triggerKey,
@@ -12,7 +14,8 @@ import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
 import { lastUntil } from "./cron.ts";
 import { type RunnerContext, Runs } from "./runs.ts";
-import { readState, StateWriter } from "./stateWriter.ts";
+import { manualRunId, newRun, readState, scheduledRunId } from "./state.ts";
+import { StateWriter } from "./stateWriter.ts";
 
 const maxConcurrentRuns = 16;
 const maxSleepMs = 3_600_000;
@@ -27,7 +30,7 @@ const reportBlockedAfterMs = 10_000;
  * or was abandoned.
  */
 export async function runSchedule(
-  base: Pick<RunnerContext, "ports" | "plan" | "task" | "lease" | "abandoned">,
+  base: Pick<RunnerContext, "ports" | "plan" | "task" | "registration" | "lease" | "abandoned">,
   recovered: () => void,
 ): Promise<void> {
   const { ports, plan, task, lease } = base;
@@ -36,34 +39,61 @@ export async function runSchedule(
   const { signal } = stop;
   try {
     const stored = await ports.requests.run(signal, () => readState(ports, plan.name, { signal }));
-    const writer = new StateWriter(ports, plan, task, lease, stored);
-    await writer.adoptExpression();
+    const requests = await readRequests(base, signal);
+    if (requests === undefined) return;
+    const writer = new StateWriter(ports, plan, task, lease, stored, requests.expression);
     const changed = new Wakeup();
-    await new Runner({ ...base, writer, interrupt, stop, changed }).run(recovered);
+    await new Runner({ ...base, writer, interrupt, stop, changed }, requests).run(recovered);
   } catch (error) {
     if (!(signal.aborted && errorCode(error) === "ABORTED")) throw error;
   }
 }
 
+/** The keys below `requestPrefix`, as of `revision`. */
+interface Requests {
+  readonly entries: readonly KeyValue[];
+  readonly expression: KeyValue;
+  readonly revision: number;
+}
+
+/**
+ * Stops the replica and returns undefined if the schedule was removed. Standbys learn of a removal in the same way,
+ * because each of them gets the lease in turn.
+ */
+async function readRequests(
+  { ports, plan, task, registration }: Pick<RunnerContext, "ports" | "plan" | "task" | "registration">,
+  signal: AbortSignal,
+): Promise<Requests | undefined> {
+  const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
+  const { entries, revision } = await ports.requests.run(signal, list);
+  const expression = entries.find(({ key }) => key === expressionKey(plan.name));
+  if (!registration.isRemoved(expression) && expression !== undefined)
+    return { entries, expression, revision };
+  ports.logger.info({}, `The ${task.subject} was removed.`);
+  task.interrupt();
+  return undefined;
+}
+
 class Runner {
   readonly #context: RunnerContext;
   readonly #runs: Runs;
-  /** The keys below `requestPrefix`. They can be out of date, so the writer checks them again. */
-  #requests: readonly KeyValue[] = [];
-  #requestsRevision = 0;
+  /** They can be out of date, so the writer checks them again. */
+  #requests: Requests;
   /** The latest trigger. `#requests` may still contain it after it was handled. */
   #trigger: { readonly id: string; readonly seenMs: number; isHandled: boolean } | undefined;
   /** The runs that have kept another run from starting. */
   #blocking = "";
+  #hasWarnedOfExpression = false;
 
-  constructor(context: RunnerContext) {
+  constructor(context: RunnerContext, requests: Requests) {
+    this.#requests = requests;
     this.#context = context;
     this.#runs = new Runs(context);
   }
 
   async run(recovered: () => void): Promise<void> {
     const { ports, plan, task, writer, interrupt, stop, changed } = this.#context;
-    await this.#readRequests();
+    await this.#adoptExpression();
     recovered();
     this.#followRequests().catch((error: unknown) => this.#runs.fail(error));
     void plan.health?.until("unhealthy", interrupt.signal).then((isUnhealthy) => {
@@ -86,14 +116,11 @@ class Runner {
   }
 
   async #readRequests(): Promise<void> {
-    const { ports, plan, interrupt, changed } = this.#context;
-    const { signal } = interrupt;
-    const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
-    const { entries, revision } = await ports.requests.run(signal, list);
+    const { interrupt, changed } = this.#context;
+    const requests = await readRequests(this.#context, interrupt.signal);
     // Two reads can overlap.
-    if (revision < this.#requestsRevision) return;
-    this.#requestsRevision = revision;
-    this.#requests = entries;
+    if (requests === undefined || requests.revision < this.#requests.revision) return;
+    this.#requests = requests;
     this.#runs.cancel((id) => this.#isCancelled(id));
     changed.wake();
   }
@@ -105,18 +132,26 @@ class Runner {
     let tries = 0;
     return task.repeat(async (recovered) => {
       if (tries++ > 0) await this.#readRequests();
-      const options = { from: this.#requestsRevision + 1, signal };
+      const options = { from: this.#requests.revision + 1, signal };
       await using watch = ports.kv.watch({ prefix: requestPrefix(plan.name) }, options);
       // Without this call, a watch that the node refuses would keep trying in silence.
       await ports.requests.run(signal, () => watch.started());
       recovered();
       for await (const { revision } of watch)
-        if (revision > this.#requestsRevision) await this.#readRequests();
+        if (revision > this.#requests.revision) await this.#readRequests();
     }, signal);
   }
 
   #request(key: string): KeyValue | undefined {
-    return this.#requests.find((entry) => entry.key === key);
+    return this.#requests.entries.find((entry) => entry.key === key);
+  }
+
+  get #isPaused(): boolean {
+    return this.#request(pauseKey(this.#context.plan.name)) !== undefined;
+  }
+
+  #adoptExpression(): Promise<void> {
+    return this.#context.writer.adoptExpression(this.#requests.expression, this.#isPaused);
   }
 
   #isCancelled(id: string): boolean {
@@ -129,37 +164,36 @@ class Runner {
     const { overlap } = plan;
     const nowMs = ports.clock.wallMs();
     const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
-    if (dueMs > writer.expressionEndMs) return writer.adoptExpression();
+    if (!writer.follows(this.#requests.expression)) return this.#adoptExpression();
     const hasRoom = this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
-    const fresh = { startedMs: nowMs, attempts: 0, failures: 0, crashes: 0 };
     const trigger = this.#waitingTrigger(nowMs);
     const hasProblem = [this.#checkClock(nowMs), this.#checkBlocked(!hasRoom, nowMs)].includes(true);
     if (trigger !== undefined) {
-      const run = { id: trigger.id, scheduledMs: trigger.seenMs, ...fresh };
+      const run = newRun(trigger.id, trigger.seenMs, nowMs);
       if (this.#request(triggerKey(plan.name))?.value === cancelledTrigger)
         return this.#handleTrigger(writer.dropTrigger(run));
       if (hasRoom && Math.min(trigger.seenMs, nowMs) < dueMs)
         return this.#handleTrigger(this.#start(run, true));
     }
     if (nowMs < dueMs) return this.#sleep(Math.min(dueMs - nowMs, hasProblem ? recheckMs : maxSleepMs));
-    const run = { id: new Date(dueMs).toISOString(), scheduledMs: dueMs, ...fresh };
-    const lastDue = (untilMs: number): number =>
-      lastUntil(writer.nextAfter, dueMs, Math.min(untilMs, writer.expressionEndMs));
-    if (this.#request(pauseKey(plan.name)) !== undefined)
-      return this.#orReread(writer.dropPaused(run, lastDue(nowMs)));
+    const run = newRun(scheduledRunId(plan.name, dueMs), dueMs, nowMs);
+    const lastDue = (untilMs: number): number => lastUntil(writer.nextAfter, dueMs, untilMs);
+    if (this.#isPaused) return this.#orReread(writer.dropPaused(run, lastDue(nowMs)));
     if (hasRoom) {
       const oldestAllowedMs = Math.max(
         nowMs - plan.maxDelayMs,
         plan.missed === "all" ? dueMs : lastDue(nowMs),
       );
-      return dueMs < oldestAllowedMs
-        ? writer.drop(run, "missed", lastDue(oldestAllowedMs - 1))
-        : this.#orReread(this.#start(run, false));
+      return this.#orReread(
+        dueMs < oldestAllowedMs
+          ? writer.drop(run, "missed", lastDue(oldestAllowedMs - 1))
+          : this.#start(run, false),
+      );
     }
     // Apply the "skip" or "cancel" overlap policy only if this occurrence became due during an active run. An
     // occurrence that was already overdue when the run started waits for the run to finish.
     if (writer.state.active.some(({ startedMs }) => startedMs < dueMs)) {
-      if (overlap === "skip") return writer.drop(run, "skipped", lastDue(nowMs));
+      if (overlap === "skip") return this.#orReread(writer.drop(run, "skipped", lastDue(nowMs)));
       if (overlap === "cancel") this.#runs.cancel(() => true);
     }
     return this.#sleep(recheckMs);
@@ -188,9 +222,10 @@ class Runner {
   }
 
   #waitingTrigger(nowMs: number): { readonly id: string; readonly seenMs: number } | undefined {
-    const entry = this.#request(triggerKey(this.#context.plan.name));
+    const { name } = this.#context.plan;
+    const entry = this.#request(triggerKey(name));
     if (entry === undefined) return undefined;
-    const id = manualRunId(entry.createRevision);
+    const id = manualRunId(name, entry.createRevision);
     if (id !== this.#trigger?.id) this.#trigger = { id, seenMs: nowMs, isHandled: false };
     return this.#trigger.isHandled ? undefined : this.#trigger;
   }
@@ -201,8 +236,23 @@ class Runner {
     const isRunning = writer.state.crashesInRow === 0;
     const run = { ...occurrence, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryMs: null };
     const isStarted = await writer.start(run, isManual);
-    if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
-    return isStarted;
+    if (!isStarted) return false;
+    this.#checkExpression();
+    this.#runs.launch(run, "started", this.#isCancelled(run.id));
+    return true;
+  }
+
+  /** The job may be out of date too, or the expression may be left from a deploy that was rolled back. */
+  #checkExpression(): void {
+    const { ports, plan, task, writer } = this.#context;
+    if (this.#hasWarnedOfExpression || isSameExpression(writer.state, plan)) return;
+    this.#hasWarnedOfExpression = true;
+    const show = ({ cron, timeZone }: Expression): string => `${JSON.stringify(cron)} (${timeZone})`;
+    ports.supervisor.warn(
+      `The ${task.subject} runs at ${show(writer.state)}, because another replica has changed it. This ` +
+        `replica runs the job that it was given with ${show(plan)}. Make the same call on every replica.`,
+      "QUORATE_SCHEDULE_CHANGED",
+    );
   }
 
   /**
@@ -217,8 +267,7 @@ class Runner {
     else {
       const message =
         `Occurrences up to ${new Date(cursorMs).toJSON()} are already recorded as handled, but the local clock ` +
-        "shows an earlier time. Correct the clocks. To reset the schedule, stop every process that runs it, and " +
-        "then remove it.";
+        "shows an earlier time. Correct the clocks. To reset the schedule, remove it and start it again.";
       task.setWarning("stalled", new QuorateError("INVALID_STATE", message));
     }
     return isStalled;
@@ -233,7 +282,7 @@ class Runner {
       task.clearProblem("blocked");
       this.#blocking = "";
     }
-    const isDue = nextMs !== null && nextMs <= nowMs && this.#request(pauseKey(plan.name)) === undefined;
+    const isDue = nextMs !== null && nextMs <= nowMs && !this.#isPaused;
     if (isFull && !Number.isFinite(plan.runTimeoutMs) && (isDue || this.#waitingTrigger(nowMs)))
       this.#blocking = ids;
     if (this.#blocking === "") return false;

@@ -11,6 +11,7 @@ import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.
 import { innocentAfterMs, maxCrashes, waitAfterCrash } from "../../supervision/crashRule.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import type { SchedulePlan } from "./plan.ts";
+import type { Registration } from "./registration.ts";
 import type { SchedulePorts } from "./shared.ts";
 import type { RunResult, StateWriter } from "./stateWriter.ts";
 
@@ -23,6 +24,7 @@ export interface RunnerContext {
   readonly ports: SchedulePorts;
   readonly plan: SchedulePlan;
   readonly task: SupervisedTask<ScheduleRun>;
+  readonly registration: Registration;
   readonly lease: Lease;
   readonly writer: StateWriter;
   /** Aborts the signals of all attempts, and also ends `stop`. */
@@ -108,7 +110,7 @@ export class Runs {
     const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
     if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
     // The count is that of the schedule, because an earlier or overlapping run may have crashed the voter.
-    const work = { job: lease.name, id: plan.name + run.id, crashesInRow: writer.state.crashesInRow };
+    const work = { job: lease.name, id: run.id, crashesInRow: writer.state.crashesInRow };
     await waitAfterCrash(ports, task, work, waiting.signal);
   }
 

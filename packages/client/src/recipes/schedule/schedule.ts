@@ -1,39 +1,64 @@
 /**
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
-import { deferred, errorCode, whenAborted } from "@quorate/base";
+import { deferred, errorCode, onAbort, QuorateError, whenAborted } from "@quorate/base";
 import { scheduleKey } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { StopOptions } from "../../api/recipes.ts";
-import type { Schedule, ScheduleJob, ScheduleOptions, ScheduleRun } from "../../api/schedule.ts";
+import type {
+  Schedule,
+  ScheduleControl,
+  ScheduleJob,
+  ScheduleOptions,
+  ScheduleRun,
+} from "../../api/schedule.ts";
 import { checkOptions } from "../../options.ts";
-import type { SupervisedTask } from "../../supervision/task.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
-import { scheduleControl } from "./control.ts";
+import { type Replica, scheduleControl } from "./control.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
+import { Registration } from "./registration.ts";
 import { runSchedule } from "./runner.ts";
+import type { RunnerContext } from "./runs.ts";
 import { type SchedulePorts, schedulePorts } from "./shared.ts";
 
 export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
   const ports = schedulePorts(recipePorts);
+  /** The replicas of this client that have not begun to stop. */
+  const replicas = new Map<string, Replica>();
   return ((name: string, ...rest: [] | [string, ScheduleJob, ScheduleOptions?]) => {
     requireRecipeName("schedule name", name);
-    if (rest.length === 0) return scheduleControl(ports, name, () => false);
+    const control = scheduleControl(ports, name, () => replicas.get(name));
+    if (rest.length === 0) return control;
     const [cron, job, options = {}] = rest;
-    return startReplica(ports, planOf(ports, name, cron, job, checkOptions("cluster.schedule", options)));
+    const plan = planOf(ports, name, cron, job, checkOptions("cluster.schedule", options));
+    if (replicas.has(name) && !plan.signal?.aborted) {
+      throw new QuorateError(
+        "IN_USE",
+        `This client already has a replica of schedule ${JSON.stringify(name)}. To change the schedule, call ` +
+          "close() on that replica first. For another job, use another name.",
+      );
+    }
+    return { ...control, ...startReplica(ports, plan, replicas) };
   }) as Cluster["schedule"];
 }
 
-function startReplica(ports: SchedulePorts, plan: SchedulePlan): Schedule {
+function startReplica(
+  ports: SchedulePorts,
+  plan: SchedulePlan,
+  replicas: Map<string, Replica>,
+): Omit<Schedule, keyof ScheduleControl> {
   const { name, signal, onError } = plan;
+  const registration = new Registration(ports, plan);
   const { task, done } = ports.supervisor.start<ScheduleRun>(
     { recipe: "schedule", name, signal, onError },
     (started) =>
       started
-        .repeat((recovered) => serve(ports, plan, started, recovered))
+        .repeat((recovered) => serve({ ports, plan, task: started, registration }, recovered))
         .catch((error: unknown) => (errorCode(error) === "CLOSED" ? undefined : Promise.reject(error))),
   );
+  if (!task.stopping.aborted) replicas.set(name, { registration, task });
+  onAbort(task.stopping, () => replicas.delete(name));
   const closed = Promise.race([done, whenAborted(task.ended)]);
   // The supervisor reports a rejection, so the application need not handle it.
   void Promise.allSettled([closed]);
@@ -41,23 +66,18 @@ function startReplica(ports: SchedulePorts, plan: SchedulePlan): Schedule {
     const stop = checkOptions("schedule.close", options);
     await task.close(stop.timeoutMs, stop.signal);
   };
-  return {
-    ...scheduleControl(ports, name, () => !task.stopping.aborted),
-    closed,
-    close,
-    [Symbol.asyncDispose]: () => close(),
-  };
+  return { closed, close, [Symbol.asyncDispose]: () => close() };
 }
 
 /** Waits to become the runner, and runs the schedule until this replica gives up or loses the lease. */
 async function serve(
-  ports: SchedulePorts,
-  plan: SchedulePlan,
-  task: SupervisedTask<ScheduleRun>,
+  replica: Pick<RunnerContext, "ports" | "plan" | "task" | "registration">,
   recovered: () => void,
 ): Promise<void> {
+  const { ports, plan, task, registration } = replica;
   const { name, holder, ttlMs, health } = plan;
   const signal = task.stopping;
+  if (!registration.isStored) await ports.requests.run(signal, () => registration.store({ signal }));
   if (health !== undefined) await task.untilHealthy(health, signal);
   const options = { holder, signal, ttlMs };
   // A waiting acquire cannot count towards the limit on requests. The first call paces the second one.
@@ -70,7 +90,7 @@ async function serve(
     // Check the health again, because the wait for the lease may have been long.
     if (health !== undefined && !(await health.passes(signal))) return;
     try {
-      await runSchedule({ ports, plan, task, lease, abandoned }, recovered);
+      await runSchedule({ ...replica, lease, abandoned }, recovered);
     } finally {
       if (abandoned.length > 0) {
         // Ending the lease fences the jobs. They still count as work under the lease, so `exitOnLossMs` applies.

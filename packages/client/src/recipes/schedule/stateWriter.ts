@@ -4,11 +4,12 @@
  * the two states may differ, so the runner must give up its lease. The next runner then starts from the stored state.
  */
 
-import { AbortScope, type Backoff, errorText, QuorateError, retry } from "@quorate/base";
+import { AbortScope, type Backoff, QuorateError, retry } from "@quorate/base";
 import {
   cancelKey,
   cancelledTrigger,
-  isScheduleState,
+  expressionKey,
+  isSameExpression,
   maxLeaseDataBytes,
   maxRequestTimeoutMs,
   pauseKey,
@@ -18,17 +19,26 @@ import {
   scheduleKey,
   triggerKey,
 } from "@quorate/protocol";
-import type { Cluster } from "../../api/cluster.ts";
 import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
-import type { RequestOptions, Value } from "../../api/types.ts";
+import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
-import { type NextAfter, parseCron } from "./cron.ts";
+import type { NextAfter } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
+import {
+  changedTo,
+  cursorAt,
+  initialState,
+  newRun,
+  type ParsedExpression,
+  parseExpression,
+  type StoredState,
+  scheduledRunId,
+} from "./state.ts";
 
 export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
 /** An attempt has `settled` if the job has returned, thrown or timed out, or was shut down. */
@@ -51,19 +61,19 @@ const reportAfterMs = 3_000;
 
 export class StateWriter {
   state: ScheduleState;
-  /** The occurrences of the stored expression, which may be that of an earlier runner. */
-  nextAfter: NextAfter;
   readonly #ports: SchedulePorts;
   readonly #plan: SchedulePlan;
   readonly #task: SupervisedTask<ScheduleRun>;
   readonly #lease: Lease;
-  readonly #takeoverMs: number;
   /**
    * The promise of the latest write. It stays rejected after a failed write, so that no later write builds on an
    * uncertain state.
    */
   #writes: Promise<unknown> = Promise.resolve();
   #revision: number;
+  #expression: ParsedExpression;
+  /** The entry of `expressionKey` that `#expression` comes from. */
+  #source: KeyValue;
   /** The latest record that covers a pause, and its sequence number. */
   #pause: { readonly record: RunRecord; readonly number: number } | undefined;
 
@@ -73,54 +83,56 @@ export class StateWriter {
     task: SupervisedTask<ScheduleRun>,
     lease: Lease,
     stored: StoredState | undefined,
+    source: KeyValue,
   ) {
     this.#ports = ports;
     this.#plan = plan;
     this.#task = task;
     this.#lease = lease;
-    this.#takeoverMs = ports.clock.wallMs();
     this.#revision = stored?.revision ?? 0;
-    this.nextAfter = plan.nextAfter;
-    this.state = stored?.state ?? {
-      cron: plan.cron,
-      timeZone: plan.timeZone,
-      ...this.#cursorAt(this.#takeoverMs),
-      lastCompletedMs: null,
-      lastRun: null,
-      crashesInRow: 0,
-      consecutiveFailures: 0,
-      active: [],
-      totals: { completed: 0, failed: 0, cancelled: 0, missed: 0, skipped: 0 },
-      firstRecord: 0,
-      nextRecord: 0,
-    };
+    this.#source = source;
+    this.#expression = parseExpression(plan.name, source.value);
+    this.state = stored?.state ?? initialState(this.#expression, this.nextAfter, ports.clock.wallMs());
     const hit = this.state.active.filter(({ isRunning }) => isRunning);
     const crashesInRow = Math.max(this.state.crashesInRow, ...hit.map((run) => run.crashesIfHit));
     this.state = { ...this.state, crashesInRow };
-    if (this.#hasOtherExpression()) this.nextAfter = this.#storedExpression();
   }
 
-  /** The time up to which the stored expression applies. */
-  get expressionEndMs(): number {
-    return this.#hasOtherExpression() ? this.#takeoverMs : Number.POSITIVE_INFINITY;
+  get nextAfter(): NextAfter {
+    return this.#expression.nextAfter;
+  }
+
+  /** Tells whether `source` is the entry of `expressionKey` that this writer uses. */
+  follows(source: KeyValue): boolean {
+    return source.modRevision === this.#source.modRevision;
   }
 
   /**
-   * Stores this runner's cron expression, which applies from the takeover. Does nothing while occurrences of another
-   * expression are overdue. Writes only if something changes, because thousands of schedules can move at once.
+   * Applies the expression in `source`, and drops the overdue occurrences of another expression. Writes only if
+   * something changes, because thousands of schedules can move at once.
    */
-  async adoptExpression(): Promise<void> {
-    const { cron, timeZone, nextAfter } = this.#plan;
+  async adoptExpression(source: KeyValue, isPaused: boolean): Promise<void> {
+    this.#source = source;
+    this.#expression = parseExpression(this.#plan.name, source.value);
     const { cursorMs, nextMs } = this.state;
-    const nowMs = this.#takeoverMs;
-    if (this.#hasOtherExpression() && nextMs !== null && nextMs <= nowMs) return;
-    this.nextAfter = nextAfter;
-    const cursor = this.#cursorAt(Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1));
-    if (this.#revision === 0 || this.#hasOtherExpression() || cursor.nextMs !== nextMs)
-      await this.#write(() => ({ cron, timeZone, ...cursor }));
+    const nowMs = this.#ports.clock.wallMs();
+    if (isSameExpression(this.state, this.#expression)) {
+      // The rules of the time zone may have changed since `nextMs` was computed.
+      const cursor = cursorAt(this.nextAfter, Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1));
+      if (this.#revision === 0 || cursor.nextMs !== nextMs) await this.#write(() => cursor);
+      return;
+    }
+    const change = changedTo(this.#expression, this.state, nowMs);
+    if (nextMs === null || nextMs > change.cursorMs) return void (await this.#write(() => change));
+    const record = this.#recordOf(newRun(scheduledRunId(this.#plan.name, nextMs), nextMs, nowMs), {
+      status: isPaused ? "skipped" : "missed",
+      reason: "The expression was changed.",
+      throughMs: change.cursorMs,
+    });
+    await this.#append(record, () => change);
   }
 
-  /** Returns false if the schedule was just paused, or the requested run was just cancelled. */
+  /** Returns false if the schedule was just paused or changed, or the requested run was just cancelled. */
   start(run: StoredRun, isManual: boolean): Promise<boolean> {
     const { name } = this.#plan;
     const trigger = { key: triggerKey(name), is: "!=", value: cancelledTrigger } as const;
@@ -128,7 +140,7 @@ export class StateWriter {
       active: [...active, run],
       ...(isManual
         ? { conditions: [trigger], ops: [{ delete: trigger.key }] }
-        : { conditions: [{ key: pauseKey(name), version: 0 }], ...this.#cursorAt(run.scheduledMs) }),
+        : this.#advance(run.scheduledMs, { key: pauseKey(name), version: 0 })),
     }));
   }
 
@@ -174,9 +186,9 @@ export class StateWriter {
     }));
   }
 
-  /** Records occurrences that will not run. */
+  /** Records occurrences that will not run, unless the expression has just changed. */
   drop(run: RunProgress, status: "missed" | "skipped", throughMs: number): Promise<boolean> {
-    return this.#append(this.#recordOf(run, { status, throughMs }), () => this.#cursorAt(throughMs));
+    return this.#append(this.#recordOf(run, { status, throughMs }), () => this.#advance(throughMs));
   }
 
   /**
@@ -184,8 +196,7 @@ export class StateWriter {
    * long pause does not displace the history.
    */
   async dropPaused(run: RunProgress, throughMs: number): Promise<boolean> {
-    const conditions = [{ key: pauseKey(this.#plan.name), is: ">", version: 0 } as const];
-    const change = { ...this.#cursorAt(throughMs), conditions };
+    const change = this.#advance(throughMs, { key: pauseKey(this.#plan.name), is: ">", version: 0 });
     const record = this.#recordOf(run, { status: "skipped", reason: "The schedule was paused.", throughMs });
     const latest = this.#pause;
     if (latest?.number === this.state.nextRecord - 1) {
@@ -313,35 +324,25 @@ export class StateWriter {
     lease.check();
     // Finishing a run changes the revision of the schedule's state. This comparison therefore rejects a delayed
     // checkpoint that arrives after its run has finished.
-    const isCurrent = [{ holds: lease }, { key: lease.name, modRevision: this.#revision }];
+    const isCurrent = [
+      { holds: lease },
+      { key: lease.name, modRevision: this.#revision },
+      // No write may bring back a part of a removed schedule.
+      { key: expressionKey(this.#plan.name), createRevision: this.#source.createRevision },
+    ];
     const result = await this.#ports.kv.txn({ if: isCurrent, then: [op] }, options);
     if (!result.succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
     return result;
-  }
-
-  #hasOtherExpression(): boolean {
-    return this.state.cron !== this.#plan.cron || this.state.timeZone !== this.#plan.timeZone;
-  }
-
-  /** If this process cannot parse the stored expression, only the stored next occurrence is known. */
-  #storedExpression(): NextAfter {
-    try {
-      return parseCron(this.state.cron, this.state.timeZone);
-    } catch (error) {
-      this.#ports.logger.warn(
-        { error: errorText(error) },
-        `The ${this.#task.subject} had an invalid expression.`,
-      );
-      return () => null;
-    }
   }
 
   #recordKey(number: number): string {
     return this.#key(`history/${String(number).padStart(16, "0")}`);
   }
 
-  #cursorAt(cursorMs: number): Pick<ScheduleState, "cursorMs" | "nextMs"> {
-    return { cursorMs, nextMs: this.nextAfter(cursorMs) };
+  /** Moves the cursor past occurrences. That is right only while their expression is the current one. */
+  #advance(cursorMs: number, ...conditions: readonly TxnCompare[]): Change {
+    const isUnchanged = { key: expressionKey(this.#plan.name), modRevision: this.#source.modRevision };
+    return { ...cursorAt(this.nextAfter, cursorMs), conditions: [isUnchanged, ...conditions] };
   }
 
   #key(part: string): string {
@@ -358,23 +359,4 @@ function crashesInRowAfter(
   if (end === undefined) return crashesInRow;
   if (end === "settled") return 0;
   return Math.max(crashesInRow, active.find((run) => run.id === id)?.crashesIfHit ?? 0);
-}
-
-export interface StoredState {
-  readonly state: ScheduleState;
-  readonly revision: number;
-}
-
-export async function readState(
-  { kv }: Pick<Cluster, "kv">,
-  name: string,
-  options: RequestOptions,
-): Promise<StoredState | undefined> {
-  const entry = await kv.get(scheduleKey(name), options);
-  if (entry === undefined) return undefined;
-  if (isScheduleState(entry.value)) return { state: entry.value, revision: entry.modRevision };
-  throw new QuorateError(
-    "INVALID_STATE",
-    `The state of schedule ${JSON.stringify(name)} is invalid. Remove the schedule.`,
-  );
 }

@@ -1,0 +1,96 @@
+/** Reads and computes the state of a schedule. */
+import { errorText, QuorateError } from "@quorate/base";
+import {
+  type Expression,
+  isExpression,
+  isScheduleState,
+  type RunProgress,
+  type ScheduleState,
+  type StoredExpression,
+  scheduleKey,
+} from "@quorate/protocol";
+import type { Cluster } from "../../api/cluster.ts";
+import type { RequestOptions } from "../../api/types.ts";
+import { type NextAfter, parseCron } from "./cron.ts";
+
+export interface StoredState {
+  readonly state: ScheduleState;
+  readonly revision: number;
+}
+
+export interface ParsedExpression extends StoredExpression {
+  readonly nextAfter: NextAfter;
+}
+
+type Cursor = Pick<ScheduleState, "cursorMs" | "nextMs">;
+
+export async function readState(
+  { kv }: Pick<Cluster, "kv">,
+  name: string,
+  options: RequestOptions,
+): Promise<StoredState | undefined> {
+  const entry = await kv.get(scheduleKey(name), options);
+  if (entry === undefined) return undefined;
+  if (isScheduleState(entry.value)) return { state: entry.value, revision: entry.modRevision };
+  throw new QuorateError(
+    "INVALID_STATE",
+    `The state of schedule ${JSON.stringify(name)} is invalid. Remove the schedule, and start it again.`,
+  );
+}
+
+/** Parses the value of `expressionKey`. Another replica may know a time zone that this one does not. */
+export function parseExpression(name: string, value: unknown): ParsedExpression {
+  try {
+    if (!isExpression(value)) throw new Error("Its record is invalid.");
+    return { ...value, nextAfter: parseCron(value.cron, value.timeZone) };
+  } catch (cause) {
+    const message = `This process cannot use the stored expression of schedule ${JSON.stringify(name)}.`;
+    throw new QuorateError("INVALID_STATE", `${message} ${errorText(cause)}`, { cause });
+  }
+}
+
+export function initialState(
+  { cron, timeZone }: Expression,
+  nextAfter: NextAfter,
+  sinceMs: number,
+): ScheduleState {
+  return {
+    cron,
+    timeZone,
+    ...cursorAt(nextAfter, sinceMs),
+    lastCompletedMs: null,
+    lastRun: null,
+    crashesInRow: 0,
+    consecutiveFailures: 0,
+    active: [],
+    totals: { completed: 0, failed: 0, cancelled: 0, missed: 0, skipped: 0 },
+    firstRecord: 0,
+    nextRecord: 0,
+  };
+}
+
+/** Returns the fields of the state that a new expression changes. It applies from the time at which it was set. */
+export function changedTo(
+  { cron, timeZone, nextAfter, sinceMs }: ParsedExpression,
+  { cursorMs }: Cursor,
+  nowMs: number,
+): Expression & Cursor {
+  // Another clock has set `sinceMs`, and the cursor never moves back.
+  return { cron, timeZone, ...cursorAt(nextAfter, Math.max(cursorMs, Math.min(sinceMs, nowMs))) };
+}
+
+export function scheduledRunId(name: string, scheduledMs: number): string {
+  return `${name}@${new Date(scheduledMs).toISOString()}`;
+}
+
+export function manualRunId(name: string, triggerRevision: number): string {
+  return `${name}@manual-${triggerRevision}`;
+}
+
+export function newRun(id: string, scheduledMs: number, startedMs: number): RunProgress {
+  return { id, scheduledMs, startedMs, attempts: 0, failures: 0, crashes: 0 };
+}
+
+export function cursorAt(nextAfter: NextAfter, cursorMs: number): Cursor {
+  return { cursorMs, nextMs: nextAfter(cursorMs) };
+}
