@@ -31,6 +31,7 @@ const standalone = [
   "limits",
   "machines",
   "restart",
+  "schedules",
   "service",
   "sim",
   "snapshots",
