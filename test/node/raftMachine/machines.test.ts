@@ -91,6 +91,16 @@ async function history(machine: Counter): Promise<{ dataDir: string; positions: 
   return { dataDir, positions };
 }
 
+it("a caller cannot change the configuration of a node through a result or an event", async () => {
+  const node = await ready(new Counter());
+  const clear = ({ configuration }: { configuration?: { voters: readonly unknown[] } | undefined }) =>
+    void (configuration?.voters as unknown[] | undefined)?.splice(0);
+  node.observe((event) => event.kind === "membershipChanged" && clear(event));
+  clear(node.status());
+  clear(await node.changeMembers([{ kind: "move", id: node.member, address: "ws://127.0.0.1:2" }]));
+  expect(node.status().configuration?.voters).toEqual([{ id: node.member, address: "ws://127.0.0.1:2" }]);
+});
+
 describe("an asynchronous machine", () => {
   it("receives only commands, one at a time", async () => {
     expect(await write(await ready(new Counter()), 5)).toEqual([1, 2, 3, 4, 5]);

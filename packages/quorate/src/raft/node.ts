@@ -5,6 +5,7 @@ import {
   invalidArgument,
   isBytes,
   type Logger,
+  notice,
   rejectUndefinedConditions,
   showValue,
   systemClock,
@@ -208,6 +209,7 @@ function handOver(node: NodeOnPorts<unknown>, logger: Logger): void {
   });
 }
 
+/** Results and events are copies, because they contain objects that Raft uses, such as the configuration. */
 function publicNode<Result>(
   node: NodeOnPorts<Result>,
   adapter: MachineAdapter<Result>,
@@ -229,20 +231,27 @@ function publicNode<Result>(
     async changeMembers(changes, given) {
       const names = { ifIndex: "the index of the configuration" };
       rejectUndefinedConditions(given, { call: "changeMembers()", names }, names);
-      return node.changeMembers(
-        copyOfChanges(changes),
-        parseOptions(changeOptions, given, "changeMembers()"),
+      const copied = copyOfChanges(changes);
+      return structuredClone(
+        await node.changeMembers(copied, parseOptions(changeOptions, given, "changeMembers()")),
       );
     },
     transferLeadership: async (given) =>
       node.transferLeadership(parseOptions(transferOptions, given, "transferLeadership()")),
-    snapshot: async (given) => node.snapshot(parseOptions(waitOptions, given, "snapshot()")),
+    snapshot: async (given) =>
+      structuredClone(await node.snapshot(parseOptions(waitOptions, given, "snapshot()"))),
     status() {
       const status = node.status();
       const notReadyReason = status.notReadyReason ?? adapter.notReadyReason;
-      return { ...status, notReadyReason, warnings: [...status.warnings, ...adapter.warnings] };
+      const warnings = [...status.warnings, ...adapter.warnings].map(({ code, message }) =>
+        notice(code, message),
+      );
+      return { ...structuredClone(status), notReadyReason, warnings };
     },
-    observe: (onEvent) => node.observe(parseValue(callback, onEvent, "The listener")),
+    observe(onEvent) {
+      parseValue(callback, onEvent, "The listener");
+      return node.observe((event) => onEvent(structuredClone(event)));
+    },
     closed,
     close,
     [Symbol.asyncDispose]: close,
