@@ -172,8 +172,10 @@ for (const [suffix, root] of Object.entries(roots)) {
   covers(`the store${suffix}`, (client) => root(client).kv, kv);
   covers(`the leases${suffix}`, (client) => root(client).lease, leases);
   covers(`a cache${suffix}`, (client) => root(client).kv.cache("a"), {
-    get: ["a"],
-    entries: [],
+    getValue: ["a"],
+    getEntry: ["a"],
+    list: [],
+    toJSON: [],
     onChange: [work],
     waitFor: [1, o],
     close: [],

@@ -80,7 +80,7 @@ describe("a client whose cluster is replaced", () => {
     await client.kv.put("k", "old");
     const cache = await client.kv.cache("");
     await (await replace()).kv.put("k", "new");
-    await expect.poll(() => cache.get("k")?.value, { timeout: 30_000 }).toBe("new");
+    await expect.poll(() => cache.getValue("k"), { timeout: 30_000 }).toBe("new");
   });
 
   it("loses its lease, and cannot use it as a fence if the new cluster grants the same term", async () => {

@@ -50,7 +50,7 @@ describe("a call that takes a set of keys", () => {
 describe("calls that share a signal", () => {
   it("add one listener, and all abort", async () => {
     await using cluster = await join({ id: "a" });
-    await cluster.lease.acquire("held");
+    await using _held = await cluster.lease.acquire("held");
     const controller = new AbortController();
     const { signal } = controller;
     const calls = Array.from({ length: 20 }, () => [
@@ -131,7 +131,7 @@ describe("kv.cache", () => {
       world.heal();
       await cache.waitFor(revision, { timeoutMs: 30_000 });
       expect(seen).toEqual(["c/a=1 c/b=1", "c/a=undefined c/b=9"]);
-      expect([cache.reloads, cache.entries().map(({ key }) => key)]).toEqual([1, ["c/b", "c/same"]]);
+      expect([cache.reloads, cache.list().map(({ key }) => key)]).toEqual([1, ["c/b", "c/same"]]);
     });
   });
 
@@ -141,7 +141,7 @@ describe("kv.cache", () => {
     const cache = await cluster.kv.cache("", { maxBytes: 10 });
     await cluster.kv.put("k", "0123456789");
     await expect(cache.closed).rejects.toMatchObject({ code: "TOO_LARGE" });
-    expect(() => cache.get("k")).toThrow("exceeds 10 bytes");
+    expect(() => cache.getValue("k")).toThrow("exceeds 10 bytes");
     await expect(cluster.kv.cache("", { maxBytes: 10 })).rejects.toMatchObject({ code: "TOO_LARGE" });
   });
 
@@ -155,6 +155,7 @@ describe("kv.cache", () => {
     await expect(waiting).rejects.toMatchObject({ code: "ABORTED" });
     await cluster.close();
     await closed.closed;
-    expect(() => closed.entries()).toThrow(expect.objectContaining({ code: "CLOSED" }));
+    for (const read of [() => closed.list(), () => closed.size, () => new Map(closed)])
+      expect(read).toThrow(expect.objectContaining({ code: "CLOSED" }));
   });
 });

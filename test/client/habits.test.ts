@@ -95,7 +95,7 @@ describe.each([
   it("a result cannot be mistaken for its value", async () => {
     const counted = await store().increment("k");
     await using cache = await store().cache("k");
-    const results = [counted, await store().get("k"), cache.get("k"), await store().count({ key: "k" })];
+    const results = [counted, await store().get("k"), cache.getEntry("k"), await store().count({ key: "k" })];
     for (const result of results as unknown as number[]) {
       expect(() => result > 100).toThrow("is an object");
       expect(() => Number.parseInt(String(result), 10)).toThrow("is an object");
@@ -105,8 +105,8 @@ describe.each([
 
   it("a cache refuses a key without its prefix", async () => {
     await using flags = await store().cache("flags/");
-    expect(flags.get("flags/dark")).toBeUndefined();
-    expect(() => flags.get("dark")).toThrow("Include the prefix");
+    expect(flags.getValue("flags/dark")).toBeUndefined();
+    expect(() => flags.getValue("dark")).toThrow("Include the prefix");
   });
 
   it("a page says whether it left keys out", async () => {

@@ -24,7 +24,7 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
     await kv.get("t"),
     await kv.list({ from: "", to: "s" }, { order: "descending" }),
     await kv.count(all),
-    (await kv.cache("")).entries(),
+    (await kv.cache("")).list(),
     await kv.put("", 1).catch(String),
     await kv.deleteRange({ from: "", to: "" }).catch(String),
     await kv.deleteRange({} as never).catch(String),

@@ -123,6 +123,18 @@ function refuseConversion(this: object): never {
   );
 }
 
+/** Makes each entry throw if it is used as a pair. Otherwise `Object.fromEntries(page.entries)` loses every key. */
+export function refusingPairs<Entry extends KeyValue>(entries: Entry[]): Entry[] {
+  for (const entry of entries) Object.defineProperty(entry, 0, { get: refusePair });
+  return entries;
+}
+
+function refusePair(): never {
+  throw invalidArgument(
+    "An entry is an object, not a [key, value] pair. Convert it with entries.map(({ key, value }) => [key, value]).",
+  );
+}
+
 function bytesOfKey(key: unknown, label: string): ByteString {
   if (types.isUint8Array(key)) return byteStringOf(key);
   throw invalidArgument(`The ${label} is of type ${typeof key}; pass a string or a Uint8Array.`);

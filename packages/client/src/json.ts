@@ -41,6 +41,16 @@ export function requireShallowJson(text: string): void {
   }
 }
 
+/** Freezes parsed JSON and everything in it. Does not recurse, because another client may have stored any depth. */
+export function deepFreeze(json: unknown): void {
+  const pending = [json];
+  while (pending.length > 0) {
+    const value = pending.pop();
+    if (typeof value !== "object" || value === null) continue;
+    for (const child of Object.values(Object.freeze(value))) pending.push(child);
+  }
+}
+
 /**
  * Calls the value's `toJSON` method, except on a Buffer or an invalid Date. That method would turn a Buffer into a
  * plain object, and an invalid Date into `null`.

@@ -15,14 +15,14 @@ itUnderFaults(
           isWhole &&= cache.size === 1;
         });
         while (!signal.aborted) {
-          const { key = "", modRevision = 0 } = cache.entries()[0] ?? {};
+          const { key = "", modRevision = 0 } = cache.list()[0] ?? {};
           const then = [{ delete: key }, { put: `token/${random.uint32()}`, value: 0 }];
           const { succeeded, revision } = await kv.txn(
             { if: [{ key, modRevision }], then },
             { timeoutMs: 30_000 },
           );
           await cache.waitFor(revision, { timeoutMs: 30_000 });
-          expect(cache.get(key)).toBeUndefined();
+          expect(cache.getEntry(key)).toBeUndefined();
           if (succeeded) progress();
           await sleep(300);
         }

@@ -23,21 +23,25 @@ export interface CacheChange<T> {
  * unreachable, `revision` falls behind the store's current revision. After a compaction or a restore, the cache reloads
  * and reports the differences to its `onChange` listeners.
  *
- * Once the cache has failed or is closed, `get` and `entries` throw instead of returning outdated data.
+ * All readers share the cached values, so objects and arrays are deeply frozen. Bytes cannot be frozen, so each reader
+ * gets a copy. Once the cache has failed or is closed, reads throw instead of returning outdated data.
  */
-export interface KeyValueCache<T = unknown> extends AsyncDisposable {
+export interface KeyValueCache<T = unknown> extends Iterable<[string, T]>, AsyncDisposable {
   readonly revision: number;
   /** The number of keys. */
   readonly size: number;
   /** How many times the cache has reloaded because it could not resume its watch. */
   readonly reloads: number;
-  /**
-   * Returns the entry for a key, whose value is in `entry.value`. Throws `INVALID_ARGUMENT` unless the key includes the
-   * prefix. Do not modify the entry, because all callers receive the same object.
-   */
-  get(key: Key): KeyValue<T> | undefined;
+  /** Returns the value, or undefined for a missing key. Throws `INVALID_ARGUMENT` if the key lacks the prefix. */
+  getValue(key: Key): T | undefined;
+  /** Like `getValue`, but returns the entry with its revisions, as `kv.get` does. */
+  getEntry(key: Key): KeyValue<T> | undefined;
   /** Returns all entries, sorted by key. */
-  entries(): KeyValue<T>[];
+  list(): KeyValue<T>[];
+  /** Yields the `[key, value]` pairs of one revision, sorted by key. `new Map(cache)` makes a `Map` of them. */
+  [Symbol.iterator](): IterableIterator<[string, T]>;
+  /** Returns `Object.fromEntries(cache)`, so that `JSON.stringify(cache)` gives the keys and values. */
+  toJSON(): Record<string, T>;
   /**
    * Calls `listener` after each revision or reload that changed the cache. If the listener throws or rejects,
    * the error goes to `onError`. Returns a function that removes the listener.

@@ -68,6 +68,9 @@ export interface Group<Data = Json> {
   join(options?: GroupJoinOptions<Data>): Promise<Registration<Data>>;
   /** Returns the members, sorted by id. The read is linearizable. */
   members(options?: RequestOptions): Promise<readonly GroupMember<Data>[]>;
-  /** Yields the members now and after each change, until `signal` aborts. Rapid changes may be coalesced. */
+  /**
+   * Yields the members now and after each change, until `signal` aborts. Rapid changes may be coalesced. The lists
+   * share each member's `data`, so it is deeply frozen.
+   */
   watch(options?: GroupWatchOptions): AsyncIterable<readonly GroupMember<Data>[]>;
 }

@@ -1,6 +1,9 @@
 /**
  * Implements `kv.cache`. The cache lists the keys at one revision, and then watches them from the next revision. If the
  * watch cannot resume, the cache lists the keys again.
+ *
+ * The cache has no `get`, because a user of `Map` would expect the value, and a user of `kv.get` the entry. One of them
+ * would read a flag wrongly without an error.
  */
 
 import {
@@ -17,7 +20,8 @@ import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protoc
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
-import { copyKey, formatKey, keyBytes, refusingConversion } from "../encoding.ts";
+import { copyKey, formatKey, keyBytes, refusingConversion, refusingPairs } from "../encoding.ts";
+import { deepFreeze } from "../json.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
@@ -42,7 +46,7 @@ export class Cache<T> implements KeyValueCache<T> {
   readonly #entries: Map<ByteString, KeyValue<T>> = new Map();
   readonly #listeners: Set<(changes: readonly CacheChange<T>[]) => unknown> = new Set();
   readonly #changed: Wakeup = new Wakeup();
-  /** After the cache has ended, `get`, `entries` and `waitFor` throw the abort reason of this controller. */
+  /** After the cache has ended, reads and `waitFor` throw the abort reason of this controller. */
   readonly #end: AbortController = new AbortController();
   #bytes = 0;
   #task: SupervisedTask | undefined;
@@ -78,21 +82,31 @@ export class Cache<T> implements KeyValueCache<T> {
   }
 
   get size(): number {
+    this.#end.signal.throwIfAborted();
     return this.#entries.size;
   }
 
-  get(key: Key): KeyValue<T> | undefined {
-    this.#end.signal.throwIfAborted();
-    const bytes = keyBytes(key, "key");
-    if (bytes.startsWith(this.#prefixBytes)) return refusingConversion(this.#entries.get(bytes));
-    throw invalidArgument(
-      `The key ${formatKey(bytes)} is outside the cache of ${formatKey(this.#prefixBytes)}. Include the prefix.`,
-    );
+  getValue(key: Key): T | undefined {
+    const entry = this.#find(key);
+    return entry && valueFor(entry);
   }
 
-  entries(): KeyValue<T>[] {
-    this.#end.signal.throwIfAborted();
-    return [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
+  getEntry(key: Key): KeyValue<T> | undefined {
+    const entry = this.#find(key);
+    return entry && refusingConversion(copyOf(entry));
+  }
+
+  list(): KeyValue<T>[] {
+    return refusingPairs(this.#sorted().map(copyOf));
+  }
+
+  [Symbol.iterator](): IterableIterator<[string, T]> {
+    const pairs = this.#sorted().map((entry): [string, T] => [entry.key, valueFor(entry)]);
+    return pairs.values();
+  }
+
+  toJSON(): Record<string, T> {
+    return Object.fromEntries(this);
   }
 
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void {
@@ -121,6 +135,20 @@ export class Cache<T> implements KeyValueCache<T> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #find(key: Key): KeyValue<T> | undefined {
+    this.#end.signal.throwIfAborted();
+    const bytes = keyBytes(key, "key");
+    if (bytes.startsWith(this.#prefixBytes)) return this.#entries.get(bytes);
+    throw invalidArgument(
+      `The key ${formatKey(bytes)} is outside the cache of ${formatKey(this.#prefixBytes)}. Include the prefix.`,
+    );
+  }
+
+  #sorted(): KeyValue<T>[] {
+    this.#end.signal.throwIfAborted();
+    return [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
   }
 
   #finish(error: unknown): void {
@@ -194,6 +222,7 @@ export class Cache<T> implements KeyValueCache<T> {
       const previous = this.#entries.get(key);
       const either = entry ?? previous;
       if (either === undefined || isSame(entry, previous)) continue;
+      if (entry?.format === "json") deepFreeze(entry.value);
       if (entry === undefined) this.#entries.delete(key);
       else this.#entries.set(key, entry);
       this.#bytes += sizeOf(entry) - sizeOf(previous);
@@ -205,7 +234,7 @@ export class Cache<T> implements KeyValueCache<T> {
     if (changes.length === 0) return;
     for (const listener of [...this.#listeners])
       callGuarded(
-        () => listener(changes),
+        () => listener(changes.map(copyOfChange)),
         (error) => this.#task?.reportFailure(error),
       );
   }
@@ -218,6 +247,24 @@ export class Cache<T> implements KeyValueCache<T> {
       `The cache of ${prefix} exceeds ${this.#maxBytes} bytes. Use a longer prefix or raise maxBytes.`,
     );
   }
+}
+
+/** Returns the value for one reader. Bytes are copied, because they cannot be frozen. */
+function valueFor<T>({ format, value, bytes }: KeyValue<T>): T {
+  return format === "bytes" ? (new Uint8Array(bytes) as T) : value;
+}
+
+function copyOf<T>(entry: KeyValue<T>): KeyValue<T> {
+  return {
+    ...entry,
+    keyBytes: new Uint8Array(entry.keyBytes),
+    value: valueFor(entry),
+    bytes: new Uint8Array(entry.bytes),
+  };
+}
+
+function copyOfChange<T>({ key, entry, previous }: CacheChange<T>): CacheChange<T> {
+  return { key, entry: entry && copyOf(entry), previous: previous && copyOf(previous) };
 }
 
 function sizeOf(entry: KeyValue | undefined): number {

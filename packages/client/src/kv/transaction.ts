@@ -45,6 +45,7 @@ import {
   keyTtl,
   keyValueOf,
   rangeOf,
+  refusingPairs,
   requireListOptions,
   selectionOf,
 } from "../encoding.ts";
@@ -303,14 +304,16 @@ function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): T
     case "deleted":
       return {
         deleted: result.count,
-        ...(result.previous && { previous: result.previous.map((pair) => keyValueOf(pair, false)) }),
+        ...(result.previous && {
+          previous: refusingPairs(result.previous.map((pair) => keyValueOf(pair, false))),
+        }),
       };
     case "got":
       return { entry: result.pair === undefined ? undefined : keyValueOf(result.pair, false) };
     case "listed": {
       const keysOnly = op?.kind === "list" && op.keysOnly;
       return {
-        entries: result.pairs.map((pair) => keyValueOf(pair, keysOnly)),
+        entries: refusingPairs(result.pairs.map((pair) => keyValueOf(pair, keysOnly))),
         more: result.more,
         ...(result.count !== undefined && { count: result.count }),
       };

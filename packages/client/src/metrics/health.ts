@@ -170,7 +170,8 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     endpoint,
     notReadyReason: status.notReadyReason === "" ? null : status.notReadyReason,
     warnings: status.warnings.map(({ code, message }) => notice(code, message)),
-    machines: status.machines ?? [],
+    // Concurrent calls share one response.
+    machines: structuredClone(status.machines ?? []),
   };
 }
 

@@ -81,7 +81,7 @@ async function* watch<Data>(
       if (JSON.stringify(members) === JSON.stringify(last)) continue;
       last = members;
       ports.meters.of("group", name).set("members", members.length);
-      yield [...members];
+      yield members.map((member) => ({ ...member }));
     }
   } catch (error) {
     if (!signal.aborted) throw error;

@@ -85,7 +85,7 @@ export async function* follow<T>(
   void Promise.allSettled([cache.closed]).then(() => changes.wake());
   for (;;) {
     const changed = changes.wait();
-    yield cache.entries();
+    yield cache.list();
     await changed;
   }
 }
