@@ -22,7 +22,8 @@ import type { RequestOptions } from "./api/types.ts";
 import { keyValueStore } from "./kv/store.ts";
 import { Watches } from "./kv/watch.ts";
 import { FencedCalls } from "./lease/fencedCalls.ts";
-import { leaseStore } from "./lease/store.ts";
+import { leaseHandles } from "./lease/handle.ts";
+import { leaseStore, withHandles } from "./lease/store.ts";
 import { WorkTracker } from "./lease/workTracker.ts";
 import { machineClient } from "./machine.ts";
 import { MetricsCollector } from "./metrics/collector.ts";
@@ -65,6 +66,8 @@ export interface ClusterPorts {
   readonly holder?: string | undefined;
   /** See `processLifeline`. */
   readonly lifeline?: ((logger: Logger) => string | undefined) | undefined;
+  /** Warns of held leases that are garbage-collected. The simulator omits it, because its runs must repeat. */
+  readonly warnsOfForgottenLeases?: boolean | undefined;
   readonly node?: EmbeddedNode | undefined;
 }
 
@@ -113,18 +116,20 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const shared = { clock, logger, random: ports.random, hold, holder, router, supervisor, ...requestPorts };
   const kv = keyValueStore({ ...shared, fenced, writer, watches });
-  const lease = leaseStore({ ...shared, fenced, sessions, writer, kv, counts });
+  const handleOf = leaseHandles(clock, ports.warnsOfForgottenLeases ?? false);
+  const lease = leaseStore({ ...shared, fenced, sessions, writer, kv, counts, handleOf });
   const clusterId = (): string | undefined => retrier.clusterId;
   const recipePorts = { ...shared, workTracker, meters, clusterId, closeHooks, closing: calls.closing };
   const recipes = recipesOf(queueRequests(requestPorts, writer, sessions), {
     kv,
     lease,
+    handleOf,
     sessionTtlMs,
     ...recipePorts,
   });
   const shutdown = new Shutdown({ ...shared, workTracker, closeHooks, watches, sessions, writer });
   const cluster: ClientCluster = {
-    ...withNamespaces(shared, { kv, lease, ...recipes }),
+    ...withNamespaces(shared, { kv, lease: withHandles(lease, handleOf), ...recipes }),
     members,
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),

@@ -25,7 +25,16 @@ export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Clus
     options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls, expectsTls });
   const { clock = systemClock(), random = systemRandom() } = options;
   return createCluster(
-    { network, clock, random, logger, hold: holdProcess, holder: processHolder(), lifeline: processLifeline },
+    {
+      network,
+      clock,
+      random,
+      logger,
+      hold: holdProcess,
+      holder: processHolder(),
+      lifeline: processLifeline,
+      warnsOfForgottenLeases: true,
+    },
     resolved,
   );
 }

@@ -90,6 +90,7 @@ export interface NodePorts {
   /** See `ClusterPorts`. */
   readonly holder?: string;
   readonly lifeline?: ClusterPorts["lifeline"];
+  readonly warnsOfForgottenLeases?: boolean;
   /** Makes the node a witness for the processes on its host. A closing node waits for `saved`. */
   readonly lifelines?: (Lifelines & { readonly saved?: Promise<void> }) | undefined;
   /**
@@ -345,12 +346,12 @@ function localEndpoint(
 }
 
 function clientPorts(
-  { clock, random, logger, network, hold, holder, lifeline }: NodePorts,
+  { clock, random, logger, network, hold, holder, lifeline, warnsOfForgottenLeases }: NodePorts,
   { address, loopback }: Endpoints,
   caller: Caller,
 ): ClusterPorts {
   const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
-  return { network: limited, clock, random, logger, hold, holder, lifeline };
+  return { network: limited, clock, random, logger, hold, holder, lifeline, warnsOfForgottenLeases };
 }
 
 interface Assembly {

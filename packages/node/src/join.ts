@@ -59,6 +59,7 @@ async function start(
     hold: holdProcess,
     holder: processHolder(),
     lifeline: processLifeline,
+    warnsOfForgottenLeases: true,
     onClosed,
   };
   return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);

@@ -85,6 +85,7 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
       statusChanged: host?.statusChanged,
       onClosed: host?.onClosed,
       lifeline: processLifeline,
+      warnsOfForgottenLeases: true,
       warnings: (quota) => [
         ...delays.warnings(),
         ...notices("TOO_MANY_ARCHIVES", ...archives.warnings()),

@@ -39,6 +39,9 @@ export interface LeaseOptions extends RequestOptions {
    * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. If the TTL differs from
    * `sessionTtlMs`, the client opens a dedicated session, which is a separate session for this lease alone.
    *
+   * The TTL does not limit how long the lease is held, because the client renews it until it is released. To hold it
+   * for at most `ttlMs`, also set `renewIntervalMs: Infinity`.
+   *
    * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can end such
    * a lease.
    */
@@ -94,6 +97,10 @@ export interface AcquireOptions extends LeaseOptions {
 
 export type LeaseMode = "exclusive" | "shared";
 
+/**
+ * A lease that this client holds and renews. If it is garbage-collected while it is held, and its `signal` was never
+ * read, the client emits the process warning `QUORATE_LEASE_FORGOTTEN`. The lease stays held.
+ */
 export interface Lease extends AsyncDisposable {
   /** The first of `names`. */
   readonly name: string;

@@ -11,6 +11,7 @@ import {
   type Clock,
   callListener,
   invalidArgument,
+  invariant,
   QuorateError,
   requireFunction,
   showValue,
@@ -34,6 +35,8 @@ export interface LeaseOperations {
   proclaim(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   checkpoint(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   lastCheckpoint(lease: HeldLease, options: RequestOptions): Promise<unknown>;
+  /** See `HandleOf`. */
+  handleOf(lease: Lease): Lease;
 }
 
 export interface HeldLeaseParams {
@@ -248,7 +251,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     this.#finish("released", "released"); // Readers may start as soon as the request is sent.
     try {
       this.downgraded = await this.params.downgrade(this, request);
-      return this.downgraded;
+      return this.#operations.handleOf(this.downgraded);
     } catch (error) {
       // Ignore an error from the release, because the caller needs the error from the downgrade. A failed release is
       // retried in the background.
@@ -453,6 +456,12 @@ export class HeldLease implements Lease, LeaseSubscriber {
     for (const listener of this.#endListeners.splice(0)) listener(reason);
     this.#controller?.abort(this.loss);
   }
+}
+
+/** Recipes know only the public type of a lease. */
+export function heldLeaseOf(lease: Lease): HeldLease {
+  invariant(lease instanceof HeldLease, "a recipe uses a lease that the client has acquired");
+  return lease;
 }
 
 /**

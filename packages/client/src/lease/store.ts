@@ -48,6 +48,7 @@ import { unexpected, type Writer } from "../session/writer.ts";
 import { LeaseAcquirer } from "./acquire.ts";
 import type { LeaseCounts } from "./counts.ts";
 import { type FencedCalls, runFenced } from "./fencedCalls.ts";
+import type { HandleOf } from "./handle.ts";
 import type { HeldLease, LeaseOperations } from "./lease.ts";
 import { parseSequencer } from "./lease.ts";
 import { leaseData, leaseName } from "./options.ts";
@@ -62,6 +63,7 @@ export interface LeaseStorePorts extends RequestPorts {
   readonly kv: KeyValueStore;
   readonly counts: LeaseCounts;
   readonly fenced: FencedCalls;
+  readonly handleOf: HandleOf;
 }
 
 const checkpointPrefix = "quorate/checkpoint/";
@@ -133,10 +135,23 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
   };
 }
 
+/** Returns the store of the application. Recipes use `store` itself, because they release their own leases. */
+export function withHandles(store: LeaseStore, handleOf: HandleOf): LeaseStore {
+  return {
+    ...store,
+    acquire: async (names, options) => handleOf(await store.acquire(names, options)),
+    async tryAcquire(names, options) {
+      const lease = await store.tryAcquire(names, options);
+      return lease && handleOf(lease);
+    },
+  };
+}
+
 function leaseOperations(ports: LeaseStorePorts): LeaseOperations {
   return {
     renew: async (lease, options) => renew(ports, lease, options),
     release: async (lease, options) => release(ports, lease, options),
+    handleOf: ports.handleOf,
     giveUp: (lease) => giveUp(ports, lease),
     releaseLost: (lease) => void releaseLost(ports, lease),
     async proclaim(lease, data, options) {

@@ -3,11 +3,11 @@
  * runs, because the next holder's work would overlap with that work.
  */
 
-import { type Clock, invariant, Wakeup, withTimeout } from "@quorate/base";
+import { type Clock, Wakeup, withTimeout } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { OverdueWork } from "../api/metrics.ts";
 import { settleTimeoutMs } from "../shutdownTimeouts.ts";
-import { HeldLease } from "./lease.ts";
+import { type HeldLease, heldLeaseOf } from "./lease.ts";
 
 export class WorkTracker {
   readonly #idle: Wakeup = new Wakeup();
@@ -78,10 +78,4 @@ export class WorkTracker {
 
 function currentOf(lease: Lease): HeldLease {
   return heldLeaseOf(lease.downgraded ?? lease);
-}
-
-/** Recipes know only the public type of a lease. */
-function heldLeaseOf(lease: Lease): HeldLease {
-  invariant(lease instanceof HeldLease, "work runs under a lease that the client has acquired");
-  return lease;
 }

@@ -36,7 +36,11 @@ export function createElection(cluster: RecipePorts, name: string, options: Elec
     get isLeading() {
       return current !== undefined && current.remainingMs() > 0;
     },
-    campaign: async (request) => campaign(checkOptions("election.campaign", request)),
+    async campaign(request) {
+      // The election keeps the handle, because an application that has the election can still resign.
+      current = cluster.handleOf(await campaign(checkOptions("election.campaign", request)));
+      return current;
+    },
     async lead(work, given = {}) {
       const leadOptions = checkOptions("election.lead", given);
       const { onError, signal: stopSignal, healthCheck = leaseOptions.healthCheck } = leadOptions;

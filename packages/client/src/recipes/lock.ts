@@ -54,16 +54,14 @@ function lockOf(ports: RecipePorts, target: Target): Lock {
     name,
     async acquire(options) {
       if (kind === "lock") rejectNested(ports, target);
-      return metered(
-        meter,
-        ports.lease.acquire(name, { ...checkOptions(`${kind}.acquire`, options), ...sharing }),
-      );
+      const request = { ...checkOptions(`${kind}.acquire`, options), ...sharing };
+      return ports.handleOf(await metered(meter, ports.lease.acquire(name, request)));
     },
-    tryAcquire: async (options) =>
-      metered(
-        meter,
-        ports.lease.tryAcquire(name, { ...checkOptions(`${kind}.tryAcquire`, options), ...sharing }),
-      ),
+    async tryAcquire(options) {
+      const request = { ...checkOptions(`${kind}.tryAcquire`, options), ...sharing };
+      const lease = await metered(meter, ports.lease.tryAcquire(name, request));
+      return lease && ports.handleOf(lease);
+    },
     run: async (work, options = {}) => runLocked(ports, target, work, checkOptions(`${kind}.run`, options)),
   };
 }

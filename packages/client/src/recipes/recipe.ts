@@ -13,6 +13,7 @@ import {
 } from "@quorate/base";
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
+import type { Lease } from "../api/lease.ts";
 import { keyBytes } from "../encoding.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
@@ -24,6 +25,8 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly sessionTtlMs: number;
   /** The default of every `holder` option. `lease.acquire` applies it by itself. */
   readonly holder: string;
+  /** Wraps a lease that the application must release itself, so that dropping it causes a warning. */
+  readonly handleOf: (lease: Lease) => Lease;
   readonly meters: RecipeMeters;
   readonly supervisor: Supervisor;
   /**

@@ -98,7 +98,7 @@ async function enter(
     using scope = new AbortScope(signal, lease.signal);
     await within(presence.write(parties), scope);
     const round = await untilStarted(ports, name, parties, lease, scope.signal).finally(() => lease.check());
-    return participantOf(ports, name, lease, presence, round);
+    return participantOf(ports, name, ports.handleOf(lease), presence, round);
   };
   try {
     const subject = `${parties} parties to enter barrier ${JSON.stringify(name)}`;
@@ -179,7 +179,9 @@ function participantOf(
   return {
     lease,
     term: lease.term,
-    signal: lease.signal,
+    get signal() {
+      return lease.signal;
+    },
     check: () => lease.check(),
     async leave(options = {}) {
       const request = checkOptions("participant.leave", options);
