@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import type { Cluster, Value } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { join } from "@quorate/node";
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import * as connection from "../../packages/cli/src/commands/connection.ts";
 import { runGroup } from "../../packages/cli/src/commands/group.ts";
 import { runDelete, runGet, runList, runPut } from "../../packages/cli/src/commands/kv.ts";
@@ -18,6 +18,11 @@ beforeAll(async () => {
 });
 
 afterAll(() => cluster.close());
+
+beforeEach(() => {
+  const write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  return () => write.mockRestore();
+});
 
 /** Returns the standard output of a command. */
 async function run(
@@ -35,6 +40,13 @@ async function run(
   });
   await command(positionals, { ...options, endpoints: cluster.node.address, timeout: "1m" });
   return Buffer.concat(write.mock.calls.map(([chunk]) => Buffer.from(chunk)));
+}
+
+/** Returns the standard error of a command. */
+async function notesOf(command: () => Promise<unknown>): Promise<string> {
+  const write = vi.mocked(process.stderr.write).mockClear();
+  await command();
+  return write.mock.calls.join("");
 }
 
 async function stored(key: string): Promise<string | undefined> {
@@ -72,18 +84,39 @@ describe("quorate put", () => {
     expect((await cluster.kv.get("refused"))?.modRevision).toBe(revision);
   });
 
-  it.each(["false", "5\n", "1.10", '"a"', "{a:1}", "\ufeff[]"])(
-    "needs --format for a new %j",
-    async (value) => {
-      for (const options of [{}, { "if-absent": true } as const])
-        await expect(run(runPut, ["new", value], options)).rejects.toThrow(/--format json.*--format text/);
-      expect(await stored("new")).toBeUndefined();
-    },
-  );
+  it.each([
+    ["1", "json", "the JSON number 1"],
+    ["false", "json", "a JSON boolean"],
+    ["null", "json", "JSON null"],
+    ['"a"', "json", "a JSON string"],
+    ["[1]", "json", "a JSON array"],
+    ['{"a":1}', "json", "a JSON object"],
+    ...[
+      "5\n",
+      "1.10",
+      "-0",
+      "1e999",
+      "9007199254740993",
+      '{"a": 1}',
+      '{"a":1,"a":2}',
+      "{a:1}",
+      "\ufeff[]",
+    ].map((value) => [value, "text", "text, so a program reads a string. To store JSON, add --format json"]),
+    ...["hello", "01234", "1.2.3", ""].map((value) => [value, "text"]),
+  ])("stores a new %j as %s, and reads it back unchanged", async (value = "", format, type) => {
+    const key = `new/${value}`;
+    const notes = await notesOf(() => run(runPut, [key, value]));
+    expect(notes).toBe(type === undefined ? "" : `quorate: Stored the value as ${type}.\n`);
+    expect((await cluster.kv.get(key))?.format).toBe(format);
+    expect(String(await run(runGet, [key]))).toBe(value);
+  });
 
-  it.each(["hello", "01234", "1.2.3", ""])("stores a new %j as text", async (value) => {
-    await run(runPut, [`new/${value}`, value]);
-    expect(await stored(`new/${value}`)).toBe(`text ${value}`);
+  it("names the type that a key keeps, but not one that --format has chosen", async () => {
+    expect(await notesOf(() => run(runPut, ["named", "1"], { format: "json" }))).toBe("");
+    expect(await notesOf(() => run(runPut, ["named", "1.10"]))).toMatch("the JSON number 1.1.");
+    await cluster.kv.put("named", "a");
+    expect(await notesOf(() => run(runPut, ["named", "1"]))).toMatch("as text");
+    expect(await notesOf(() => run(runPut, ["named/new", "-"], {}, Uint8Array.of(0xff)))).toMatch("as bytes");
   });
 
   it("changes the format on request", async () => {
@@ -153,13 +186,26 @@ it("quorate list shows the type of each value", async () => {
 
 it("quorate queue changes no body, and tells bytes from text", async () => {
   await expect(run(runQueue, ["send", "q", "9007199254740993"])).rejects.toThrow("Write it as a string");
-  await expect(run(runQueue, ["send", "q", "-"], {}, Uint8Array.of(34, 0xff, 34))).rejects.toThrow("UTF-8");
+  await expect(run(runQueue, ["send", "q", "{id:1}"])).rejects.toThrow("not valid JSON");
+  await expect(run(runQueue, ["send", "q", "-"])).rejects.toThrow("BODY is empty");
   await run(runQueue, ["send", "q", '"YQ=="']);
   await cluster.queue("q").send(Buffer.from("a"));
   expect(String(await run(runQueue, ["peek", "q"]))).toMatch(/ "YQ=="\n.* b"a"\n$/);
   expect(String(await run(runQueue, ["peek", "q"], { json: true }))).toMatch(
     /"body":"YQ==".*"format":"bytes"/,
   );
+});
+
+it.each<[Uint8Array | string, unknown, RegExp]>([
+  ["hello", "hello", /^$/],
+  ["1", 1, /the JSON number 1/],
+  ['{"id": 1}\n', { id: 1 }, /a JSON object/],
+  [Uint8Array.of(34, 0xff, 34), Uint8Array.of(34, 0xff, 34), /as bytes/],
+])("quorate queue sends %j as %j", async (input, body, note) => {
+  expect(await notesOf(() => run(runQueue, ["send", "typed", "-"], {}, input))).toMatch(note);
+  const message = await cluster.queue("typed").receive();
+  await message.ack();
+  expect(message.body).toEqual(body);
 });
 
 it("quorate lease prints binary data as base64", async () => {
@@ -194,8 +240,6 @@ it("a command says if it did less than it seems to", async () => {
     [runDelete, [], { prefix: "jobs/*" }, /not a wildcard/],
   ];
   for (const [command, positionals, options, notice] of cases) {
-    using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-    await run(command, positionals, options);
-    expect(write.mock.calls.join()).toMatch(notice);
+    expect(await notesOf(() => run(command, positionals, options))).toMatch(notice);
   }
 });

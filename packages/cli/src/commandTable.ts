@@ -95,7 +95,7 @@ export const commandTable: readonly CommandSpec[] = [
     example: "greeting hello",
     notes:
       "If VALUE is -, the value is read from standard input.\n" +
-      "An existing key keeps its format. A new key holds text, but needs --format if VALUE looks like JSON.",
+      "An existing key keeps its format. A new key holds JSON if VALUE reads back the same, and otherwise text.",
   },
   {
     usage: "get <KEY>",
@@ -177,7 +177,7 @@ export const commandTable: readonly CommandSpec[] = [
         options: ["at", "delay", "ordering-key", "deduplication-id", ...connection],
         optionDescriptions: { at: "deliver at this date and time, such as 2030-01-31T03:00Z" },
         example: "mail 42 --delay 10m",
-        notes: "BODY is JSON. If BODY is -, it is read from standard input.",
+        notes: "BODY is JSON or text. If BODY is -, it is read from standard input.",
       },
       {
         usage: "cancel <NAME> <ID>",

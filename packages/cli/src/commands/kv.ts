@@ -11,13 +11,13 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "@quorate/client";
-import { formats, maxKeyTtlMs } from "@quorate/protocol";
+import { type Format, formats, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
-import { formatOfNewValue, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
+import { formatOfNewValue, noteType, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
 
 /** The store's maximum value size. */
 const valueBytesMax = 1536 * 1024;
@@ -32,17 +32,18 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
   const isPiped = given === "-";
   const input = Buffer.from(isPiped ? await readStandardInput("The value", valueBytesMax) : given);
   const chosen = format && valueIn(format, input, "Correct it, or choose another --format.");
+  let inferred: Format | undefined;
   const replacing = (entry: KeyValue | undefined): Value => {
     requireCondition(key, entry, condition);
     if (chosen !== undefined) return chosen;
     // In `quorate get KEY | quorate put KEY -`, a failure of `get` must not erase the value.
     if (isPiped && input.length === 0 && entry?.bytes.length !== 0)
       throw new UsageError("Standard input is empty. To store an empty value, add --format text or bytes.");
-    const kept = entry?.format ?? formatOfNewValue(input);
+    inferred = entry?.format ?? formatOfNewValue(input);
     return valueIn(
-      kept,
+      inferred,
       input,
-      `The key has the format ${kept}. To change it, add --format text, json or bytes.`,
+      `The key has the format ${inferred}. To change it, add --format text, json or bytes.`,
     );
   };
   const { revision } = await withCluster(connection, async ({ kv }) => {
@@ -52,6 +53,7 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
     const entry = await kv.get(key);
     return kv.put(key, replacing(entry), entry ? { ifRevision: entry.modRevision } : { ifAbsent: true });
   });
+  if (inferred !== undefined) noteType(inferred, input);
   process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
   return exitCodes.done;
 }

@@ -2,14 +2,14 @@
 import { showTime } from "@quorate/base";
 import type { MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
 import { type ClientCluster, listQueues } from "@quorate/client/internal";
-import { maxKeyTtlMs } from "@quorate/protocol";
+import { type Format, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { readStandardInput } from "./kv.ts";
-import { valueAsLine, valueIn, withBase64 } from "./values.ts";
+import { formatOfNewValue, looksLikeJson, noteType, valueAsLine, valueIn, withBase64 } from "./values.ts";
 
 const maxInputBytes = 1024 * 1024;
 
@@ -19,7 +19,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
   if (action === "redrive" && (argument === undefined) !== (options.all === true))
     throw new UsageError("Specify either ID, or --all to redrive every dead letter.");
   const sending = sendOptions(options);
-  const body = action === "send" ? await readBody(argument ?? "") : null;
+  const body = action === "send" ? await readBody(argument ?? "") : undefined;
   const print = (json: object, text?: unknown): void => {
     if (options.json || text !== undefined)
       process.stdout.write(`${options.json ? JSON.stringify(json) : text}\n`);
@@ -28,10 +28,11 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     if (action === "list") return printStats(cluster, name, limit, options);
     const queue = cluster.queue(name);
     if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);
-    if (action === "send") {
-      const sent = await queue.send(body, sending);
+    if (body !== undefined) {
+      const sent = await queue.send(body.value, sending);
       if (sent.duplicate)
         process.stderr.write("quorate: The message was dropped, because it is a duplicate.\n");
+      else noteType(body.format, body.input);
       return print(sent, sent.id);
     }
     if (action === "redrive") {
@@ -72,9 +73,14 @@ function sendOptions(options: ParsedOptions): SendOptions {
   };
 }
 
-async function readBody(given: string): Promise<Value> {
+async function readBody(given: string): Promise<{ input: Buffer; format: Format; value: Value }> {
   const input = Buffer.from(given === "-" ? await readStandardInput("BODY", maxInputBytes) : given);
-  return valueIn("json", input, `BODY must be JSON, such as '{"id": 1}' or '"text"'.`);
+  // An empty body usually comes from an unset variable, or from a command that failed.
+  if (input.length === 0) throw new UsageError(`BODY is empty. To send an empty string, pass '""'.`);
+  // Unlike a key, a message cannot be corrected, so JSON with white space must not reach a worker as a string.
+  const format = looksLikeJson(input) ? "json" : formatOfNewValue(input);
+  const value = valueIn(format, input, `Correct it, or send it as a JSON string, such as '"[text]"'.`);
+  return { input, format, value };
 }
 
 async function printStats(

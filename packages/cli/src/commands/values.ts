@@ -6,15 +6,33 @@ import type { Format } from "@quorate/protocol";
 import { UsageError } from "../errors.ts";
 import { escapeControls } from "../textTable.ts";
 
-/** Returns the format for a new key. Input that could be meant as JSON or as text is an error, and not a guess. */
+/** Returns the format for a new value. It is JSON only if the value then reads back as the same text. */
 export function formatOfNewValue(input: Buffer): Format {
   if (!isUtf8(input)) return "bytes";
+  const text = input.toString();
+  return jsonProblem(text) === undefined && JSON.stringify(JSON.parse(text)) === text ? "json" : "text";
+}
+
+/** Returns true for valid JSON, and for what may be a mistyped object or array. */
+export function looksLikeJson(input: Buffer): boolean {
   const text = input.toString().trim();
-  if (!/^[[{]/.test(text) && jsonProblem(text) !== undefined) return "text";
-  throw new UsageError(
-    "The value of a new key looks like JSON, so its type is ambiguous. " +
-      "Add --format json to store a number, boolean or other JSON value, or --format text to store a string.",
-  );
+  return isUtf8(input) && (/^[[{]/.test(text) || jsonProblem(text) === undefined);
+}
+
+/** Names the type that a command has chosen for `input`, unless it is text that cannot be meant as JSON. */
+export function noteType(format: Format, input: Buffer): void {
+  if (format === "text" && !looksLikeJson(input)) return;
+  process.stderr.write(`quorate: Stored the value as ${typeName(format, input)}.\n`);
+}
+
+function typeName(format: Format, input: Buffer): string {
+  if (format === "bytes") return "bytes";
+  if (format === "text") return "text, so a program reads a string. To store JSON, add --format json";
+  const value: unknown = JSON.parse(input.toString());
+  if (value === null) return "JSON null";
+  // A key that holds the number 1.9 stores "1.10" as 1.1.
+  if (typeof value === "number") return `the JSON number ${JSON.stringify(value)}`;
+  return `a JSON ${Array.isArray(value) ? "array" : typeof value}`;
 }
 
 /** Returns a value that is stored in `format`. If the input does not fit, the error ends with `remedy`. */
