@@ -36,6 +36,14 @@ describe("on PostgreSQL", () => {
       await expect(fence.guard(new Pool(), { resource: "billing", term: 1 })).rejects.toThrow(/pool/);
     });
 
+    it("reports why it cannot create the table", async () => {
+      const [connection] = connections as [OpenConnection];
+      const create = (table: string) => connection.query(sqlFence("postgresql", { table }).createTable);
+      await connection.query("CREATE TYPE taken AS ENUM ('a')");
+      await expect(create("public.taken")).rejects.toThrow('type "taken" already exists');
+      await expect(create("missing.fence")).rejects.toThrow('schema "missing" does not exist');
+    });
+
     it("restores the connection's timeouts", async () => {
       const [connection] = connections as [OpenConnection];
       await fence.transaction(connection, { resource: "other", term: 1 });

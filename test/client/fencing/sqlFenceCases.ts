@@ -27,6 +27,7 @@ type Pair = [OpenConnection, OpenConnection];
 export function guardCases(fence: SqlFence, server: Server): void {
   const pair = (): Pair => server.start().connections.slice(0, 2) as Pair;
   orderCases(fence, server, pair);
+  firstUse(fence, server);
   manyHolders(fence, server);
   frozenHolder(fence, server);
   staleSnapshot(fence, server, pair);
@@ -70,6 +71,48 @@ function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void 
       expect([...seen]).toContain("refused,committed");
     },
   );
+}
+
+function firstUse(fence: SqlFence, { start }: Server): void {
+  it.each([undefined, "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])(
+    "all replicas can create the table at once (transaction: %s)",
+    async (level) => {
+      const { connections } = start();
+      const create = async (connection: OpenConnection): Promise<void> => {
+        if (level !== undefined) for (const text of begin(fence.dialect, level)) await connection.query(text);
+        try {
+          await connection.query(fence.createTable);
+          await connection.query("SELECT term FROM quorate_fence");
+        } finally {
+          if (level !== undefined) await connection.query("COMMIT");
+        }
+      };
+      for (let race = 0; race < 20; race += 1) {
+        await connections[0]?.query("DROP TABLE IF EXISTS quorate_fence");
+        const results = await Promise.allSettled(connections.map(create));
+        expect(results.filter(({ status }) => status === "rejected")).toEqual([]);
+      }
+    },
+  );
+
+  it("all replicas can write the first term of a resource at once", async () => {
+    const { world, connections } = start();
+    await freshTables(world, connections[0] as OpenConnection, fence.createTable);
+    for (let race = 0; race < 20; race += 1) {
+      const resource = `first/${race}`;
+      const results = await Promise.allSettled(
+        connections.map((connection, at) => fence.transaction(connection, { resource, term: at + 1 })),
+      );
+      const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+      expect(errors.filter((error) => !(error instanceof StaleTermError))).toEqual([]);
+      expect(results.at(-1)?.status).toBe("fulfilled");
+    }
+  });
+}
+
+function begin(dialect: SqlFence["dialect"], level: string): string[] {
+  const isolation = `ISOLATION LEVEL ${level}`;
+  return dialect === "mysql" ? [`SET TRANSACTION ${isolation}`, "BEGIN"] : [`BEGIN ${isolation}`];
 }
 
 function manyHolders(fence: SqlFence, { start, isRetryable }: Server): void {

@@ -54,7 +54,10 @@ export interface SqlFenceOptions {
 
 export interface SqlFence {
   readonly dialect: SqlDialect;
-  /** SQL that creates the guard table if it does not exist. */
+  /**
+   * One SQL statement that creates the guard table if it does not exist. All replicas may run it at once. In MySQL, it
+   * commits an open transaction, as all DDL statements do.
+   */
   readonly createTable: string;
   /** Returns the statements that `guard` runs, for Quorate's own tests. @internal */
   guardStatements(operation: FencedOperation): GuardStatements;

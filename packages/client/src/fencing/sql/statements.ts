@@ -32,7 +32,15 @@ export interface GuardStatements {
 export function createTable(dialect: SqlDialect, table: string): string {
   switch (dialect) {
     case "postgresql":
-      return `CREATE TABLE IF NOT EXISTS ${table} (resource text PRIMARY KEY, term bigint NOT NULL CHECK (term >= 1))`;
+      // IF NOT EXISTS does not see a table that another transaction is creating. The loser of that race gets one of
+      // three errors after the winner has committed. The third also occurs if an unrelated type has the table's name.
+      return (
+        `DO $$ BEGIN CREATE TABLE IF NOT EXISTS ${table} ` +
+        "(resource text PRIMARY KEY, term bigint NOT NULL CHECK (term >= 1)); " +
+        "EXCEPTION WHEN unique_violation OR duplicate_table THEN NULL; WHEN duplicate_object THEN " +
+        `IF EXISTS (SELECT FROM pg_type WHERE oid = to_regtype('${table}') AND typtype <> 'c') THEN RAISE; END IF; ` +
+        "END $$"
+      );
     case "mysql":
       // VARBINARY prevents a collation from treating two names as equal. InnoDB provides row locks.
       return (
