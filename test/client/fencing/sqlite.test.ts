@@ -33,6 +33,15 @@ describe("the guard row on SQLite", () => {
     expect(await mine.rows("SELECT typeof(term) AS kind FROM quorate_fence")).toEqual([{ kind: "integer" }]);
   });
 
+  it("explains that the terms of different messages cannot share a resource", async () => {
+    const [mine] = connections;
+    await freshTables(world, mine, fence.createTable);
+    await fence.transaction(mine, { resource: "orders", term: 9 });
+    await expect(fence.transaction(mine, { resource: "orders", term: 7 })).rejects.toThrow(
+      /message.term orders only the deliveries of one message.*one per message.id, or take one lock/,
+    );
+  });
+
   it("serializes two transactions in term order, in every interleaving", async () => {
     const seen = new Set<string>();
     for (const order of allOrders()) {

@@ -5,7 +5,10 @@
 import { brandErrorClass, invalidArgument, QuorateError, showValue } from "@quorate/base";
 
 export interface FencedOperation {
-  /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */
+  /**
+   * The protected resource, usually `lease.name` or `shard.name`: 1 to 255 printable ASCII characters. All its terms
+   * must come from one exclusive lease, or from one message.
+   */
   readonly resource: string;
   /** The lease's term, an integer from 1 to 2^53 - 1. */
   readonly term: number;
@@ -52,9 +55,18 @@ function formatValue(value: unknown): string {
   return JSON.stringify(value.length > 100 ? `${value.slice(0, 100)}…` : value);
 }
 
+/** An external resource sees only a number, so it cannot tell a lost lease from terms of different origins. */
+const externalAdvice =
+  "If the lease or message was lost, stop the work. " +
+  "Otherwise, this resource gets terms that cannot be compared: message.term orders only the deliveries " +
+  "of one message, and other terms only the holders of one exclusive lock, election, schedule, shard or once() key. " +
+  "Use a separate resource or row for each of them, such as one per message.id, or take one lock for the shared " +
+  "resource and pass its term.";
+
 /**
  * Thrown if a fenced operation uses an outdated term. Code `STALE_TERM`, outcome `none`, not retryable. The
- * lease is permanently lost: stop the work and acquire the lease again.
+ * lease is permanently lost: stop the work and acquire the lease again. A resource outside the cluster also throws it
+ * if it gets the terms of different leases or messages, which cannot be compared.
  */
 export class StaleTermError extends QuorateError {
   static {
@@ -71,16 +83,12 @@ export class StaleTermError extends QuorateError {
    */
   readonly highest: number | undefined;
 
-  constructor(
-    resource: string,
-    term: number,
-    highest: number | undefined,
-    why: string = `another holder has already used term ${highest}`,
-  ) {
+  constructor(resource: string, term: number, highest: number | undefined, why?: string) {
     super(
       "STALE_TERM",
-      `Stale term ${term} for ${JSON.stringify(resource)}: ${why}. ` +
-        "Nothing was written. Stop the work and acquire the lease again.",
+      `Stale term ${term} for ${JSON.stringify(resource)}: ${why ?? `another holder has already used term ${highest}`}. ` +
+        "Nothing was written. " +
+        (why === undefined ? externalAdvice : "Stop the work and acquire the lease again."),
     );
     this.name = "StaleTermError";
     this.resource = resource;
