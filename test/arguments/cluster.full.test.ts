@@ -50,6 +50,7 @@ function covers<T extends object>(
           const opened = open(cluster, `name${count++}`, world);
           const target = (opened instanceof Promise ? await opened : opened) as T;
           await body({ target, deadline: () => world.sleep(8_000), use: (result) => use(result, world) });
+          await cluster.close(); // A disposal would warn about a job that has just started.
         },
       }),
     );
@@ -85,7 +86,7 @@ const cluster: Calls<Q.Cluster> = {
   close: [{}],
 };
 
-covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain"]);
+covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain", "noteDisposal"]);
 covers("a namespace", (client, name) => client.namespace(`${name}/`), recipes);
 covers("a node", (_, __, world) => world.node("n1").node, {
   status: [],

@@ -89,6 +89,8 @@ export interface ClientCluster extends Cluster {
   stop(reason: string, hasFailed?: boolean): Promise<void>;
   /** Stops the jobs, as `close` does first. Returns undefined if there are none. */
   drain(options: StopOptions): Promise<unknown> | undefined;
+  /** Call this before a disposal closes the client, so that a service that did not mean to close it learns why. */
+  noteDisposal(): void;
   readonly raw: RawMethods;
 }
 
@@ -146,7 +148,11 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     stop: (reason, hasFailed = false) => shutdown.stop(reason, hasFailed),
     drain: (stop) => shutdown.drain(stop),
     close: (given) => shutdown.close(given),
-    [Symbol.asyncDispose]: () => cluster.close(),
+    noteDisposal: () => shutdown.noteDisposal(),
+    [Symbol.asyncDispose]() {
+      shutdown.noteDisposal();
+      return cluster.close();
+    },
   };
   return cluster;
 }

@@ -12,8 +12,8 @@ import { processLifeline } from "./session/lifeline.ts";
  * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first
  * request.
  *
- * Call `close()` or use `await using` to end the client's session. Throws `INVALID_ARGUMENT` if an option is invalid,
- * or if `env` has an unknown, empty or malformed `QUORATE_*` variable.
+ * Call `close()` to end the client's session. A script can use `await using` instead. Throws `INVALID_ARGUMENT` if an
+ * option is invalid, or if `env` has an unknown, empty or malformed `QUORATE_*` variable.
  */
 export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Cluster {
   const options = withEnvironment(given);

@@ -31,10 +31,13 @@ export interface ShutdownParts {
 }
 
 const closedReason = "The client was closed.";
+const disposalAdvice = ' The scope of its "await using" has ended. In a service, declare it with "const".';
 
 export class Shutdown {
   readonly #parts: ShutdownParts;
   #stopping: Promise<void> | undefined;
+  /** Follows the reason in each `CLOSED` error. Undefined until the shutdown begins. */
+  #advice: string | undefined;
 
   constructor(parts: ShutdownParts) {
     this.#parts = parts;
@@ -47,15 +50,26 @@ export class Shutdown {
     await this.stop(closedReason, false);
   }
 
+  /** See `ClientCluster.noteDisposal`. */
+  noteDisposal(): void {
+    this.#advice ??= disposalAdvice;
+    this.#parts.supervisor.warnIfNew();
+  }
+
   /** See `ClientCluster.drain`. */
   drain(options: StopOptions): Promise<unknown> | undefined {
-    return this.#parts.supervisor.drain(closedReason, options);
+    return this.#parts.supervisor.drain(this.#explain(closedReason), options);
   }
 
   /** See `ClientCluster.stop`. */
   stop(reason: string, hasFailed: boolean): Promise<void> {
-    this.#stopping ??= this.#runPhases(reason, hasFailed);
+    this.#stopping ??= this.#runPhases(this.#explain(reason), hasFailed);
     return this.#stopping;
+  }
+
+  #explain(reason: string): string {
+    this.#advice ??= "";
+    return reason + this.#advice;
   }
 
   /** A phase with nothing to wait for is not awaited, so an idle client refuses calls as soon as `close` is called. */

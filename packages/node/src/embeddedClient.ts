@@ -78,11 +78,14 @@ export class EmbeddedClient {
 
   /** Returns the methods that the application gets. */
   publicMethods(): Cluster {
-    const { stop, drain, raw, ...methods } = this.cluster;
+    const { stop, drain, noteDisposal, raw, ...methods } = this.cluster;
     return {
       ...methods,
       close: (options) => this.#close(options),
-      [Symbol.asyncDispose]: () => this.#close({}),
+      [Symbol.asyncDispose]: () => {
+        noteDisposal();
+        return this.#close({});
+      },
     };
   }
 

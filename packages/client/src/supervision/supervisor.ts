@@ -177,6 +177,11 @@ export class Supervisor implements TaskOwner {
     return Promise.all(active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal)));
   }
 
+  /** Warns about the first task that has only just started. See `SupervisedTask.warnIfNew`. */
+  warnIfNew(): void {
+    for (const task of this.#tasks) if (task.warnIfNew()) return;
+  }
+
   /** Lets the calls of `run` return, because the client has closed. */
   markClosed(): void {
     this.#closed.abort();

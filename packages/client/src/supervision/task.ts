@@ -113,6 +113,8 @@ export class SupervisedTask<Context = never> {
   /** When each kind of event was last logged, so that a failure does not hide the wait that follows it. */
   readonly #warnedMs: Map<string, number> = new Map();
   #attempts = 0;
+  /** True during the turn of the event loop in which the task was started. */
+  #isNew = true;
   #isClosing = false;
   #attemptEndMs = Number.NEGATIVE_INFINITY;
 
@@ -124,6 +126,9 @@ export class SupervisedTask<Context = never> {
     this.#supervisor = supervisor;
     this.#interrupted = new AbortScope(options.signal, this.#ended.signal);
     this.#stopping = new AbortScope(this.#interrupted.signal, options.stopSignal);
+    this.clock.defer(() => {
+      this.#isNew = false;
+    });
   }
 
   /**
@@ -270,6 +275,26 @@ export class SupervisedTask<Context = never> {
 
   end(): void {
     this.#ended.abort();
+  }
+
+  /**
+   * Call this before a disposal closes the task. If the scope has ended without waiting for anything, it is probably
+   * the main module of a service, which would exit in silence. A time limit would also match tests that are quick.
+   * Returns true if it has warned.
+   */
+  warnIfNew(): boolean {
+    if (!this.#isNew || this.options.isPassive || this.stopping.aborted) return false;
+    const message =
+      `The ${this.subject} was closed as soon as it had started, because the scope of an "await using" ended. ` +
+      'To keep it running, declare the cluster and the job with "const", and call cluster.close() on SIGTERM.';
+    process.emitWarning(message, { code: "QUORATE_CLOSED_AT_START" });
+    return true;
+  }
+
+  /** Implements the disposal of a job. */
+  dispose(): Promise<void> {
+    this.warnIfNew();
+    return this.close();
   }
 
   /**

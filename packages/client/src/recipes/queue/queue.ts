@@ -109,7 +109,9 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
         checkOptions("queue.purge", options),
       ),
     close,
-    [Symbol.asyncDispose]: close,
+    async [Symbol.asyncDispose]() {
+      await Promise.all([...[...workers].map((worker) => worker[Symbol.asyncDispose]()), close()]);
+    },
   };
 }
 

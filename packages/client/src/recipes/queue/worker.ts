@@ -77,7 +77,7 @@ export function startWorker<Body>(
     const { timeoutMs, signal } = checkOptions("worker.close", stop);
     await task.close(timeoutMs, signal);
   };
-  const worker = { closed: done, close, [Symbol.asyncDispose]: () => close() };
+  const worker = { closed: done, close, [Symbol.asyncDispose]: () => task.dispose() };
   workers.add(worker);
   onAbort(task.ended, () => workers.delete(worker));
   return worker;

@@ -66,7 +66,7 @@ function startReplica(
     const stop = checkOptions("schedule.close", options);
     await task.close(stop.timeoutMs, stop.signal);
   };
-  return { closed, close, [Symbol.asyncDispose]: () => close() };
+  return { closed, close, [Symbol.asyncDispose]: () => task.dispose() };
 }
 
 /** Waits to become the runner, and runs the schedule until this replica gives up or loses the lease. */

@@ -86,7 +86,10 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       await sweep(assignmentIn(undefined), request);
     },
     close,
-    [Symbol.asyncDispose]: () => close(),
+    [Symbol.asyncDispose]() {
+      for (const task of tasks) task.warnIfNew();
+      return close();
+    },
   };
 }
 

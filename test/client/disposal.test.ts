@@ -1,0 +1,92 @@
+/** A service that declares its cluster or a job with `await using` closes it when the module ends. */
+import { type Cluster, connect } from "@quorate/client";
+import { join, type NodeCluster } from "@quorate/node";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { expectWarnings } from "../harness/warnings.ts";
+
+let server: NodeCluster;
+
+beforeAll(async () => {
+  server = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" });
+});
+
+afterAll(() => server.close());
+
+const client = (): Cluster => connect({ endpoints: [server.node.address] });
+const embedded = (): Promise<NodeCluster> => join({ id: "b", isolation: "inline" });
+const work = (): void => {};
+const warningFor = (recipe: string): RegExp =>
+  new RegExp(`^QUORATE_CLOSED_AT_START: The ${recipe} "job" .*"const"`);
+
+it.each<[string, (cluster: Cluster) => unknown]>([
+  ["queue", (cluster) => cluster.queue("job").process(work)],
+  ["schedule", (cluster) => cluster.schedule("job", "0 3 * * *", work)],
+  ["election", (cluster) => cluster.election("job").lead(work)],
+  ["shards", (cluster) => cluster.shards("job").run(work)],
+])("warns if the disposal of a client closes a %s job that has just started", async (recipe, start) => {
+  expectWarnings(warningFor(recipe));
+  await using cluster = client();
+  start(cluster);
+});
+
+it("also warns for an embedded node", async () => {
+  expectWarnings(warningFor("queue"));
+  await using cluster = await embedded();
+  cluster.queue("job").process(work);
+});
+
+it.each<[string, (cluster: Cluster) => AsyncDisposable]>([
+  ["queue", (cluster) => cluster.queue("job").process(work)],
+  ["schedule", (cluster) => cluster.schedule("job", "0 3 * * *", work)],
+  [
+    "queue",
+    (cluster) => {
+      const queue = cluster.queue("job");
+      queue.process(work);
+      return queue;
+    },
+  ],
+  [
+    "shards",
+    (cluster) => {
+      const shards = cluster.shards("job");
+      void shards.run(work);
+      return shards;
+    },
+  ],
+])("warns if a %s job is disposed as soon as it has started (%#)", async (recipe, start) => {
+  expectWarnings(warningFor(recipe));
+  const cluster = client();
+  await start(cluster)[Symbol.asyncDispose]();
+  await cluster.close();
+});
+
+it("does not warn after an explicit close", async () => {
+  expectWarnings();
+  await using cluster = client();
+  await using worker = cluster.queue("job").process(work);
+  void worker.close();
+  cluster.schedule("job", "0 3 * * *", work);
+  void cluster.close();
+});
+
+it("does not warn if a test has used the cluster since, although its jobs are idle", async () => {
+  expectWarnings();
+  await using cluster = await embedded();
+  await cluster.node.waitUntilReady();
+  await using _worker = cluster.queue("job").process(work);
+  cluster.schedule("job", "0 3 * * *", work);
+  await cluster.kv.get("k", { consistency: "local" });
+});
+
+it.each([client, embedded])(
+  "names the disposal in later errors only if it closed the client (%#)",
+  async (open) => {
+    const [disposed, closed] = [await open(), await open()];
+    await closed.close();
+    for (const cluster of [disposed, closed]) await cluster[Symbol.asyncDispose]();
+    await expect(disposed.kv.get("k")).rejects.toThrow(/\. The scope of its "await using" has ended/);
+    await expect(closed.kv.get("k")).rejects.not.toThrow(/await using/);
+    expect(() => closed.queue("job").process(work)).not.toThrow(/await using/);
+  },
+);
