@@ -128,6 +128,7 @@ const compares = [
 
 const kv: Calls<Q.KeyValueStore> = {
   get: ["a", o],
+  remainingMs: ["a", o],
   put: ["a", 1, { fence }],
   putSequential: ["a", 1, { fence }],
   increment: ["count", { fence }],

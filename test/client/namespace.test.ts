@@ -20,6 +20,7 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
       if: [{ key: "a", version: 0 }],
       else: [{ increment: "n" }, { putSequential: "s/", value: 2 }, { delete: "a" }],
     }),
+    String(await kv.remainingMs("n")),
     await sleep(5_000),
     await kv.get("t"),
     await kv.list({ from: "", to: "s" }, { order: "descending" }),

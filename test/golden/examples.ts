@@ -229,6 +229,7 @@ export const requestExamples = examples<RequestBody>({
   listAlarms: [{}],
   upgrade: [{}],
   sessionExpiries: [{ sessions: [session, 9] }],
+  keyTime: [{ key: "rate/alice" }],
   listMembers: [{}],
   changeMembers: [
     {
@@ -410,6 +411,7 @@ export const responseExamples = examples<ResponseBody>({
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
   sessionExpiries: [{ expiriesMs: [60_000, -1] }],
+  keyTime: [{ remainingMs: 60_000 }, { remainingMs: -1 }],
   status: [
     {
       status: {

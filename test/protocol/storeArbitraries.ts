@@ -195,6 +195,7 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
       previous: fc.boolean(),
     }),
     fc.record({ kind: fc.constant("watchCredit" as const), watch: naturals, consumedBytes: naturals }),
+    fc.record({ kind: fc.constant("keyTime" as const), key: keys }),
     fc.record({ kind: fc.constant("sessionTime" as const), session: counts }),
     fc.record({
       kind: fc.constant("sessionExpiries" as const),
@@ -263,7 +264,7 @@ export function storeResponses(
       revision: naturals,
       count: naturals,
     }),
-    fc.record({ kind: fc.constant("sessionTime" as const), remainingMs: fc.integer({ min: -1 }) }),
+    fc.record({ kind: fc.constantFrom("sessionTime", "keyTime"), remainingMs: fc.integer({ min: -1 }) }),
     fc.record({
       kind: fc.constant("sessionExpiries" as const),
       expiriesMs: fc.array(fc.integer({ min: -1 }), { minLength: 1 }),

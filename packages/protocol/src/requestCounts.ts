@@ -87,6 +87,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "execute":
       return "write";
     case "get":
+    case "keyTime":
     case "list":
     case "queryMachine":
     case "getLease":

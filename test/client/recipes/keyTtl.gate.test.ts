@@ -52,6 +52,54 @@ it.each(["the leader", "every node"])("expires a key although %s restarts every 
   });
 });
 
+it("reads the remaining time of a key, and tells a missing key from a permanent one", async () => {
+  await virtualCluster({}, async (world) => {
+    const { kv } = world.connect("app");
+    await kv.put("permanent", 1);
+    await kv.increment("rate", { ttlMs: 60_000 });
+    expect(await kv.remainingMs("missing")).toBeUndefined();
+    expect(await kv.remainingMs("permanent")).toBe(Infinity);
+    await world.sleep(25_000);
+    await kv.increment("rate", { ttlMs: 60_000 });
+    const leftMs = Number(await kv.remainingMs("rate"));
+    expect(Math.round(leftMs / 1_000)).toBe(35);
+    await world.sleep(leftMs + 200);
+    expect(await kv.remainingMs("rate")).toBeUndefined();
+  });
+});
+
+it("never reports more than the TTL, before or after the timer starts", async () => {
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    const { kv } = world.connect("app");
+    await kv.put("other", 1, { ttlMs: 60_000 });
+    await kv.put("k", 1, { ttlMs: 60_000 });
+    const seen: number[] = [];
+    for (let read = 0; read < 200; read += 1) seen.push(Number(await kv.remainingMs("k")));
+    expect(Math.max(...seen)).toBe(60_000);
+    expect(seen.at(-1)).toBeLessThan(60_000);
+    expect(seen).toEqual(seen.toSorted((a, b) => b - a));
+  });
+});
+
+it.each(["the leader", "every node"])("predicts the expiry of a key after %s restarts", async (victims) => {
+  await virtualCluster({}, async (world) => {
+    const { kv } = world.connect("app");
+    await kv.put("k", 1, { ttlMs: 60_000 });
+    await world.sleep(30_000);
+    for (const name of world.nodes.filter((node) => victims === "every node" || node === world.leader)) {
+      world.crash(name);
+      world.start(name);
+    }
+    const leftMs = Number(await kv.remainingMs("k"));
+    expect(leftMs).toBeGreaterThan(29_000);
+    expect(leftMs).toBeLessThan(35_000);
+    await world.sleep(leftMs - 200);
+    expect(await kv.get("k")).toBeDefined();
+    await world.sleep(400);
+    expect(await kv.get("k")).toBeUndefined();
+  });
+});
+
 it("counts a TTL of five weeks across restarts", async () => {
   const weekMs = 7 * 86_400_000;
   await virtualCluster({ nodes: 1 }, async (world) => {

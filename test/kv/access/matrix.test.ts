@@ -35,6 +35,7 @@ const levels: Record<string, Level> = {
   openAliasedSession: "user",
   cancelAcquire: "user",
   get: "read",
+  keyTime: "read",
   list: "read",
   watch: "read",
   getLease: "read",

@@ -13,6 +13,7 @@ export const requestRules: RequestRules = {
   // Each command of the request is checked against its own rule in the command table.
   execute: "user",
   get: ({ key }) => [mayRead(key)],
+  keyTime: ({ key }) => [mayRead(key)],
   queryMachine: ({ name }) => [mayRead(name)],
   awaitMachine: ({ name }) => [mayRead(name)],
   list: ({ range }) => [mayRead(range)],

@@ -160,6 +160,8 @@ export const requestBody = union({
   upgrade: {},
   /** Leader only. Returns the time at which each session may expire. Renews none of them. */
   sessionExpiries: { sessions: listOf(positive, maxListLimit) },
+  /** Leader only. Returns the time until the key expires. */
+  keyTime: { key: keyField },
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;

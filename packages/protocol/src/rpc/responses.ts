@@ -148,6 +148,8 @@ export const responseBody = union({
   announcement: { term: nonNegative, leader: idField, configuration: nonNegative },
   /** The times are on the leader's clock, so only their order has a meaning. -1 means that the session has ended. */
   sessionExpiries: { expiriesMs: listOf(integer(-1), maxListLimit) },
+  /** `remainingMs` is -1 if the key does not exist, and 2^53 - 1 if it has no TTL. */
+  keyTime: { remainingMs: integer(-1) },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

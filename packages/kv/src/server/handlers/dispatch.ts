@@ -12,6 +12,7 @@ import {
   unreachable,
 } from "@quorate/base";
 import type {
+  ByteString,
   CommandResult,
   JobState,
   LeaseRequest,
@@ -191,6 +192,12 @@ export class RequestHandler {
       case "queryMachine":
         this.#read(body, context);
         return;
+      case "keyTime":
+        this.#reads.add(
+          () => context.read(() => this.#keyTime(body.key)),
+          (error) => respond(this.failed(error)),
+        );
+        return;
       case "keepAlive":
         this.#leases.renew({ session: body.session, version: 0 }, context.urgent, (response) => {
           respond(response.kind === "sessionState" ? { kind: "keptAlive", alive: response.alive } : response);
@@ -276,6 +283,14 @@ export class RequestHandler {
       tokens: user.tokens.map(({ id }) => ({ id, hash: "" })),
     }));
     return { kind: "access", listing: { users, roles: [...access.roles.values()] } };
+  }
+
+  /** Only the leader runs the key clock. The reading in the store can be a minute old. */
+  #keyTime(key: ByteString): ResponseBody {
+    const expirer = this.#ports.leadership.current?.ready?.keyExpirer;
+    if (expirer === undefined) return this.failed(notLeader());
+    if (this.#ports.host.store.pairs.record(key) === undefined) return { kind: "keyTime", remainingMs: -1 };
+    return { kind: "keyTime", remainingMs: expirer.remainingMs(key) ?? Number.MAX_SAFE_INTEGER };
   }
 
   #orFailure(response: () => ResponseBody): ResponseBody {

@@ -6,7 +6,7 @@
  */
 
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
-import { type CommandResult, encodeProposal } from "@quorate/protocol";
+import { type ByteString, type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import type { StoreState } from "../../machine/index.ts";
 import { nextRecordMs } from "./sessionTracker.ts";
@@ -85,6 +85,17 @@ export class KeyExpirer {
       else this.schedule();
     });
     this.#timer = { dueMs, cancel };
+  }
+
+  /** Returns the time until `key` is due, or undefined if it has no timer. */
+  remainingMs(key: ByteString): number | undefined {
+    const timer = this.#ports.store.keyTimers.byKey.get(key);
+    if (timer === undefined) return undefined;
+    const { dueMs, expiry } = timer;
+    if (dueMs === 0) return expiry.ttlMs;
+    const leftMs = Math.ceil(dueMs - (this.#ports.clock.bootMs() + this.#offsetMs));
+    // A deadline is rounded up, which must not turn a TTL of 60 s into 61 s.
+    return Math.max(0, Math.min(expiry.ttlMs, leftMs));
   }
 
   /** Returns true if the last reading was applied, and left timers that were ready to start or to expire. */
