@@ -52,6 +52,7 @@ export interface DoubleBarrier {
 export interface Participant extends AsyncDisposable {
   /** A shared lease, for use as the `fence` of a write. `term`, `signal` and `check()` refer to this lease. */
   readonly lease: Lease;
+  /** Identifies this participant among all rounds of the barrier. `lease.name` is the same for all of them. */
   readonly term: number;
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` if the other participants may have stopped waiting for this one. */

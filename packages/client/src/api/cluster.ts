@@ -263,6 +263,9 @@ export interface Namespace {
    * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
    * process dies after the work but before the result is stored, the next call runs the work again.
    *
+   * As an idempotency key, use `lease.name`, because other namespaces can have the same `key`. It is the same in every
+   * run of the work, also after `retentionMs` or a restore from a backup.
+   *
    * If the result cannot be stored, the call rejects with outcome `unknown`. If the cause is an invalid result, an
    * oversized result or an exceeded quota, the work is still recorded as done. Later calls with the same key then
    * reject with `RESULT_LOST` and do not run the work again.

@@ -2,6 +2,7 @@ import type { HealthCheck, Lease, LeaseCheck } from "./lease.ts";
 import type { Json, RequestOptions } from "./types.ts";
 
 export interface GroupMember<Data = unknown> {
+  /** Unique within the group. An id that was chosen at random is also unique among all groups. */
   readonly id: string;
   /** The fencing token of the registration. It increases each time a member registers with this id. */
   readonly term: number;
@@ -35,6 +36,7 @@ export interface GroupJoinOptions<Data = Json> extends RequestOptions {
  * Node.js process from exiting.
  */
 export interface Registration<Data = Json> extends AsyncDisposable {
+  /** Unique within the group. `lease.name` also includes the group and its namespace. */
   readonly id: string;
   /** The lease of the latest registration. */
   readonly lease: Lease;

@@ -102,10 +102,16 @@ export type LeaseMode = "exclusive" | "shared";
  * read, the client emits the process warning `QUORATE_LEASE_FORGOTTEN`. The lease stays held.
  */
 export interface Lease extends AsyncDisposable {
-  /** The first of `names`. */
+  /**
+   * The first of `names`. It includes the namespace, so it identifies the lease in its cluster, also after a restore.
+   * A lock, an election and a semaphore with the same name use the same lease.
+   */
   readonly name: string;
   readonly names: readonly string[];
-  /** The fencing token: an integer below 2^53 that increases with every grant of the name. Not the Raft term. */
+  /**
+   * The fencing token: an integer below 2^53 that increases with every grant of the name, also after a restore. Compare
+   * it only with terms of the same name. Not the Raft term.
+   */
   readonly term: number;
   /** The cluster that granted the lease. A write with this lease as its fence is never sent to another cluster. */
   readonly clusterId: string;
@@ -184,6 +190,7 @@ export interface LeaseInfo {
    */
   readonly transitions: number;
   readonly holder: string | null;
+  /** The holder's session. A restored cluster can reuse session ids, so store `name` and `term` instead. */
   readonly session: number | null;
   /** The data published by the holder. */
   readonly data: unknown;

@@ -38,7 +38,9 @@ export interface StopOptions {
 }
 
 export interface Leader {
+  /** Identifies this period of leadership within the election, also after a restore. */
   readonly term: number;
+  /** A name for people. Several candidates can have the same one. */
   readonly holder: string;
   readonly data: unknown;
 }

@@ -33,12 +33,16 @@ export interface ShardRunOptions extends JobOptions, WorkOptions {
   readonly onError?: (error: unknown, key: string | undefined) => unknown;
 }
 
-/** The ownership of one shard. Pass it as the `fence` of a write. */
+/**
+ * The ownership of one shard. Pass it as the `fence` of a write. `name` includes the namespace, the set and the key, so
+ * use it as a fenced resource or in an idempotency key.
+ */
 export interface Shard
   extends Pick<
     Lease,
     "name" | "term" | "clusterId" | "check" | "remainingMs" | "sequencer" | "checkpoint" | "lastCheckpoint"
   > {
+  /** The key as it was passed to `keys` or `setKeys`. It is unique only within its set. */
   readonly key: string;
   /**
    * Aborts when the work must return. This happens if the shard is reassigned, removed or lost, or if the worker stops.
@@ -50,7 +54,7 @@ export interface Shard
 export interface ShardsStatus {
   /**
    * The live workers, oldest first. `assigned` counts the shards that are assigned to a worker, including shards that
-   * are still being handed over to it.
+   * are still being handed over to it. A restored cluster can reuse a `session`.
    */
   readonly workers: readonly {
     readonly holder: string;
