@@ -1,6 +1,7 @@
 /** A service that declares its cluster or a job with `await using` closes it when the module ends. */
 import { type Cluster, connect } from "@quorate/client";
 import { join, type NodeCluster } from "@quorate/node";
+import { virtualCluster } from "@quorate/sim";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectWarnings } from "../harness/warnings.ts";
 
@@ -70,13 +71,22 @@ it("does not warn after an explicit close", async () => {
   void cluster.close();
 });
 
-it("does not warn if a test has used the cluster since, although its jobs are idle", async () => {
-  expectWarnings();
-  await using cluster = await embedded();
-  await cluster.node.waitUntilReady();
-  await using _worker = cluster.queue("job").process(work);
+it("also warns if the module has made a request since", async () => {
+  expectWarnings(warningFor("schedule"));
+  await using cluster = client();
+  await cluster.kv.get("k");
   cluster.schedule("job", "0 3 * * *", work);
-  await cluster.kv.get("k", { consistency: "local" });
+  await cluster.kv.get("k");
+});
+
+it("does not warn about a job that has worked, or has been idle for a second", async () => {
+  expectWarnings();
+  await virtualCluster({ nodes: 1 }, async (world) => {
+    await using cluster = world.connect("app");
+    cluster.queue("idle").process(work);
+    await world.sleep(1_001);
+    await cluster.schedule("job", "0 3 * * *", work).trigger({ wait: true });
+  });
 });
 
 it.each([client, embedded])(

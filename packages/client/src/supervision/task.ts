@@ -29,6 +29,9 @@ export const remindAfterMs = 60_000;
 /** A stop that follows an uncaught exception within this time is not graceful. */
 const crashWindowMs = 30_000;
 
+/** How long a module may take to end after it has started a job, for example while it starts a server. */
+const newForMs = 1_000;
+
 const restartBackoff: Backoff = { firstMs: 200, capMs: 2_000 };
 /** Like retryable errors, these are expected during an outage or a takeover. */
 const transientCodes: readonly unknown[] = [
@@ -113,8 +116,7 @@ export class SupervisedTask<Context = never> {
   /** When each kind of event was last logged, so that a failure does not hide the wait that follows it. */
   readonly #warnedMs: Map<string, number> = new Map();
   #attempts = 0;
-  /** True during the turn of the event loop in which the task was started. */
-  #isNew = true;
+  readonly #startedMs: number;
   #isClosing = false;
   #attemptEndMs = Number.NEGATIVE_INFINITY;
 
@@ -126,9 +128,7 @@ export class SupervisedTask<Context = never> {
     this.#supervisor = supervisor;
     this.#interrupted = new AbortScope(options.signal, this.#ended.signal);
     this.#stopping = new AbortScope(this.#interrupted.signal, options.stopSignal);
-    this.clock.defer(() => {
-      this.#isNew = false;
-    });
+    this.#startedMs = this.clock.nowMs();
   }
 
   /**
@@ -278,12 +278,13 @@ export class SupervisedTask<Context = never> {
   }
 
   /**
-   * Call this before a disposal closes the task. If the scope has ended without waiting for anything, it is probably
-   * the main module of a service, which would exit in silence. A time limit would also match tests that are quick.
-   * Returns true if it has warned.
+   * Call this before a disposal closes the task. If the scope has ended before the task could do any work, it is probably
+   * the main module of a service, which would exit in silence. Returns true if it has warned.
    */
   warnIfNew(): boolean {
-    if (!this.#isNew || this.options.isPassive || this.stopping.aborted) return false;
+    const hasWorked = this.#attempts > 0 || this.#attemptEndMs >= this.#startedMs;
+    const isNew = !hasWorked && this.clock.nowMs() - this.#startedMs < newForMs;
+    if (!isNew || this.options.isPassive || this.stopping.aborted) return false;
     const message =
       `The ${this.subject} was closed as soon as it had started, because the scope of an "await using" ended. ` +
       'To keep it running, declare the cluster and the job with "const", and call cluster.close() on SIGTERM.';
