@@ -68,10 +68,11 @@ describe("the store's commands", () => {
     await (await queue.receive()).nack({ reason: "down" });
     await client.queue("a/b").send(2);
     expect(await output("queue list")).toMatch(
-      /^NAME .*\na +0 +0 +0 +1 +0s +1 +0 +false +down\na\/b +1 +0 +0 +0 +\d+s +0 +0 +false *\n$/,
+      /^NAME .*\na +0 +0 +0 +0 +1 +0s +1 +0 +false +down\na\/b +1 +0 +0 +0 +0 +\d+s +0 +0 +false *\n$/,
     );
     expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({
       reason: "down",
+      state: "dead",
       id,
       attempts: 1,
       body: { n: 1 },
@@ -97,6 +98,15 @@ describe("the store's commands", () => {
     expect(await output(`queue cancel c ${later} --json`)).toBe('{"cancelled":true}\n');
     expect(await quorate(cluster, ["queue", "cancel", "c", later])).toMatchObject({ code: 5 });
     expect(await quorate(cluster, ["queue", "send", "c", "1", "--at", "03:00"])).toMatchObject({ code: 2 });
+    await output("queue send c 1 --ordering-key k --delay 1h --deduplication-id 42");
+    await output("queue send c 2 --ordering-key k");
+    expect(await output("queue peek c heldBack")).toMatch(/ORDERING KEY.*\n.* k .* 2\n/);
+    await output("queue send c 3 --deduplication-id 42 --replace");
+    expect(await client.queue("c").peek("ready")).toMatchObject([{ body: 2 }, { body: 3 }]);
+    const mistake = { code: 2, stderr: expect.stringContaining("--deduplication-id") };
+    expect(await quorate(cluster, ["queue", "cancel", "c", "42"])).toMatchObject(mistake);
+    expect(await quorate(cluster, ["queue", "send", "c", "1", "--replace"])).toMatchObject(mistake);
+    expect(await output("queue cancel c --deduplication-id 42 --json")).toBe('{"cancelled":true}\n');
     expect(await output("queue purge a/b ready")).toBe("1\n");
   });
 

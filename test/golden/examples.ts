@@ -187,6 +187,7 @@ export const commandExamples = examples<Command>({
       deduplication: { id: "d", windowMs: 5 },
       delayMs: 6,
       atMs: 7,
+      replace: true,
     },
   ],
   receiveMessages: [
@@ -204,7 +205,10 @@ export const commandExamples = examples<Command>({
   ],
   extendMessage: [{ ...lease, id: 3, serial: 1, visibilityTimeoutMs: 100, isInnocent: true }],
   settleMessage: [{ ...lease, id: 3, answer: "nack", delayMs: 5, reason: "r", isUnseen: true }],
-  cancelMessage: [{ name, id: 3 }],
+  cancelMessage: [
+    { name, message: { kind: "id", id: 3 } },
+    { name, message: { kind: "deduplicationId", id: "d" } },
+  ],
   pauseQueue: [{ name, isPaused: true }],
   redriveMessages: [{ name, from: 1, to: 2 }],
   purgeMessages: [{ name, from: 1, to: 2, state: "dead" }],
@@ -261,7 +265,11 @@ export const requestExamples = examples<RequestBody>({
   snapshotPart: [{ snapshot: "s", part: 3 }],
   getQueue: [{ name }],
   listQueues: [{ prefix: name, from: "y", limit: 20 }],
-  peekMessages: [{ name, state: "dead", from: 3, limit: 20 }],
+  peekMessages: [
+    { name, select: { kind: "state", state: "dead", from: 3, limit: 20 } },
+    { name, select: { kind: "id", id: 3 } },
+    { name, select: { kind: "deduplicationId", id: "d" } },
+  ],
   awaitMessages: [{ name, session, max: 2, ticket: 3 }],
   awaitMachine: [{ name, version: 2, query: "q", data: Uint8Array.of(49), offset: -1 }],
 });
@@ -322,12 +330,22 @@ const results = examples<CommandResult>({
   leaseNotHeld: [{ term }],
   acquireCancelled: [{}],
   staleFence: [{ term }],
-  messageSent: [{ id: 3, duplicate: true }],
+  messageSent: [{ id: 3, duplicate: true, scheduled: { atMs: 7, delayMs: 6 } }],
   queueFull: [{ messages: 9 }],
   messagesReceived: [
     {
       term,
-      messages: [{ id: 3, attempt: 2, crash: { inRow: 1, agoMs: 250 }, isLastChance: true, ...body }],
+      messages: [
+        {
+          id: 3,
+          attempt: 2,
+          crash: { inRow: 1, agoMs: 250 },
+          isLastChance: true,
+          ...body,
+          orderingKey: "o",
+          deduplicationId: "d",
+        },
+      ],
       more: true,
     },
   ],
@@ -374,6 +392,7 @@ export const responseExamples = examples<ResponseBody>({
         {
           name,
           ready: 1,
+          heldBack: 9,
           delayed: 2,
           inFlight: 3,
           dead: 4,
@@ -388,7 +407,24 @@ export const responseExamples = examples<ResponseBody>({
       more: false,
     },
   ],
-  messages: [{ messages: [{ id: 3, ...body, attempts: 2, reason: "r", atMs: 4, holder }], more: true }],
+  messages: [
+    {
+      messages: [
+        {
+          id: 3,
+          ...body,
+          attempts: 2,
+          reason: "r",
+          atMs: 4,
+          holder,
+          state: "heldBack",
+          orderingKey: "o",
+          deduplicationId: "d",
+        },
+      ],
+      more: true,
+    },
+  ],
   alarms: [{ alarms: ["a"], isComplete: true }],
   queueTurn: [{ isTurn: true, ticket: 3 }],
   machineState: [

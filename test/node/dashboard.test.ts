@@ -4,10 +4,10 @@ import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
 import type {
-  DeadLetterRow,
   JobAlarms,
   KeyRow,
   Load,
+  MessageRow,
   Page,
   RunRow,
 } from "../../packages/node/src/dashboard/browser/model.ts";
@@ -179,12 +179,12 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   for (let at = 0; at < 30; at += 1) await (await queue.receive()).fail(`é${at}`);
   await alarms().toEqual(['The queue "q" has 30 dead letters. é0']);
   expect(await (await fetch(`${base}/metrics`)).text()).toContain('queue_messages{name="q",state="dead"} 30');
-  const first = await get<Page<DeadLetterRow>>("dead?prefix=q%23");
-  const second = await get<Page<DeadLetterRow>>(`dead?prefix=q%23&cursor=${first.next}`);
+  const first = await get<Page<MessageRow>>("messages?state=dead&prefix=q%23");
+  const second = await get<Page<MessageRow>>(`messages?state=dead&prefix=q%23&cursor=${first.next}`);
   expect([first.rows.length, first.rows[0]?.body.length, second.next]).toEqual([25, 1_025, undefined]);
   expect(first.rows[0]?.format).toBe("text");
   expect(second.rows.map(({ reason }) => reason)).toEqual(["é25", "é26", "é27", "é28", "é29"]);
-  expect((await get("dead?prefix=qq")).rows).toEqual([]);
+  expect((await get("messages?state=dead&prefix=qq")).rows).toEqual([]);
   for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"])
     expect((await post(`queue?${query}`)).status).toBe(400);
   const [one, two] = second.rows.map(({ id }) => `&id=${id}`);
@@ -195,6 +195,17 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   ])
     expect(await (await post(`queue?name=q&action=${action}`)).json()).toBe(result);
   await alarms().toEqual([]);
+});
+
+it("shows a held-back message with its ordering key", async () => {
+  const { cluster, base, get } = await start();
+  await cluster.queue("q").send(1, { orderingKey: "é", delayMs: 60_000 });
+  const { id } = await cluster.queue("q").send(2, { orderingKey: "é" });
+  expect((await get("queues")).rows).toMatchObject([{ ready: 0, heldBack: 1, delayed: 1 }]);
+  expect((await get("messages?state=heldBack&prefix=q%23")).rows).toMatchObject([{ id, orderingKey: "é" }]);
+  expect(await (await fetch(`${base}/metrics`)).text()).toContain(
+    'queue_messages{name="q",state="heldBack"} 1',
+  );
 });
 
 it("raises an alarm for a failing shard, and keeps the replica healthy", async () => {
@@ -240,7 +251,7 @@ it("raises an alarm for an old backlog, and sooner if it has no workers", () =>
       await world.sleep(ms);
       return Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
     };
-    for (const body of [1, 2]) await cluster.queue("q").send(body, { orderingKey: "key" });
+    for (const body of [1, 2]) await cluster.queue("q").send(body);
     expect(await after(50_000)).toEqual([]);
     expect(await after(20_000)).toEqual(['The queue "q" has a backlog of 1 min and no workers.']);
     cluster.queue("q").process(() => new Promise(() => {}));
@@ -248,6 +259,23 @@ it("raises an alarm for an old backlog, and sooner if it has no workers", () =>
     expect(await after(40_000)).toEqual(['The queue "q" has a backlog of 15 min.']);
     await cluster.queue("q").pause();
     expect(await after(1)).toEqual([]);
+  }));
+
+it("raises no alarm for the time in which a message was held back or its queue was paused", () =>
+  virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 3_600_000 }, async (world) => {
+    const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
+    const after = async (ms: number) => {
+      await world.sleep(ms);
+      return Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
+    };
+    const [keyed, paused] = [cluster.queue("keyed"), cluster.queue("paused")];
+    const { id } = await keyed.send(1, { orderingKey: "key", delayMs: 3_600_000 });
+    await Promise.all([keyed.send(2, { orderingKey: "key" }), paused.send(1), paused.pause()]);
+    expect(await after(70_000)).toEqual([]);
+    await Promise.all([keyed.cancel(id), paused.resume()]);
+    expect(await after(50_000)).toEqual([]);
+    await paused.resume();
+    expect(await after(20_000)).toHaveLength(2);
   }));
 
 it("shows only text and numbers if the fields of a recipe have other types", async () => {

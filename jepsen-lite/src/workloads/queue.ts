@@ -43,7 +43,7 @@ const options = { visibilityTimeoutMs: 1_500 };
  */
 async function remaining(queue: Queue<number>): Promise<number[]> {
   const bodies: number[] = [];
-  for (const state of ["inFlight", "delayed", "ready", "dead"] as const)
+  for (const state of ["inFlight", "delayed", "heldBack", "ready", "dead"] as const)
     bodies.push(...(await queue.peek(state, { limit: 10_000 })).map(({ body }) => body));
   return bodies;
 }

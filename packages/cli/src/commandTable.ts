@@ -160,7 +160,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Print messages without receiving them",
         options: ["limit", ...connection],
         example: "mail dead",
-        notes: "STATE is ready (default), delayed, inFlight or dead.",
+        notes: "STATE is ready (default), heldBack, delayed, inFlight or dead.",
       },
       {
         usage: "redrive <NAME> [ID]",
@@ -174,17 +174,24 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "send <NAME> <BODY>",
         about: "Send a message and print its ID",
         exitCodes: { 3: unknownWrite },
-        options: ["at", "delay", "ordering-key", "deduplication-id", ...connection],
-        optionDescriptions: { at: "deliver at this date and time, such as 2030-01-31T03:00Z" },
+        options: ["at", "delay", "ordering-key", "deduplication-id", "replace", ...connection],
+        optionDescriptions: {
+          at: "deliver at this date and time, such as 2030-01-31T03:00Z",
+          "deduplication-id":
+            "drop the message if this ID exists, or was acknowledged in the last five minutes",
+        },
         example: "mail 42 --delay 10m",
         notes: "BODY is JSON or text. If BODY is -, it is read from standard input.",
       },
       {
-        usage: "cancel <NAME> <ID>",
+        usage: "cancel <NAME> [ID]",
         about: "Delete a message",
         exitCodes: { 5: "the message is in flight or does not exist" },
-        options: connection,
-        example: "mail 42",
+        options: ["deduplication-id", ...connection],
+        optionDescriptions: {
+          "deduplication-id": "select the message that was sent with this ID, in place of ID",
+        },
+        example: "mail --deduplication-id welcome/7",
       },
       { usage: "pause <NAME>", about: "Stop delivering messages", options: connection, example: "mail" },
       { usage: "resume <NAME>", about: "Deliver messages again", options: connection, example: "mail" },

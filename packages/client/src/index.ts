@@ -86,6 +86,7 @@ export type {
 } from "./api/metrics.ts";
 export type {
   MessageInfo,
+  MessageSelector,
   MessageState,
   NackOptions,
   ProcessOptions,

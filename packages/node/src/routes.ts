@@ -15,10 +15,10 @@ import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";
 import {
-  deadLettersView,
   groupsView,
   keysView,
   leasesView,
+  messagesView,
   queuesView,
   runsView,
   schedulesView,
@@ -122,7 +122,7 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
     "/ui/api/groups": view("user", groupsView),
     "/ui/api/shards": view("user", shardsView),
     "/ui/api/queues": view("user", queuesView),
-    "/ui/api/dead": view("user", deadLettersView),
+    "/ui/api/messages": view("user", messagesView),
     "/ui/api/schedule": action("user", "schedule"),
     "/ui/api/queue": action("user", "queue"),
     "/ui/api/transfer": action("admin", "transfer"),

@@ -75,6 +75,7 @@ export {
   type MemberList,
   type MembershipChange,
   type MessageInfo,
+  type MessageSelector,
   type MessageState,
   type NackOptions,
   type Namespace,

@@ -58,8 +58,10 @@ scenario("extends, redelivers, delays, dead-letters and redrives a message", asy
   const atMs = expect.closeTo(Date.now(), -2);
   expect(Math.floor((world.nowMs - startMs) / 1_000)).toBe(3);
   await world.sleep(700);
-  expect(await queue.peek("dead")).toEqual([{ id, body: "job", attempts: 3, atMs, reason: "again" }]);
-  expect([await queue.redrive({ id: "99" }), await queue.redrive({ id })]).toEqual([0, 1]);
+  expect(await queue.peek("dead")).toEqual([
+    { id, body: "job", state: "dead", attempts: 3, atMs, reason: "again" },
+  ]);
+  expect([await queue.redrive({ id: "99".padStart(16, "0") }), await queue.redrive({ id })]).toEqual([0, 1]);
   const again = await queue.receive();
   expect(again.attempt).toBe(1);
   await failsWith(first.ack(), "STALE_TERM");
@@ -71,7 +73,7 @@ scenario(
   async (cluster, world) => {
     const queue = cluster.queue("q", { deduplicationWindowMs: 500 });
     const { id } = await queue.send(1, { deduplicationId: "x" });
-    const again = () => queue.send(2, { deduplicationId: "x" });
+    const again = () => queue.send(2, { deduplicationId: "x", replace: false });
     await world.sleep(700);
     expect(await again()).toEqual({ id, duplicate: true });
     await (await queue.receive()).ack();

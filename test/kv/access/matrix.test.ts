@@ -138,7 +138,7 @@ const routeLevels: Record<string, Level> = {
   "/ui/api/queues": "read",
   "/ui/api/alarms": "user",
   "/ui/api/runs": "read",
-  "/ui/api/dead": "read",
+  "/ui/api/messages": "read",
   "/ui/api/groups": "read",
   "/ui/api/schedule": "write",
   "/ui/api/queue": "write",

@@ -1,6 +1,6 @@
 /** Compares the queue's indexes with a model that scans one list of messages. */
 
-import { comparableDigest, hashState, peekMessages, viewOf } from "@quorate/kv/machine";
+import { comparableDigest, hashState, peekMessages, selectMessage, viewOf } from "@quorate/kv/machine";
 import {
   type Command,
   type CommandResult,
@@ -16,6 +16,7 @@ import { itWithSeeds } from "../../harness/seeds.ts";
 import { anonymous, createLog, restoredCopy } from "./harness/log.ts";
 
 const name = "q";
+const ownIds = ["x", "y", "z"];
 const maxAttempts = 3;
 const maxCrashes = 5;
 const crashDelaysMs = [0, 2_000, 4_000];
@@ -73,7 +74,10 @@ class Fixture {
 interface Item {
   readonly id: number;
   readonly key: string | undefined;
-  state: MessageState;
+  readonly ownId: string | undefined;
+  /** See `Model.stateOf`. */
+  state: Exclude<MessageState, "heldBack">;
+  isReplaced?: boolean;
   /** The places in the queue and among the messages of the key. */
   place: number;
   keyPlace: number;
@@ -106,27 +110,37 @@ class Model {
   nowMs = 0;
   /** Stands in for the revision. */
   step = 0;
+  /** The acknowledged messages whose deduplication ids are remembered. */
+  readonly acked = new Map<string | undefined, number>();
+
+  ownerOf(ownId: string | undefined): Item | undefined {
+    return this.items.find((item) => ownId !== undefined && item.ownId === ownId && !item.isReplaced);
+  }
+
+  stateOf(item: Item): MessageState {
+    const isBefore = (other: Item) =>
+      other.state !== "dead" &&
+      other.key === item.key &&
+      (other.keyPlace - item.keyPlace || other.id - item.id) < 0;
+    return item.state === "ready" && item.key !== undefined && this.items.some(isBefore)
+      ? "heldBack"
+      : item.state;
+  }
 
   first(session: number, workers: number[]): Item | undefined {
     const live = this.items.filter(({ state }) => state !== "dead");
-    const isBlocked = (item: Item) =>
-      item.key !== undefined &&
-      live.some(
-        (other) => other.key === item.key && (other.keyPlace - item.keyPlace || other.id - item.id) < 0,
-      );
     const last = ({ crashes }: Item) => Number(crashes === maxCrashes - 1);
     const hasLast = live.some((item) => item.state === "inFlight" && last(item));
-    const ready = live.filter(
-      (item) => item.state === "ready" && !isBlocked(item) && !(hasLast && last(item)),
-    );
+    const ready = live.filter((item) => this.stateOf(item) === "ready" && !(hasLast && last(item)));
     const isForOthers = (item: Item) =>
       item.failedBy !== undefined && workers.some((worker) => rankOf(item, worker) < rankOf(item, session));
     ready.sort((a, b) => a.place - b.place || last(a) - last(b) || a.id - b.id);
     return ready.find((item) => !isForOthers(item) && (!last(item) || item === ready.find(last)));
   }
 
-  move(item: Item, state: MessageState, forMs = state === "dead" ? retentionMs : Infinity): void {
+  move(item: Item, state: Item["state"], forMs = state === "dead" ? retentionMs : Infinity): void {
     Object.assign(item, { state, dueMs: this.nowMs + forMs });
+    if (item.isReplaced && state !== "inFlight") this.items = this.items.filter((other) => other !== item);
   }
 
   retry(item: Item, delayMs: number): void {
@@ -150,6 +164,7 @@ class Model {
   }
 
   settle(item: Item, answer: string, delayMs: number): void {
+    if (answer === "ack" && item.ownId !== undefined && !item.isReplaced) this.acked.set(item.ownId, item.id);
     if (answer === "ack") this.items = this.items.filter((other) => other !== item);
     else if (answer === "release") {
       item.attempts -= 1;
@@ -185,11 +200,26 @@ const sendStep: Step = (fixture, model, random) => {
     random.pick([undefined, undefined, "a", "b"]),
     random.pick([undefined, undefined, 500]),
   ];
-  const result = fixture.run({ ...send, orderingKey: key, delayMs });
-  expect(result.kind).toBe(model.items.length < send.maxMessages ? "messageSent" : "queueFull");
+  const [ownId, replace] = [random.pick([undefined, undefined, ...ownIds]), random.happens(0.7)];
+  const deduplication = ownId === undefined ? undefined : { id: ownId, windowMs: 1e9 };
+  const result = fixture.run({
+    ...send,
+    orderingKey: key,
+    delayMs,
+    deduplication,
+    ...(replace && { replace }),
+  });
+  const earlier = model.ownerOf(ownId);
+  const original = replace ? undefined : (earlier?.id ?? model.acked.get(ownId));
+  if (original !== undefined) return expect(result).toMatchObject({ id: original, duplicate: true });
+  const hasRoom = earlier !== undefined || model.items.length < send.maxMessages;
+  expect(result).toMatchObject(hasRoom ? { kind: "messageSent", duplicate: false } : { kind: "queueFull" });
   if (result.kind !== "messageSent") return;
+  model.acked.delete(ownId);
+  if (earlier?.state === "inFlight") earlier.isReplaced = true;
+  else model.items = model.items.filter((item) => item !== earlier);
   const places = { place: model.step, keyPlace: model.step };
-  const item = { id: result.id, key, ...places, attempts: 0, crashes: 0, crashesInRow: 0 } as Item;
+  const item = { id: result.id, key, ownId, ...places, attempts: 0, crashes: 0, crashesInRow: 0 } as Item;
   model.move(item, delayMs ? "delayed" : "ready", delayMs);
   model.items.push(item);
 };
@@ -240,13 +270,13 @@ const timeStep: Step = (fixture, model, random) => {
 };
 
 const operatorStep: Step = (fixture, model, random) => {
-  const [choice, state, all] = [random.below(6), random.pick(messageStates), { name, from: 0, to: 0 }];
+  const [choice, state, all] = [random.below(7), random.pick(messageStates), { name, from: 0, to: 0 }];
   const id = model.items[random.below(model.items.length + 1)]?.id ?? 1;
   if (choice === 0) {
     fixture.run({ kind: "purgeMessages", ...all, state });
-    model.items = model.items.filter((item) => item.state !== state);
+    model.items = model.items.filter((item) => model.stateOf(item) !== state);
   } else if (choice === 1) {
-    fixture.run({ kind: "cancelMessage", name, id });
+    fixture.run({ kind: "cancelMessage", name, message: { kind: "id", id } });
     model.items = model.items.filter((item) => item.id !== id || item.state === "inFlight");
   } else if (choice === 2) {
     fixture.run({ kind: "redriveMessages", ...all });
@@ -262,6 +292,12 @@ const operatorStep: Step = (fixture, model, random) => {
       });
       model.move(item, "ready");
     }
+  } else if (choice === 3) {
+    const ownId = random.pick(ownIds);
+    const owner = model.ownerOf(ownId);
+    fixture.run({ kind: "cancelMessage", name, message: { kind: "deduplicationId", id: ownId } });
+    model.items = model.items.filter((item) => item !== owner || item.state === "inFlight");
+    model.acked.delete(ownId);
   } else {
     model.isPaused = random.happens(0.15);
     fixture.run({ kind: "pauseQueue", name, isPaused: model.isPaused });
@@ -291,11 +327,13 @@ itWithSeeds("behaves like the model, also after a restore", { count: 4, sizes: [
     const stored = messageStates.map(
       (each) => peekMessages(state, { name, state: each, from: 0, limit: 99 }).messages,
     );
-    const expected = messageStates.map((each) => model.items.filter((item) => item.state === each));
+    const expected = messageStates.map((each) => model.items.filter((item) => model.stateOf(item) === each));
     const text = (lists: (readonly { id: number; attempts: number }[])[]) =>
       JSON.stringify(lists, ["id", "attempts"]);
     expect(text(stored), `step ${model.step}`).toBe(text(expected));
-    expect(state.bytes === 0).toBe(model.items.length === 0 && !model.isPaused);
+    for (const id of ownIds)
+      expect(selectMessage(state, name, { kind: "deduplicationId", id })?.id).toBe(model.ownerOf(id)?.id);
+    expect(state.bytes === 0).toBe(model.items.length + model.acked.size === 0 && !model.isPaused);
     expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThan(maxAttempts + maxCrashes);
     if (view === undefined) continue;
     const copy = restoredCopy(state);
@@ -340,6 +378,28 @@ it("bounds the work of an entry and the size of a response", () => {
   expect(fixture.run({ kind: "purgeMessages", name, state: "ready", from: 0, to: 0 })).toMatchObject({
     count: 1_024,
   });
+});
+
+it("does not purge the messages that an earlier batch of the purge has made ready", () => {
+  const fixture = new Fixture();
+  for (let count = 0; count < 2_200; count += 1)
+    fixture.run({ ...send, maxMessages: 9_999, orderingKey: String(count % 1_100) });
+  const purge = { kind: "purgeMessages", name, state: "ready" } as const;
+  const first = fixture.run({ ...purge, from: 0, to: 0 });
+  if (first.kind !== "messagesChanged") throw new Error(`The purge returned ${first.kind}.`);
+  expect(fixture.run({ ...purge, from: first.next, to: first.to })).toMatchObject({ count: 76, next: 0 });
+  expect(fixture.counts).toMatchObject({ ready: 1_100, heldBack: 0 });
+});
+
+it("replaces a message in a full store only if the new one is not larger", () => {
+  const fixture = new Fixture();
+  const replace = { ...send, deduplication: { id: "x", windowMs: 1 }, replace: true } as const;
+  fixture.run(replace);
+  const { state } = fixture.log;
+  state.limits = { ...state.limits, quotaBytes: state.bytes };
+  expect(fixture.run(replace)).toMatchObject({ id: 2, duplicate: false });
+  expect(fixture.run({ ...replace, value: Uint8Array.of(1, 2) }).kind).toBe("quotaExceeded");
+  expect(selectMessage(state, name, { kind: "deduplicationId", id: "x" })?.id).toBe(2);
 });
 
 /** Receives and fails up to `max` messages, while there is another worker. Returns their ids. */

@@ -59,7 +59,8 @@ function empty(state: StoreState): void {
   for (const session of state.sessions.keysArray()) run({ kind: "forceCloseSession", session });
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
   for (const name of state.queues.byName.keysArray()) {
-    for (const each of messageStates) run({ kind: "purgeMessages", name, state: each, from: 0, to: 0 });
+    for (const each of ["heldBack", ...messageStates] as const)
+      run({ kind: "purgeMessages", name, state: each, from: 0, to: 0 });
     run({ kind: "pauseQueue", name, isPaused: false });
   }
   for (const { key } of [...state.pairs.records()]) run(remove(key));

@@ -1,8 +1,8 @@
 /** `quorate queue` inspects and controls queues. */
 import { showTime } from "@quorate/base";
-import type { MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
+import type { MessageSelector, MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
 import { type ClientCluster, listQueues } from "@quorate/client/internal";
-import { type Format, maxKeyTtlMs } from "@quorate/protocol";
+import { type Format, isMessageId, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -19,6 +19,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
   if (action === "redrive" && (argument === undefined) !== (options.all === true))
     throw new UsageError("Specify either ID, or --all to redrive every dead letter.");
   const sending = sendOptions(options);
+  const selector = action === "cancel" ? selectorOf(argument, sending.deduplicationId) : "";
   const body = action === "send" ? await readBody(argument ?? "") : undefined;
   const print = (json: object, text?: unknown): void => {
     if (options.json || text !== undefined)
@@ -31,7 +32,9 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     if (body !== undefined) {
       const sent = await queue.send(body.value, sending);
       if (sent.duplicate)
-        process.stderr.write("quorate: The message was dropped, because it is a duplicate.\n");
+        process.stderr.write(
+          "quorate: The message was dropped, because it is a duplicate. Use --replace to replace the original.\n",
+        );
       else noteType(body.format, body.input);
       return print(sent, sent.id);
     }
@@ -43,16 +46,24 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     if (action === "purge")
       return queue.purge(argument as MessageState).then((purged) => print({ purged }, purged));
     if (action === "cancel") {
-      if (await queue.cancel(argument ?? "")) return print({ cancelled: true });
+      if (await queue.cancel(selector)) return print({ cancelled: true });
       throw new CommandFailure(
         exitCodes.notFound,
-        `Message ${JSON.stringify(argument)} is in flight or does not exist.`,
+        `Message ${JSON.stringify(argument ?? sending.deduplicationId)} is in flight or does not exist.`,
       );
     }
     await (action === "pause" ? queue.pause() : queue.resume());
     print({ isPaused: action === "pause" });
   });
   return exitCodes.done;
+}
+
+function selectorOf(id: string | undefined, deduplicationId: string | undefined): MessageSelector {
+  if (id === undefined && deduplicationId !== undefined) return { deduplicationId };
+  if (id !== undefined && deduplicationId === undefined && isMessageId(id)) return id;
+  throw new UsageError(
+    "Specify either the ID of 16 digits that send printed, or --deduplication-id with your own ID.",
+  );
 }
 
 function sendOptions(options: ParsedOptions): SendOptions {
@@ -65,7 +76,11 @@ function sendOptions(options: ParsedOptions): SendOptions {
     throw new UsageError(`--at must be a date and time such as 2030-01-31T03:00Z, but is "${text}".`);
   const orderingKey = textOption(options, "ordering-key");
   const deduplicationId = textOption(options, "deduplication-id");
+  const replace = options.replace === true;
+  if (replace && deduplicationId === undefined)
+    throw new UsageError("--replace requires --deduplication-id.");
   return {
+    replace,
     ...(delayMs !== undefined && { delayMs }),
     ...(at !== undefined && { at }),
     ...(orderingKey !== undefined && { orderingKey }),
@@ -97,6 +112,7 @@ async function printStats(
     {
       NAME: ({ name }) => name,
       READY: ({ ready }) => ready,
+      "HELD BACK": ({ heldBack }) => heldBack,
       DELAYED: ({ delayed }) => delayed,
       "IN FLIGHT": ({ inFlight }) => inFlight,
       DEAD: ({ dead }) => dead,
@@ -124,6 +140,8 @@ async function printMessages(
       ID: ({ id }) => id,
       TIME: ({ atMs }) => showTime(atMs),
       ATTEMPTS: ({ attempts }) => attempts,
+      "ORDERING KEY": ({ orderingKey }) => orderingKey ?? "",
+      "DEDUPLICATION ID": ({ deduplicationId }) => deduplicationId ?? "",
       HOLDER: ({ holder }) => holder ?? "",
       REASON: ({ reason }) => reason ?? "",
       BODY: ({ body }) => valueAsLine(body).slice(0, 200),

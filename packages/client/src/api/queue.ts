@@ -23,7 +23,10 @@ export interface QueueOptions {
 }
 
 export interface DelayOptions extends RequestOptions {
-  /** The time until the message can be received, including downtime. Default: 0, or for `nack` the usual backoff. */
+  /**
+   * The time until the message can be received, including downtime. It must be an integer. Default: 0. For `nack`, the
+   * default is the usual backoff, and for `release` in a worker's handler, 1,000.
+   */
   readonly delayMs?: number;
 }
 
@@ -35,14 +38,24 @@ export interface NackOptions extends DelayOptions {
 export interface SendOptions extends DelayOptions {
   /**
    * An id of at most 1,024 bytes. If another message with the same `deduplicationId` exists, or was acknowledged
-   * within the deduplication window, the new message is dropped.
+   * within the deduplication window, the new message is dropped, unless `replace` is true. `get()` and `cancel()`
+   * also accept this id.
    */
   readonly deduplicationId?: string;
+  /**
+   * If true, the new message is always added and takes the `deduplicationId`, which is required. No earlier message
+   * with that id is delivered again: it is deleted, or if it is in flight, deleted however its delivery ends. Use this
+   * to move a reminder, to debounce, or as the last step of a handler that sends its own successor.
+   *
+   * By default, a dropped send causes a process warning if it seems to be meant as a replacement. Pass false to drop
+   * it without a warning.
+   */
+  readonly replace?: boolean;
   /** When the message can be received, on the leader's wall clock. Excludes `delayMs`. */
   readonly at?: Date;
   /**
    * A key of at most 1,024 bytes. Messages with the same key are delivered in the order of their sends, and each only
-   * after the previous one was deleted or became a dead letter.
+   * after the previous one was deleted or became a dead letter. Until then, a message that is due is `heldBack`.
    */
   readonly orderingKey?: string;
 }
@@ -52,6 +65,9 @@ export interface SentMessage {
   readonly id: string;
   readonly duplicate: boolean;
 }
+
+/** The id that `send()` returned for a message, or the `deduplicationId` with which it was sent. */
+export type MessageSelector = string | { readonly deduplicationId: string };
 
 export interface ReceiveOptions extends RequestOptions, Pick<QueueOptions, "visibilityTimeoutMs"> {}
 
@@ -65,10 +81,18 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   /**
    * The message id. It is the same in every delivery, so it can serve as an idempotency key. Ids sort in the order in
    * which the messages were sent.
+   *
+   * The id is unique among all queues and namespaces of a cluster. A cluster that is restored, rebuilt or created anew
+   * in its place issues only higher ids, unless its clock is behind or it has `smallRevisions`. Clusters that run at
+   * the same time can issue the same id. A replacement is a new message with a new id.
    */
   readonly id: string;
   readonly body: Body;
-  /** The number of this delivery, starting at 1. */
+  /** The `deduplicationId` of the send, if it had one. */
+  readonly deduplicationId: string | undefined;
+  /** The `orderingKey` of the send, if it had one. */
+  readonly orderingKey: string | undefined;
+  /** The number of this delivery, starting at 1. Released deliveries do not count. */
   readonly attempt: number;
   /** The fencing token, which increases with every delivery of the message. */
   readonly term: number;
@@ -95,8 +119,11 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   nack(options?: NackOptions): Promise<void>;
   /** Makes the message a dead letter without another attempt. Rejects with the same errors as `ack()`. */
   fail(reason: string, options?: RequestOptions): Promise<void>;
-  /** Puts the message back in the queue, and does not count this attempt. Rejects with the same errors as `ack()`. */
-  release(options?: RequestOptions): Promise<void>;
+  /**
+   * Puts the message back in the queue, and does not count this attempt. `delayMs` postpones the message, for example
+   * after HTTP 429, and nothing limits how often. Rejects with the same errors as `ack()`.
+   */
+  release(options?: DelayOptions): Promise<void>;
 }
 
 /**
@@ -134,14 +161,18 @@ export interface QueueWorker extends AsyncDisposable {
   close(options?: StopOptions): Promise<void>;
 }
 
-export type MessageState = "ready" | "delayed" | "inFlight" | "dead";
+/**
+ * A `ready` message waits for a receiver, and a `delayed` one for its time or its retry. A `heldBack` message is due,
+ * but waits for an earlier message with its ordering key.
+ */
+export type MessageState = "ready" | "heldBack" | "delayed" | "inFlight" | "dead";
 
 /** The number of messages in each state. All counts are from one revision. */
 export interface QueueStats extends Readonly<Record<MessageState, number>> {
   /** The number of clients that wait for a message. */
   readonly waiting: number;
   readonly isPaused: boolean;
-  /** How long the oldest ready message has been due, or 0. */
+  /** How long the oldest ready message has been ready, or 0. The time for which it was held back does not count. */
   readonly oldestReadyAgeMs: number;
   /** The number of open clients that have asked for a message or worked on one in the last minute. */
   readonly workers: number;
@@ -154,9 +185,14 @@ export interface QueueStats extends Readonly<Record<MessageState, number>> {
 export interface MessageInfo<Body = unknown> {
   readonly id: string;
   readonly body: Body;
+  readonly state: MessageState;
+  /** Omitted if the send had none. */
+  readonly deduplicationId?: string;
+  /** Omitted if the send had none. */
+  readonly orderingKey?: string;
   /** The number of deliveries so far. */
   readonly attempts: number;
-  /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
+  /** When the message is or was due, stopped being held back, or became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** Why the latest failed delivery failed. Omitted if none has failed, or if no reason was given. */
   readonly reason?: string;
@@ -182,8 +218,16 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   receiveMany(max: number, options?: ReceiveOptions): Promise<QueueMessage<Body>[]>;
   /** Like `receive`, but returns undefined instead of waiting. */
   tryReceive(options?: ReceiveOptions): Promise<QueueMessage<Body> | undefined>;
-  /** Deletes a message. Returns false and changes nothing if the message is in flight or does not exist. */
-  cancel(id: string, options?: RequestOptions): Promise<boolean>;
+  /**
+   * Returns a message without receiving it, or undefined if it does not exist, as after its ack. Rejects with
+   * `INVALID_ARGUMENT` if a string is not a message id. Pass your own id as `{ deduplicationId }`.
+   */
+  get(message: MessageSelector, options?: RequestOptions): Promise<MessageInfo<Body> | undefined>;
+  /**
+   * Deletes a message, and frees its `deduplicationId`. Returns false if the message is in flight or does not exist.
+   * `{ deduplicationId }` also frees an id that is only remembered after an ack. Rejects like `get()`.
+   */
+  cancel(message: MessageSelector, options?: RequestOptions): Promise<boolean>;
   /** Stops deliveries to all receivers until `resume()`. Sends and the deliveries in flight continue. */
   pause(options?: RequestOptions): Promise<void>;
   resume(options?: RequestOptions): Promise<void>;
@@ -197,7 +241,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   redrive(options?: RedriveOptions): Promise<number>;
   /**
    * Deletes the messages that are currently in the given state, and returns how many it deleted. The operation is not
-   * atomic.
+   * atomic. The messages that they held back become ready, so purge `heldBack` first to empty a queue.
    */
   purge(state: MessageState, options?: RequestOptions): Promise<number>;
   /**

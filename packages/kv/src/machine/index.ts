@@ -38,7 +38,7 @@ export { type Change, type History, type RevisionRecord, recordAfter } from "./m
 export { pairOf } from "./mvcc/pairRecord.ts";
 export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";
 export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
-export { nextMessage, peekMessages, receivableCount } from "./queue/reads.ts";
+export { nextMessage, peekMessages, receivableCount, reportOf, selectMessage } from "./queue/reads.ts";
 export { firstDeliveredTo, sizeOf } from "./queueState.ts";
 export {
   type RangeRead,

@@ -4,6 +4,8 @@
  *     send ─► (delayed ─►) ready ─► inFlight ─► deleted by ack
  *                 ▲          ▲         │
  *                 └──────────┴─────────┴─► dead ─► deleted after its retention
+ *
+ * A message that is due is `heldBack` instead of `ready` until it is the first of its ordering key.
  */
 import type { ByteString, CommandOf, Format, MessageState } from "@quorate/protocol";
 import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
@@ -44,7 +46,7 @@ export interface Message {
   readonly failedBy: readonly number[];
   /** From the second attempt on, sessions from this id upwards may be restarts of those in `failedBy`. Otherwise 0. */
   readonly newSessionsFrom: number;
-  /** When the message is or was due, or when it became a dead letter, in Unix milliseconds. */
+  /** When the message is or was due, or when its key freed it or it became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** Set exactly if the message is in flight. */
   readonly delivery: Delivery | undefined;
@@ -65,6 +67,8 @@ export interface Delivery {
   readonly maxCrashDelayMs: number;
   /** See `extendMessage`. */
   readonly isInnocent: boolean;
+  /** A later send has taken the deduplication id, so the message is deleted however this delivery ends. */
+  readonly isReplaced: boolean;
   /** The serial of the latest extension. */
   readonly serial: number;
 }
@@ -78,7 +82,9 @@ export interface QueueState {
   bytes: number;
   /** The messages of each state, by id. The other maps are indexes of these. */
   readonly messages: Readonly<Record<MessageState, OrderedMap<number, Message>>>;
-  /** The ready messages that no other message of their `orderingKey` blocks, in the order of delivery. */
+  /** The ready messages, longest wait first. One that was held back keeps its place in the order of delivery. */
+  readonly readyByAge: OrderedMap<Message, undefined>;
+  /** The ready messages, in the order of delivery. */
   readonly available: OrderedMap<Message, undefined>;
   /** The messages that have an `orderingKey` and are not dead. Only the first of each key can be delivered. */
   readonly keyed: OrderedMap<Message, undefined>;
@@ -117,7 +123,7 @@ const messageOverheadBytes = 640;
 export const queueOverheadBytes = 2_048;
 
 export function createQueues(): Queues {
-  const delayed: Queues["delayed"] = createOrderedMap((a, b) => a.atMs - b.atMs || a.id - b.id);
+  const delayed: Queues["delayed"] = createOrderedMap(byTime);
   const delivered: Queues["delivered"] = createOrderedMap((a, b) => a[0] - b[0] || a[1] - b[1]);
   return { byName: createKeyMap(), delayed, delivered, bytes: 0 };
 }
@@ -149,12 +155,13 @@ function hashOfMessage(message: Message): number {
   const counts = [id, keyRevision, dueRevision, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
   const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0];
   others.push(message.crashesInRow, message.crashedMs, Number(message.isLastChance));
+  if (delivery?.isReplaced) others.push(1);
   const hash = message.failedBy.reduce(mixNumber, mixNumber(message.hash, message.newSessionsFrom));
   return others.reduce(mixNumber, counts.reduce(mixNumber, hash));
 }
 
-export function sizeOf({ messages: { ready, delayed, inFlight, dead } }: QueueState): number {
-  return ready.size + delayed.size + inFlight.size + dead.size;
+export function sizeOf({ messages: { ready, heldBack, delayed, inFlight, dead } }: QueueState): number {
+  return ready.size + heldBack.size + delayed.size + inFlight.size + dead.size;
 }
 
 export function findMessage(
@@ -163,7 +170,13 @@ export function findMessage(
   id: number,
 ): Message | undefined {
   const all = queues.byName.get(name)?.messages;
-  return all && (all.inFlight.get(id) ?? all.ready.get(id) ?? all.delayed.get(id) ?? all.dead.get(id));
+  if (all === undefined) return undefined;
+  const { inFlight, ready, heldBack, delayed, dead } = all;
+  return inFlight.get(id) ?? ready.get(id) ?? heldBack.get(id) ?? delayed.get(id) ?? dead.get(id);
+}
+
+function byTime(a: Message, b: Message): number {
+  return a.atMs - b.atMs || a.id - b.id;
 }
 
 export function byDueRevision(a: Message, b: Message): number {
@@ -200,10 +213,12 @@ function mutableQueue(store: Store, name: ByteString): QueueState {
     bytes: found?.bytes ?? 0,
     messages: {
       ready: copy("ready"),
+      heldBack: copy("heldBack"),
       delayed: copy("delayed"),
       inFlight: copy("inFlight"),
       dead: copy("dead"),
     },
+    readyByAge: found?.readyByAge.clone() ?? createOrderedMap(byTime),
     available: found?.available.clone() ?? createOrderedMap(byDueRevision),
     keyed: found?.keyed.clone() ?? createOrderedMap(byOrderingKey),
     lastChance: found?.lastChance.clone() ?? createOrderedMap(byDueRevision),
@@ -240,13 +255,8 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
   const message = after ?? before;
   if (message === undefined) return;
   const queue = mutableQueue(store, message.name);
-  const isKeyed = message.orderingKey !== undefined;
-  const oldFirst = isKeyed ? firstOfKey(queue, message) : before;
-  if (oldFirst?.state === "ready") updateLine(queue, oldFirst, -1);
   if (before !== undefined) index(store, queue, before, -1);
   if (after !== undefined) index(store, queue, after, 1);
-  const newFirst = isKeyed ? firstOfKey(queue, message) : after;
-  if (newFirst?.state === "ready") updateLine(queue, newFirst, 1);
   removeIfUnused(store, queue);
 }
 
@@ -257,6 +267,7 @@ function lineOf({ isLastChance, failedBy }: Message): "available" | "retries" | 
 
 function updateLine(queue: QueueState, message: Message, sign: 1 | -1): void {
   const line = lineOf(message);
+  update(queue.readyByAge, message, undefined, sign);
   update(queue[line], message, undefined, sign);
   if (line !== "retries") return;
   const previous = queue.retries.nextLowerKey(message);
@@ -267,8 +278,10 @@ function updateLine(queue: QueueState, message: Message, sign: 1 | -1): void {
     update(queue.firstRetries, next, undefined, -sign);
 }
 
-function firstOfKey({ keyed }: QueueState, message: Message): Message | undefined {
-  const first = keyed.nextHigherKey({ ...message, keyRevision: -1 });
+/** Returns the message whose turn it is among those with the ordering key of `message`, if it has a key. */
+export function firstOfKey({ queues }: Pick<Store, "queues">, message: Message): Message | undefined {
+  if (message.orderingKey === undefined) return undefined;
+  const first = queues.byName.get(message.name)?.keyed.nextHigherKey({ ...message, keyRevision: -1 });
   return first?.orderingKey === message.orderingKey ? first : undefined;
 }
 
@@ -277,6 +290,7 @@ function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1):
   const { id, state, timer, delivery } = message;
   const { pending, running } = store.keyTimers;
   update(queue.messages[state], id, message, sign);
+  if (state === "ready") updateLine(queue, message, sign);
   if (state === "delayed") update(store.queues.delayed, message, undefined, sign);
   if (delivery !== undefined) {
     update(store.queues.delivered, [delivery.session, id], message, sign);

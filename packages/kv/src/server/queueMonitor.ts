@@ -9,6 +9,10 @@ interface Activity {
   acked: number;
   ackedMs: number;
   lastError: ByteString;
+  /** Starts as true, because the pause may be older than the snapshot from which this node started. */
+  mayBePaused: boolean;
+  /** When the latest pause ended. */
+  resumedMs: number;
 }
 
 const minuteMs = 60_000;
@@ -33,7 +37,14 @@ export class QueueMonitor {
     }
     for (const [name, reason] of queues) {
       const known = this.#byName.get(name);
-      const activity = known ?? { seenMs: new Map(), acked: 0, ackedMs: 0, lastError: "" };
+      const activity = known ?? {
+        seenMs: new Map(),
+        acked: 0,
+        ackedMs: 0,
+        lastError: "",
+        mayBePaused: true,
+        resumedMs: 0,
+      };
       if (known === undefined && this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues)
         this.#byName.set(name, activity);
       if (reason !== "") activity.lastError = reason;
@@ -41,6 +52,9 @@ export class QueueMonitor {
         activity.seenMs.set(origin.session, timeMs);
       if (command.kind === "settleMessage" && command.answer === "ack")
         [activity.acked, activity.ackedMs] = [ackedAt(activity, timeMs) + 1, timeMs];
+      if (command.kind !== "pauseQueue") continue;
+      if (activity.mayBePaused && !command.isPaused) activity.resumedMs = timeMs;
+      activity.mayBePaused = command.isPaused;
     }
   }
 
@@ -68,20 +82,25 @@ export class QueueMonitor {
     return stored;
   }
 
+  /** Returns for how long a worker could have received the oldest ready message, which excludes a pause. */
+  backlogMs({ name, isPaused, oldestReadyAgeMs }: Omit<QueueReport, "waiting">, nowMs: number): number {
+    return isPaused ? 0 : Math.min(oldestReadyAgeMs, nowMs - (this.#byName.get(name)?.resumedMs ?? 0));
+  }
+
   /** An unknown name is reported as an empty queue. Only the leader knows who waits. */
   report(name: ByteString, nowMs: number): Omit<QueueReport, "waiting"> {
-    const { messages, available, firstRetries, isPaused = false } = this.#store.queues.byName.get(name) ?? {};
+    const { messages, readyByAge, isPaused = false } = this.#store.queues.byName.get(name) ?? {};
     const activity = this.#byName.get(name);
-    // The last message may wait behind its ordering key.
-    const oldest = [available?.minKey(), firstRetries?.minKey(), messages?.ready.getPairOrNextHigher(0)?.[1]];
+    const oldest = readyByAge?.minKey();
     return {
       name,
       ready: messages?.ready.size ?? 0,
+      heldBack: messages?.heldBack.size ?? 0,
       delayed: messages?.delayed.size ?? 0,
       inFlight: messages?.inFlight.size ?? 0,
       dead: messages?.dead.size ?? 0,
       isPaused,
-      oldestReadyAgeMs: Math.max(0, ...oldest.map((each) => (each ? Math.floor(nowMs) - each.atMs : 0))),
+      oldestReadyAgeMs: oldest ? Math.max(0, Math.floor(nowMs) - oldest.atMs) : 0,
       workers: this.#workers(name, nowMs),
       ackedPerMinute: activity ? Math.round(ackedAt(activity, nowMs)) : 0,
       lastError: activity?.lastError ?? "",

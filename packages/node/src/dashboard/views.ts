@@ -17,9 +17,11 @@ import {
   assignmentHead,
   type ByteString,
   decodeUtf8,
+  formatMessageId,
   isUtf8,
   type KeyRange,
   keyAfter,
+  messageStates,
   prefixRange,
   recipeKey,
   recipeRoot,
@@ -33,12 +35,12 @@ import { firstQueueKey, queueRoot, scheduleAlarms } from "../jobs/jobAlarms.ts";
 import { scheduleOf } from "../jobs/scheduleMetrics.ts";
 import { countOf, parseJson, textOf } from "../jobs/userData.ts";
 import type {
-  DeadLetterRow,
   FolderRow,
   Grant,
   GroupRow,
   KeyRow,
   LeaseRow,
+  MessageRow,
   QueueRow,
   RunRow,
   ScheduleRow,
@@ -305,19 +307,28 @@ export const queuesView: View<QueueRow> = {
   },
 };
 
-/** The requested prefix is `NAME#`, and a cursor appends a message id. */
-export const deadLettersView: View<DeadLetterRow> = {
+/** The requested prefix is `NAME#`, and a cursor appends a message id. The query names the `state`. */
+export const messagesView: View<MessageRow> = {
   root: queueRoot,
   pageSize: 25,
-  first(store, { from }, { prefix, mayWrite }) {
-    if (!prefix.endsWith(recipeSeparator)) return undefined;
+  first(store, { from }, { prefix, query, mayWrite }) {
+    const state = messageStates.find((each) => each === query.get("state"));
+    if (state === undefined || !prefix.endsWith(recipeSeparator)) return undefined;
     const name = prefix.slice(queueRoot.length, -1);
-    const query = { name, state: "dead", from: Number(from.slice(prefix.length)) || 0, limit: 1 } as const;
-    const [message] = peekMessages(store, query).messages;
+    const next = { name, state, from: Number(from.slice(prefix.length)) || 0, limit: 1 };
+    const [message] = peekMessages(store, next).messages;
     if (message === undefined) return undefined;
     const { id, attempts, atMs, format } = message;
-    const [reason, body] = [textOfByteString(message.reason), preview(message, maxErrorLength)];
-    const row = () => ({ id, attempts, atMs, reason, body, format, isWritable: mayWrite(prefix) });
+    const row = () => ({
+      id: formatMessageId(id),
+      orderingKey: textOfByteString(message.orderingKey ?? ""),
+      attempts,
+      atMs,
+      reason: textOfByteString(message.reason),
+      body: preview(message, maxErrorLength),
+      format,
+      isWritable: mayWrite(prefix),
+    });
     return { next: `${prefix}${id + 1}`, row };
   },
 };

@@ -117,7 +117,7 @@ function queueAlarms({ store, queues }: MachineHost, key: ByteString, nowMs: num
   const [oldest] = peekMessages(store, { name: queue.name, state: "dead", from: 0, limit: 1 }).messages;
   if (oldest) raise("deadLetters", dead === 1 ? "a dead letter" : `${dead} dead letters`, oldest.reason);
   const backlog = `a backlog of ${Math.floor(ageMs / 60_000)} min${workers > 0 ? "" : " and no workers"}`;
-  if (!queue.isPaused && ageMs > (workers > 0 ? backlogMs : overdueMs))
+  if (queues.backlogMs(queue, nowMs) > (workers > 0 ? backlogMs : overdueMs))
     raise("backlog", backlog, queue.lastError);
   return alarms;
 }

@@ -12,6 +12,7 @@ import {
   optional,
   positive,
   struct,
+  union,
   type ValueOf,
   where,
 } from "@quorate/base/pure";
@@ -24,6 +25,7 @@ import {
   maxQueueNameBytes,
   maxReasonBytes,
   maxReceiveMessages,
+  pairOverheadBytes,
 } from "../limits.ts";
 import { recipeKey, recipeSeparator } from "../recipeKeys.ts";
 import { mayWrite, type Requirement } from "../requirements.ts";
@@ -32,7 +34,7 @@ import { keyTtlField } from "./kv.ts";
 import { command } from "./row.ts";
 
 /** Each state is stored and sent as its index in this list. */
-export const messageStates = ["ready", "delayed", "inFlight", "dead"] as const;
+export const messageStates = ["ready", "delayed", "inFlight", "dead", "heldBack"] as const;
 export const messageStateField = oneOf(messageStates);
 export type MessageState = (typeof messageStates)[number];
 
@@ -45,10 +47,30 @@ export const reasonField = byteString(0, maxReasonBytes);
 export const crashDelayField = integer(0, maxKeyTtlMs);
 const maxCrashDelays = 16;
 export const bodyFields = { value: byteArray(maxMessageBytes), format: valueFormat };
+/** The keys that the sender gave a message. */
+export const messageKeyFields = {
+  orderingKey: optional(messageKeyField),
+  deduplicationId: optional(messageKeyField),
+};
+
+/** The ways to name one message. */
+export const messageSelectors = { id: { id: positive }, deduplicationId: { id: messageKeyField } };
+const messageSelectorField = union(messageSelectors);
+export type MessageSelector = ValueOf<typeof messageSelectorField>;
 
 /** Formats the id of a message, which is the revision of its send, so that ids sort in the order of the sends. */
 export function formatMessageId(id: number): string {
   return String(id).padStart(16, "0");
+}
+
+/** Requires all 16 digits, so that an id of the application, such as "42", is not taken for a missing message. */
+export function isMessageId(text: unknown): boolean {
+  return (
+    typeof text === "string" &&
+    /^\d{16}$/.test(text) &&
+    Number.isSafeInteger(Number(text)) &&
+    Number(text) > 0
+  );
 }
 
 /** Access to a queue is access to this range, which also holds the queue's deduplication ids. */
@@ -80,6 +102,8 @@ export const queueCommands = {
       delayMs: optional(keyTtlField),
       /** Unix milliseconds. Ignored if `delayMs` is set. */
       atMs: optional(nonNegative),
+      /** The message takes the deduplication id, and the message that had it is not delivered again. */
+      replace: flag,
     },
   }),
   /** Takes up to `max` messages and never waits. Requires a session. */
@@ -128,8 +152,8 @@ export const queueCommands = {
       isUnseen: flag,
     },
   }),
-  /** Deletes a message, unless it is in flight. */
-  cancelMessage: command({ opcode: 104, since: 1, access, fields: { name, id: positive } }),
+  /** Deletes a message, unless it is in flight. Also frees a deduplication id that has outlived its message. */
+  cancelMessage: command({ opcode: 104, since: 1, access, fields: { name, message: messageSelectorField } }),
   pauseQueue: command({ opcode: 105, since: 1, access, fields: { name, isPaused: boolean } }),
   redriveMessages: command({ opcode: 106, since: 1, access, fields: idRange }),
   purgeMessages: command({ opcode: 107, since: 1, access, fields: { ...idRange, state: messageStateField } }),
@@ -143,11 +167,22 @@ const receivedMessage = struct({
   crash: optional(struct({ inRow: positive, agoMs: nonNegative })),
   /** One more crash would make the message a dead letter. */
   isLastChance: flag,
+  ...messageKeyFields,
 });
 export type ReceivedMessage = ValueOf<typeof receivedMessage>;
 
+/** Returns what a received message counts towards the size of a response. */
+export function receivedBytes({ value, orderingKey = "", deduplicationId = "" }: ReceivedMessage): number {
+  return pairOverheadBytes + value.length + orderingKey.length + deduplicationId.length;
+}
+
 export const queueResults = {
-  messageSent: { id: positive, duplicate: boolean },
+  messageSent: {
+    id: positive,
+    duplicate: boolean,
+    /** Set for a duplicate if the original still waits for the time that its send gave. */
+    scheduled: optional(struct({ atMs: nonNegative, delayMs: optional(keyTtlField) })),
+  },
   queueFull: { messages: nonNegative },
   /** `more` is true if the session could receive another message now. */
   messagesReceived: {

@@ -32,7 +32,7 @@ import {
   type StoreLimits,
 } from "../limits.ts";
 import { holderField, pairField, type StoredKeyValue, truncatedText } from "../types.ts";
-import { queueResults } from "./queue.ts";
+import { queueResults, receivedBytes } from "./queue.ts";
 import { transactionLimits } from "./txn.ts";
 
 /** Each item is sent as its index in this list, so add new items only at the end. */
@@ -208,10 +208,7 @@ export function resultBytes(result: CommandResult): number {
     case "machineResult":
       return pairOverheadBytes + result.reservedBytes;
     case "messagesReceived":
-      return result.messages.reduce(
-        (sum, { value }) => sum + pairOverheadBytes + value.length,
-        pairOverheadBytes,
-      );
+      return result.messages.reduce((sum, each) => sum + receivedBytes(each), pairOverheadBytes);
     case "malformed":
     case "refused":
     case "tooLarge":

@@ -1,8 +1,24 @@
 /** The requests that read queues or wait for their messages, and the responses. */
 
 import type { UnionOf, ValueOf } from "@quorate/base/pure";
-import { boolean, byteString, integer, listOf, nonNegative, positive, struct } from "@quorate/base/pure";
-import { bodyFields, messageStateField, queueNameField, reasonField } from "../commands/queue.ts";
+import {
+  boolean,
+  byteString,
+  integer,
+  listOf,
+  nonNegative,
+  positive,
+  struct,
+  union,
+} from "@quorate/base/pure";
+import {
+  bodyFields,
+  messageKeyFields,
+  messageSelectors,
+  messageStateField,
+  queueNameField,
+  reasonField,
+} from "../commands/queue.ts";
 import { maxListLimit, maxQueueNameBytes, maxReceiveMessages } from "../limits.ts";
 import { holderField, rangeBound } from "../types.ts";
 
@@ -13,8 +29,11 @@ export const queueRequests = {
   getQueue: { name: queueNameField },
   /** Lists the queues whose names start with `prefix` and are not below `from`. */
   listQueues: { prefix: byteString(0, maxQueueNameBytes), from: rangeBound, limit },
-  /** Lists messages in the order of their ids, starting at the id `from`. */
-  peekMessages: { name: queueNameField, state: messageStateField, from: nonNegative, limit },
+  /** Returns one message, or lists those of a state in the order of their ids, starting at the id `from`. */
+  peekMessages: {
+    name: queueNameField,
+    select: union({ ...messageSelectors, state: { state: messageStateField, from: nonNegative, limit } }),
+  },
   /**
    * A long poll that waits until it is the session's turn to receive up to `max` messages. It replaces the session's
    * earlier poll for the queue, and if `max` is 0, does nothing else. `ticket` is 0, or the ticket of an earlier
@@ -33,6 +52,7 @@ export type QueueRequest = UnionOf<typeof queueRequests>;
 const queueReport = struct({
   name: queueNameField,
   ready: nonNegative,
+  heldBack: nonNegative,
   delayed: nonNegative,
   inFlight: nonNegative,
   dead: nonNegative,
@@ -52,6 +72,8 @@ const messageReport = struct({
   reason: reasonField,
   atMs: nonNegative,
   holder: holderField,
+  state: messageStateField,
+  ...messageKeyFields,
 });
 export type MessageReport = ValueOf<typeof messageReport>;
 

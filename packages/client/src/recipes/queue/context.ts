@@ -13,6 +13,7 @@ import type { QueueOptions } from "../../api/queue.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { RecipePorts } from "../recipe.ts";
+import type { DroppedSends } from "./droppedSends.ts";
 
 export interface QueueRequests {
   /** Rejects unless the result has the kind `expected`. With `clusterId`, no other cluster gets the command. */
@@ -37,6 +38,7 @@ export interface QueueContext extends RecipePorts, Required<QueueOptions> {
   readonly holderBytes: ByteString;
   readonly meter: RecipeMeter;
   readonly requests: QueueRequests;
+  readonly droppedSends: DroppedSends;
 }
 
 export const minVisibilityTimeoutMs = 100;

@@ -12,9 +12,10 @@ import {
   maxReasonBytes,
   type ReceivedMessage,
   recipeKey,
+  textOfByteString,
 } from "@quorate/protocol";
 import type { LeaseCheck } from "../../api/lease.ts";
-import type { NackOptions, QueueMessage } from "../../api/queue.ts";
+import type { DelayOptions, NackOptions, QueueMessage } from "../../api/queue.ts";
 import type { RequestOptions } from "../../api/types.ts";
 import { decodeValue } from "../../encoding.ts";
 import { LeaseLostError, type LossReason } from "../../errors.ts";
@@ -42,13 +43,15 @@ const eventByAnswer = { ack: "acked", nack: "nacked", fail: "dead_lettered", rel
 export class Delivery<Body> implements QueueMessage<Body> {
   readonly id: string;
   readonly body: Body;
+  readonly deduplicationId: string | undefined;
+  readonly orderingKey: string | undefined;
   readonly attempt: number;
   readonly term: number;
   readonly #queue: QueueContext;
   readonly #receipt: Receipt;
   readonly #isLastChance: boolean;
   readonly #innocentAtMs: number;
-  readonly #cleanups: readonly Cancel[];
+  readonly #cleanups: readonly (Cancel | undefined)[];
   /** Created on demand, because a signal and its error cost more than the rest of a delivery. */
   #controller: AbortController | undefined;
   #endReason: keyof typeof endMessages | undefined;
@@ -62,13 +65,19 @@ export class Delivery<Body> implements QueueMessage<Body> {
   constructor(queue: QueueContext, message: ReceivedMessage, receipt: Receipt) {
     this.id = formatMessageId(message.id);
     this.body = decodeValue(message) as Body;
+    this.deduplicationId = message.deduplicationId && textOfByteString(message.deduplicationId);
+    this.orderingKey = message.orderingKey && textOfByteString(message.orderingKey);
     this.attempt = message.attempt;
     this.term = receipt.term;
     this.#queue = queue;
     this.#receipt = receipt;
     this.#isLastChance = message.isLastChance === true;
     this.#innocentAtMs = queue.clock.nowMs() + innocentAfterMs;
-    this.#cleanups = [queue.meter.track("in_flight"), onAbort(queue.closing, () => this.#end("closed"))];
+    this.#cleanups = [
+      queue.meter.track("in_flight"),
+      onAbort(queue.closing, () => this.#end("closed")),
+      queue.droppedSends.track(queue.nameBytes, message),
+    ];
     this.#setDeadline(receipt.deadlineMs);
   }
 
@@ -161,8 +170,10 @@ export class Delivery<Body> implements QueueMessage<Body> {
     await this.#settle("fail", checkOptions("message.fail", options), { reason: encodeReason(reason) });
   }
 
-  async release(options: RequestOptions = {}, delayMs: number = 0): Promise<void> {
-    await this.#settle("release", checkOptions("message.release", options), { delayMs });
+  async release(options: DelayOptions = {}, defaultDelayMs: number = 0): Promise<void> {
+    const { delayMs = defaultDelayMs, ...request } = checkOptions("message.release", options);
+    requireDuration("delayMs", delayMs, 0);
+    await this.#settle("release", request, { delayMs });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -236,7 +247,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     if (this.#endReason !== undefined) return;
     this.#endReason = reason;
     this.#cancelTimer();
-    for (const cleanup of this.#cleanups) cleanup();
+    for (const cleanup of this.#cleanups) cleanup?.();
     if (reason === "expired") this.#queue.meter.count("timed_out");
     this.#abortIfEnded();
   }

@@ -1,20 +1,24 @@
 /** Implements `cluster.queue`, by validating arguments and sending the commands of the state machine. */
 
-import { afterEffect, invalidArgument, QuorateError, showValue } from "@quorate/base";
+import { afterEffect, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
 import {
   type ByteString,
   defaultListLimit,
   formatMessageId,
+  isMessageId,
+  type MessageReport,
   maxHolderBytes,
   maxListLimit,
   maxMessageBytes,
   maxMessageKeyBytes,
   messageStates,
+  type MessageSelector as Selector,
   textOfByteString,
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type {
   MessageInfo,
+  MessageSelector,
   MessageState,
   Queue,
   QueueMessage,
@@ -32,19 +36,22 @@ import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { minVisibilityTimeoutMs, type QueueContext, type QueueRequests, requireDuration } from "./context.ts";
+import { DroppedSends } from "./droppedSends.ts";
 import { type ReceiveCall, Receivers } from "./receivers.ts";
 import { type Receive, startWorker } from "./worker.ts";
 
 /** Returns the `queue` method of a client. */
 export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluster["queue"] {
   const receivers = new Map<string, Receivers>();
+  const droppedSends = new DroppedSends(ports.clock);
   return (name, given = {}) => {
     requireRecipeName("queue name", name);
     const options = resolveOptions(given, ports.holder);
     const nameBytes = keyBytes(name, "queue name");
     const holderBytes = encodeText("holder", options.holder, maxHolderBytes, 0);
     const meter = ports.meters.of("queue", name);
-    return createQueue({ ...ports, ...options, name, nameBytes, holderBytes, meter, requests }, receivers);
+    const queue = { ...ports, ...options, name, nameBytes, holderBytes, meter, requests, droppedSends };
+    return createQueue(queue, receivers);
   };
 }
 
@@ -90,11 +97,8 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
       requests.requireSession();
       return startWorker(queue, { receive, workers, closed: closed.signal }, handler, options);
     },
-    async cancel(id, options = {}) {
-      const request = checkOptions("queue.cancel", options);
-      const command = { kind: "cancelMessage", name: nameBytes, id: parseId(id) } as const;
-      return (await requests.execute(command, "messageChanged", request)).outcome === "done";
-    },
+    get: async (message, options = {}) => get(queue, message, checkOptions("queue.get", options)),
+    cancel: async (message, options = {}) => cancel(queue, message, checkOptions("queue.cancel", options)),
     pause: async (options = {}) => setPaused(true, checkOptions("queue.pause", options)),
     resume: async (options = {}) => setPaused(false, checkOptions("queue.resume", options)),
     stats: async (options = {}) => stats(queue, checkOptions("queue.stats", options)),
@@ -161,31 +165,34 @@ function receiveOptions(
 async function send(
   queue: QueueContext,
   body: Value,
-  { delayMs, at, deduplicationId, orderingKey, ...request }: SendOptions,
+  { delayMs, at, deduplicationId, replace, orderingKey, ...request }: SendOptions,
 ): Promise<SentMessage> {
   requireDuration("delayMs", delayMs ?? 0, 0);
   if (at !== undefined && delayMs !== undefined)
     throw invalidArgument("Pass either at or delayMs, not both.");
+  if (replace && deduplicationId === undefined)
+    throw invalidArgument("replace requires a deduplicationId, which names the message to replace.");
   const { bytes: value, format } = encodeValue(body, "message");
   requireSize("message", value.length, maxMessageBytes);
-  const { id, duplicate } = await queue.requests.execute(
-    {
-      kind: "sendMessage",
-      name: queue.nameBytes,
-      value,
-      format,
-      maxMessages: queue.maxMessages,
-      orderingKey: orderingKey === undefined ? undefined : encodeText("ordering key", orderingKey),
-      deduplication:
-        deduplicationId === undefined
-          ? undefined
-          : { id: encodeText("deduplication id", deduplicationId), windowMs: queue.deduplicationWindowMs },
-      delayMs: delayMs === 0 ? undefined : delayMs,
-      atMs: at === undefined ? undefined : timeOf(at),
-    },
-    "messageSent",
-    request,
-  );
+  const command = {
+    kind: "sendMessage",
+    name: queue.nameBytes,
+    value,
+    format,
+    maxMessages: queue.maxMessages,
+    orderingKey: orderingKey === undefined ? undefined : encodeText("ordering key", orderingKey),
+    deduplication:
+      deduplicationId === undefined
+        ? undefined
+        : { id: encodeText("deduplication id", deduplicationId), windowMs: queue.deduplicationWindowMs },
+    delayMs: delayMs === 0 ? undefined : delayMs,
+    atMs: at === undefined ? undefined : timeOf(at),
+    ...(replace && { replace }),
+  } as const;
+  const warnIfMistaken = replace === undefined ? queue.droppedSends.watch(command) : undefined;
+  const sent = await queue.requests.execute(command, "messageSent", request);
+  warnIfMistaken?.(sent);
+  const { id, duplicate } = sent;
   queue.meter.count(duplicate ? "deduplicated" : "sent");
   return { id: formatMessageId(id), duplicate };
 }
@@ -218,10 +225,37 @@ function requireState(state: MessageState): MessageState {
   );
 }
 
-function parseId(text: string): number {
-  const id = typeof text === "string" && /^\d+$/.test(text) ? Number(text) : 0;
-  if (id > 0 && Number.isSafeInteger(id)) return id;
-  throw invalidArgument(`The message id is ${showValue(text)}; pass an id that send() or peek() returned.`);
+function parseId(text: string, remedy: string): number {
+  if (isMessageId(text)) return Number(text);
+  throw invalidArgument(`${showValue(text)} is not a message id, which is a string of 16 digits. ${remedy}`);
+}
+
+function parseSelector(call: string, given: MessageSelector): Selector {
+  // An object with more fields, such as a message, could stand for either of its ids.
+  if (isRecord(given) && Object.keys(given).join() === "deduplicationId")
+    return { kind: "deduplicationId", id: encodeText("deduplication id", given.deduplicationId) };
+  const own = typeof given === "string" ? `: ${showValue(given)}` : "";
+  const remedy = `Pass an id that send() returned, or your own id as ${call}({ deduplicationId${own} }).`;
+  return { kind: "id", id: parseId(given as string, remedy) };
+}
+
+async function get<Body>(
+  { requests, nameBytes: name }: QueueContext,
+  message: MessageSelector,
+  request: RequestOptions,
+): Promise<MessageInfo<Body> | undefined> {
+  const query = { kind: "peekMessages", name, select: parseSelector("get", message) } as const;
+  const [report] = (await requests.request(query, "messages", request)).messages;
+  return report && infoOf(report);
+}
+
+async function cancel(
+  { requests, nameBytes: name }: QueueContext,
+  message: MessageSelector,
+  request: RequestOptions,
+): Promise<boolean> {
+  const command = { kind: "cancelMessage", name, message: parseSelector("cancel", message) } as const;
+  return (await requests.execute(command, "messageChanged", request)).outcome === "done";
 }
 
 async function stats(
@@ -231,7 +265,7 @@ async function stats(
   const [report] = (await requests.request({ kind: "getQueue", name: nameBytes }, "queues", request)).queues;
   if (report === undefined) throw new QuorateError("PROTOCOL_MISMATCH", "The response describes no queue.");
   const { name: _, lastError, ...counts } = report;
-  for (const state of ["ready", "delayed", "dead"] as const) meter.set(state, counts[state]);
+  for (const state of ["ready", "heldBack", "delayed", "dead"] as const) meter.set(state, counts[state]);
   return { ...counts, lastError: textOfByteString(lastError) || null };
 }
 
@@ -243,23 +277,35 @@ async function peek<Body>(
   requireCount("limit", limit);
   const infos: MessageInfo<Body>[] = [];
   for (let from = 0, more = true; more && infos.length < limit; ) {
-    const query = { name, state, from, limit: Math.min(limit - infos.length, maxListLimit) };
-    const page = await requests.request({ kind: "peekMessages", ...query }, "messages", request);
+    const select = {
+      kind: "state",
+      state,
+      from,
+      limit: Math.min(limit - infos.length, maxListLimit),
+    } as const;
+    const page = await requests.request({ kind: "peekMessages", name, select }, "messages", request);
     for (const message of page.messages) {
-      const { id, attempts, atMs, reason, holder } = message;
-      infos.push({
-        id: formatMessageId(id),
-        body: decodeValue(message) as Body,
-        attempts,
-        atMs,
-        ...(reason !== "" && { reason: textOfByteString(reason) }),
-        ...(state === "inFlight" && { holder: textOfByteString(holder) }),
-      });
-      from = id + 1;
+      infos.push(infoOf(message));
+      from = message.id + 1;
     }
     more = page.more;
   }
   return infos;
+}
+
+function infoOf<Body>(report: MessageReport): MessageInfo<Body> {
+  const { id, state, deduplicationId, orderingKey, attempts, atMs, reason, holder } = report;
+  return {
+    id: formatMessageId(id),
+    body: decodeValue(report) as Body,
+    state,
+    ...(deduplicationId !== undefined && { deduplicationId: textOfByteString(deduplicationId) }),
+    ...(orderingKey !== undefined && { orderingKey: textOfByteString(orderingKey) }),
+    attempts,
+    atMs,
+    ...(reason !== "" && { reason: textOfByteString(reason) }),
+    ...(state === "inFlight" && { holder: textOfByteString(holder) }),
+  };
 }
 
 /** Repeats a command until it has covered the messages that existed when the call started. */
@@ -270,7 +316,7 @@ async function changeAll(
     | { readonly kind: "purgeMessages"; readonly state: MessageState },
   { id, ...request }: RedriveOptions,
 ): Promise<number> {
-  const only = id === undefined ? 0 : parseId(id);
+  const only = id === undefined ? 0 : parseId(id, "Pass an id that send(), get() or peek() returned.");
   let changed = 0;
   try {
     for (let range = { from: only, to: only }, options = request; ; ) {

@@ -12,6 +12,7 @@ import {
 import { maxReasonBytes } from "@quorate/protocol";
 import type { LeaseCheck } from "../../api/lease.ts";
 import type {
+  DelayOptions,
   NackOptions,
   ProcessOptions,
   QueueHandler,
@@ -31,7 +32,7 @@ import type { Delivery } from "./delivery.ts";
 import type { ReceiveCall } from "./receivers.ts";
 
 const defaultTimeoutMs = 900_000;
-/** The delay of a message that its handler releases. The worker would otherwise receive only this message. */
+/** The default delay of a message that its handler releases. The worker would otherwise receive only this message. */
 const releaseDelayMs = 1_000;
 /** The nodes count a client as a worker for a minute after each extension. */
 const maxExtensionGapMs = 30_000;
@@ -243,6 +244,8 @@ class Worker<Body> {
 class HeldMessage<Body> implements QueueMessage<Body> {
   readonly id: string;
   readonly body: Body;
+  readonly deduplicationId: string | undefined;
+  readonly orderingKey: string | undefined;
   readonly attempt: number;
   readonly term: number;
   /** Why the delivery ended before anyone here tried to end it. */
@@ -261,6 +264,8 @@ class HeldMessage<Body> implements QueueMessage<Body> {
   constructor(queue: QueueContext, message: Delivery<Body>) {
     this.id = message.id;
     this.body = message.body;
+    this.deduplicationId = message.deduplicationId;
+    this.orderingKey = message.orderingKey;
     this.attempt = message.attempt;
     this.term = message.term;
     this.#queue = queue;
@@ -316,7 +321,7 @@ class HeldMessage<Body> implements QueueMessage<Body> {
     return this.#end(() => this.#message.nack(options));
   }
 
-  release(options?: RequestOptions): Promise<void> {
+  release(options?: DelayOptions): Promise<void> {
     return this.#end(() =>
       this.#message.release(options, this.#scope && !this.#scope.ended ? releaseDelayMs : 0),
     );

@@ -6,17 +6,15 @@ import {
   type CommandResult,
   crashDelayLimitMs,
   crashDelayMs,
-  type MessageState,
   maxBatchedItems,
   maxFailedWorkers,
   maxMessageBytes,
-  pairOverheadBytes,
   type queueCommands,
   type ReceivedMessage,
-  recipeKey,
+  receivedBytes,
 } from "@quorate/protocol";
 import { responseRefusal } from "../exactlyOnce.ts";
-import { growthOf, type Write, writePair } from "../kv.ts";
+import { growthOf, removePair, writePair } from "../kv.ts";
 import { quotaRefusal } from "../limits.ts";
 import type { MessageTimer } from "../mvcc/keyTimers.ts";
 import {
@@ -24,6 +22,7 @@ import {
   type Delivery,
   findMessage,
   firstDeliveredTo,
+  firstOfKey,
   hashOfContent,
   type Message,
   queueOverheadBytes,
@@ -32,7 +31,8 @@ import {
   sizeOf,
 } from "../queueState.ts";
 import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
-import { nextMessage, suspicionOf } from "./reads.ts";
+import { claimOf, markerOf, ownerOf } from "./deduplication.ts";
+import { keysOf, nextMessage, selectMessage, suspicionOf } from "./reads.ts";
 
 const done: CommandResult = { kind: "messageChanged", outcome: "done" };
 const missed: CommandResult = { kind: "messageChanged", outcome: "missed" };
@@ -51,8 +51,11 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
     change(context, message, { ...message, delivery: { ...message.delivery, serial, isInnocent }, timer });
     return done;
   },
-  cancelMessage(context, { name, id }) {
-    const message = findMessage(context.state, name, id);
+  cancelMessage(context, { name, message: selector }) {
+    const message = selectMessage(context.state, name, selector);
+    // The next send must not be dropped, even if the cancel came after the ack.
+    if (message === undefined && selector.kind === "deduplicationId")
+      removePair(context, markerOf(context.state, name, selector.id).key);
     if (message === undefined || message.state === "inFlight") return missed;
     change(context, message, undefined);
     return done;
@@ -65,11 +68,8 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
     touch(context, name);
     return { kind: "done", revision: context.state.revision };
   },
-  redriveMessages: (context, range) =>
-    changeAll(context, range, "dead", (message) =>
-      due(context, { ...message, ...untried, keyRevision: entryRevision(context) }),
-    ),
-  purgeMessages: (context, range) => changeAll(context, range, range.state, () => undefined),
+  redriveMessages,
+  purgeMessages,
 };
 
 const untried = {
@@ -88,12 +88,30 @@ function touch(context: ApplyContext, name: ByteString, reason: ByteString = "")
   if (reason !== "" || !context.queues.has(name)) context.queues.set(name, reason);
 }
 
-function change(context: ApplyContext, before: Message, after: Message | undefined, isAck = false): void {
-  replaceMessage(context.state, before, after);
+/** Changes or deletes a message, and applies the rules of replaced messages, ordering keys and deduplication ids. */
+function change(context: ApplyContext, before: Message, wanted: Message | undefined, isAck = false): void {
+  const { state } = context;
+  const after = before.delivery?.isReplaced && wanted?.state !== "inFlight" ? undefined : wanted;
+  replaceMessage(state, before, after && behindKey(context, after));
   touch(context, before.name);
-  const marker = after ? undefined : markerOf(context, before, isAck);
-  if (marker?.before?.createRevision === before.id)
-    writePair(context, isAck ? marker : { ...marker, put: undefined });
+  if (after === undefined || after.state === "dead") freeKey(context, before);
+  if (after !== undefined || before.deduplication === undefined) return;
+  const marker = markerOf(state, before.name, before.deduplication.id);
+  if (ownerOf(marker) !== before.id) return;
+  if (isAck) writePair(context, claimOf(marker, before.id, before.deduplication.windowMs));
+  else removePair(context, marker.key);
+}
+
+/** Holds back a ready message unless it is the first of its ordering key. A send or redrive is always the last. */
+function behindKey({ state }: ApplyContext, message: Message): Message {
+  const first = message.state === "ready" ? firstOfKey(state, message) : undefined;
+  return first === undefined || first.id === message.id ? message : { ...message, state: "heldBack" };
+}
+
+/** The age of the next message starts now, because no worker could have received it earlier. */
+function freeKey({ state, timeMs }: ApplyContext, ended: Message): void {
+  const next = firstOfKey(state, ended);
+  if (next?.state === "heldBack") replaceMessage(state, next, { ...ready(next), atMs: timeMs });
 }
 
 function timerOf(context: ApplyContext, { name, id }: Message, ttlMs: number): MessageTimer {
@@ -121,16 +139,36 @@ function dead(context: ApplyContext, message: Message, { retentionMs }: Delivery
 
 function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): CommandResult {
   const { state } = context;
-  const { name, value, format, orderingKey, deduplication, delayMs, atMs = 0 } = command;
-  const marker = markerOf(context, command, false);
-  if (marker?.before !== undefined)
-    return { kind: "messageSent", id: marker.before.createRevision, duplicate: true };
+  const { name, deduplication, delayMs } = command;
+  const marker = deduplication && markerOf(state, name, deduplication.id);
+  const owner = marker && ownerOf(marker);
+  const earlier = owner === undefined ? undefined : findMessage(state, name, owner);
+  if (owner !== undefined && !command.replace)
+    return { kind: "messageSent", id: owner, duplicate: true, ...(earlier && scheduleOf(earlier)) };
   const queue = state.queues.byName.get(name);
   const messages = queue === undefined ? 0 : sizeOf(queue);
-  if (messages >= command.maxMessages) return { kind: "queueFull", messages };
-  const id = state.revision + 1;
-  const message: Message = {
-    name: queue?.name ?? name,
+  // A replaced message in flight is as good as deleted. In a full queue, no handler could otherwise send its successor.
+  if (earlier === undefined && messages >= command.maxMessages) return { kind: "queueFull", messages };
+  const message = newMessage(context, queue?.name ?? name, command);
+  const claim = marker && claimOf(marker, message.id);
+  const freedBytes = earlier === undefined || earlier.state === "inFlight" ? 0 : bytesOfMessage(earlier);
+  const otherBytes = (queue ? 0 : queueOverheadBytes) + (claim ? growthOf(state, claim) : 0);
+  const refusal = quotaRefusal(context, bytesOfMessage(message) + otherBytes - freedBytes);
+  if (refusal !== undefined) return refusal;
+  entryRevision(context);
+  if (claim !== undefined) writePair(context, claim);
+  const added = delayMs === undefined ? message : due(context, message, delayMs);
+  replaceMessage(state, undefined, behindKey(context, added));
+  touch(context, name);
+  if (earlier !== undefined) change(context, earlier, replaced(earlier));
+  return { kind: "messageSent", id: message.id, duplicate: false };
+}
+
+function newMessage(context: ApplyContext, name: ByteString, command: CommandOf<"sendMessage">): Message {
+  const { value, format, orderingKey, deduplication, atMs = 0 } = command;
+  const id = context.state.revision + 1;
+  return {
+    name,
     id,
     value,
     format,
@@ -152,27 +190,17 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
     delivery: undefined,
     timer: undefined,
   };
-  const otherBytes = (queue ? 0 : queueOverheadBytes) + (marker ? growthOf(state, marker) : 0);
-  const refusal = quotaRefusal(context, bytesOfMessage(message) + otherBytes);
-  if (refusal !== undefined) return refusal;
-  entryRevision(context);
-  if (marker !== undefined) writePair(context, marker);
-  replaceMessage(state, undefined, delayMs === undefined ? message : due(context, message, delayMs));
-  touch(context, name);
-  return { kind: "messageSent", id, duplicate: false };
 }
 
-/** A deduplication id is a key whose `createRevision` is the id of the message. The ack gives the key a TTL. */
-function markerOf(
-  { state }: ApplyContext,
-  { name, deduplication }: Message | CommandOf<"sendMessage">,
-  isAck: boolean,
-): Write | undefined {
-  if (deduplication === undefined) return undefined;
-  const key = recipeKey("queue", name, `deduplication/${deduplication.id}`);
-  const expiry = isAck ? { ttlMs: deduplication.windowMs } : undefined;
-  const put = { value: new Uint8Array(0), format: "text", session: undefined, expiry } as const;
-  return { key, before: state.pairs.record(key), put };
+/** A delivery runs to its end. Any other message is deleted at once. */
+function replaced(message: Message): Message | undefined {
+  return message.delivery && { ...message, delivery: { ...message.delivery, isReplaced: true } };
+}
+
+/** The delay of a send has no timer for `atMs`, and a timer with the revision of the send for `delayMs`. */
+function scheduleOf({ id, state, atMs, timer }: Message) {
+  if (state !== "delayed" || (timer !== undefined && timer.revision !== id)) return undefined;
+  return { scheduled: { atMs, ...(timer && { delayMs: timer.ttlMs }) } };
 }
 
 function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessages">): CommandResult {
@@ -184,13 +212,14 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
   touch(context, name);
   for (let bytes = 0; ; ) {
     const message = nextMessage(context.state, name, receiver);
-    bytes += pairOverheadBytes + (message?.value.length ?? 0);
+    const received = message && receivedOf(context, message);
+    bytes += received === undefined ? 0 : receivedBytes(received);
     const refusal = message && responseRefusal(context, bytes);
     if (refusal !== undefined && messages.length === 0) return refusal;
     const isFull = messages.length >= command.max || (messages.length > 0 && bytes > maxMessageBytes);
-    if (message === undefined || isFull || refusal !== undefined)
+    if (message === undefined || received === undefined || isFull || refusal !== undefined)
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
-    const { id, attempts, value, format, crashesInRow, isLastChance } = message;
+    const { attempts, crashesInRow } = message;
     const delivery = {
       term: entryRevision(context),
       session,
@@ -200,6 +229,7 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
       maxCrashes,
       maxCrashDelayMs: crashDelayLimitMs(command.crashDelaysMs, crashesInRow + 1),
       isInnocent: false,
+      isReplaced: false,
       serial: 0,
     };
     const timer = timerOf(context, message, visibilityTimeoutMs);
@@ -208,18 +238,23 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     const newSessionsFrom = isNewRound ? Math.max(session, ...receiver.workers) + 1 : message.newSessionsFrom;
     const delivered = { attempts: attempts + 1, newSessionsFrom, delivery, timer };
     change(context, message, { ...message, state: "inFlight", ...delivered });
-    // The clock of another leader may have been ahead.
-    const agoMs = Math.abs(context.timeMs - message.crashedMs);
-    const crash = crashesInRow > 0 && { crash: { inRow: crashesInRow, agoMs } };
-    messages.push({
-      id,
-      attempt: attempts + 1,
-      value,
-      format,
-      ...crash,
-      ...(isLastChance && { isLastChance }),
-    });
+    messages.push(received);
   }
+}
+
+function receivedOf({ timeMs }: ApplyContext, message: Message): ReceivedMessage {
+  const { id, attempts, value, format, crashesInRow, isLastChance } = message;
+  // The clock of another leader may have been ahead.
+  const agoMs = Math.abs(timeMs - message.crashedMs);
+  return {
+    id,
+    attempt: attempts + 1,
+    value,
+    format,
+    ...(crashesInRow > 0 && { crash: { inRow: crashesInRow, agoMs } }),
+    ...(isLastChance && { isLastChance }),
+    ...keysOf(message),
+  };
 }
 
 /** Any session may answer for a delivery, because a delivery outlives the session that received it. */
@@ -243,7 +278,7 @@ function settleMessage(context: ApplyContext, command: CommandOf<"settleMessage"
     change(context, message, delayMs === 0 ? released : due(context, released, delayMs));
   } else if (answer === "fail" || message.attempts - message.crashes >= message.delivery.maxAttempts) {
     change(context, message, dead(context, { ...message, reason }, message.delivery));
-    return { kind: "messageChanged", outcome: "dead" };
+    if (!message.delivery.isReplaced) return { kind: "messageChanged", outcome: "dead" };
   } else {
     const failedBy = withFailure(context, message, message.delivery);
     change(context, message, due(context, { ...message, reason, failedBy, crashesInRow }, delayMs));
@@ -263,18 +298,28 @@ function withFailure({ state }: ApplyContext, { failedBy }: Message, { session }
     .sort((a, b) => a - b);
 }
 
-function changeAll(
-  context: ApplyContext,
-  range: { readonly name: ByteString; readonly from: number; readonly to: number },
-  state: MessageState,
-  replacement: (message: Message) => Message | undefined,
-): CommandResult {
-  const to = range.to === 0 ? context.state.revision : range.to;
-  const all = context.state.queues.byName.get(range.name)?.messages[state];
+function redriveMessages(context: ApplyContext, range: CommandOf<"redriveMessages">): CommandResult {
+  const to = range.to || context.state.revision;
+  const all = context.state.queues.byName.get(range.name)?.messages.dead;
   const found = all?.getRange(range.from, to, true, maxBatchedItems + 1) ?? [];
   const batch = found.slice(0, maxBatchedItems);
-  for (const [, message] of batch) change(context, message, replacement(message));
+  for (const [, message] of batch)
+    change(context, message, due(context, { ...message, ...untried, keyRevision: entryRevision(context) }));
   return { kind: "messagesChanged", count: batch.length, next: found[maxBatchedItems]?.[0] ?? 0, to };
+}
+
+/** Starts with the newest message, so that a later batch does not find the messages that this one has made ready. */
+function purgeMessages(context: ApplyContext, range: CommandOf<"purgeMessages">): CommandResult {
+  const all = context.state.queues.byName.get(range.name)?.messages[range.state];
+  const found: Message[] = [];
+  for (const [id, message] of all?.entriesReversed(range.to || context.state.revision) ?? []) {
+    if (id < range.from || found.length > maxBatchedItems) break;
+    found.push(message);
+  }
+  const [batch, rest] = [found.slice(0, maxBatchedItems), found[maxBatchedItems]];
+  for (const message of batch) change(context, message, undefined);
+  const next = rest === undefined ? 0 : Math.max(1, range.from);
+  return { kind: "messagesChanged", count: batch.length, next, to: rest?.id ?? 0 };
 }
 
 /** Makes delayed messages ready if they are due on the leader's wall clock. */

@@ -1,7 +1,14 @@
 /** Read-only queries on queues. Their cost depends only on the size of the result. */
-import { type ByteString, type MessageReport, type MessageState, maxPageBytes } from "@quorate/protocol";
-import { byDueRevision, bytesOfMessage, type Message, type QueueState } from "../queueState.ts";
+import {
+  type ByteString,
+  type MessageReport,
+  type MessageSelector,
+  type MessageState,
+  maxPageBytes,
+} from "@quorate/protocol";
+import { byDueRevision, bytesOfMessage, findMessage, type Message, type QueueState } from "../queueState.ts";
 import type { StoreState } from "../state.ts";
+import { markerOf, ownerOf } from "./deduplication.ts";
 
 type Store = Pick<StoreState, "queues">;
 
@@ -20,10 +27,32 @@ export function peekMessages(
   for (const message of queues.byName.get(query.name)?.messages[query.state].values(query.from) ?? []) {
     bytes += bytesOfMessage(message);
     if (messages.length >= query.limit || bytes > maxPageBytes) return { messages, more: true };
-    const { id, value, format, attempts, reason, atMs, delivery } = message;
-    messages.push({ id, value, format, attempts, reason, atMs, holder: delivery?.holder ?? "" });
+    messages.push(reportOf(message));
   }
   return { messages, more: false };
+}
+
+export function selectMessage(
+  store: Pick<StoreState, "queues" | "pairs">,
+  name: ByteString,
+  selector: MessageSelector,
+): Message | undefined {
+  const id = selector.kind === "id" ? selector.id : ownerOf(markerOf(store, name, selector.id));
+  return id === undefined ? undefined : findMessage(store, name, id);
+}
+
+export function reportOf(message: Message): MessageReport {
+  const { id, value, format, attempts, reason, atMs, state, delivery } = message;
+  const holder = delivery?.holder ?? "";
+  return { id, value, format, attempts, reason, atMs, holder, state, ...keysOf(message) };
+}
+
+export function keysOf(message: Message): Pick<MessageReport, "orderingKey" | "deduplicationId"> {
+  const { orderingKey, deduplication } = message;
+  return {
+    ...(orderingKey !== undefined && { orderingKey }),
+    ...(deduplication !== undefined && { deduplicationId: deduplication.id }),
+  };
 }
 
 interface Receiver {

@@ -542,6 +542,7 @@ const messages = section({
         maxCrashes: positive,
         maxCrashDelayMs: crashDelayField,
         isInnocent: boolean,
+        isReplaced: boolean,
         serial: nonNegative,
       }),
     ),

@@ -2,7 +2,7 @@
 
 import type { Cancel, Clock, QuorateError } from "@quorate/base";
 import { type ByteString, keyAfter, type QueueRequest, type ResponseBody } from "@quorate/protocol";
-import { peekMessages } from "../../machine/index.ts";
+import { peekMessages, reportOf, selectMessage } from "../../machine/index.ts";
 import { notLeader } from "../errors.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { AwaitMessages, QueueLines } from "../tasks/queueLines.ts";
@@ -42,7 +42,12 @@ function readQueues(
   body: Exclude<QueueRequest, AwaitMessages>,
   nowMs: number,
 ): ResponseBody {
-  if (body.kind === "peekMessages") return { kind: "messages", ...peekMessages(store, body) };
+  if (body.kind === "peekMessages") {
+    const { name, select } = body;
+    if (select.kind === "state") return { kind: "messages", ...peekMessages(store, { name, ...select }) };
+    const message = selectMessage(store, name, select);
+    return { kind: "messages", messages: message === undefined ? [] : [reportOf(message)], more: false };
+  }
   const report = (name: ByteString) => ({ ...queues.report(name, nowMs), waiting: lines.waiting(name) });
   if (body.kind === "getQueue") return { kind: "queues", queues: [report(body.name)], more: false };
   const { prefix, from, limit }: { prefix: string; from: string; limit: number } = body;

@@ -14,7 +14,13 @@ const height = 150;
 const lines = {
   rates: { Writes: "#6474f2", Reads: "#14a38b", Renewals: "#d18b16", Failed: "#e5534b" },
   latencies: { Median: "#6474f2", "99th percentile": "#c061cb" },
-  depth: { Ready: "#6474f2", Delayed: "#d18b16", "In flight": "#14a38b", Dead: "#e5534b" },
+  depth: {
+    Ready: "#6474f2",
+    "Held back": "#c061cb",
+    Delayed: "#d18b16",
+    "In flight": "#14a38b",
+    Dead: "#e5534b",
+  },
 };
 const axis = { stroke: "#7d8699", grid: { stroke: "#7d869926", width: 1 }, ticks: { show: false } };
 

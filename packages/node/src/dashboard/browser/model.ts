@@ -173,6 +173,7 @@ export interface QueueRow {
   readonly isWritable: boolean;
   readonly isPaused: boolean;
   readonly ready: number;
+  readonly heldBack: number;
   readonly delayed: number;
   readonly inFlight: number;
   readonly dead: number;
@@ -182,8 +183,10 @@ export interface QueueRow {
   readonly lastError: string;
 }
 
-export interface DeadLetterRow {
-  readonly id: number;
+export interface MessageRow {
+  readonly id: string;
+  /** Empty if the message has none. */
+  readonly orderingKey: string;
   readonly isWritable: boolean;
   readonly atMs: number;
   readonly attempts: number;

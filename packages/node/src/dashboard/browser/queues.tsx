@@ -1,7 +1,7 @@
-/** The list of queues, and the depth and dead letters of one queue. */
+/** The list of queues, and the depth and the waiting and dead messages of one queue. */
 import type { VNode } from "preact";
 import { Chart, historyMs, type Point } from "./charts.tsx";
-import type { DeadLetterRow, Page, QueueRow } from "./model.ts";
+import type { MessageRow, Page, QueueRow } from "./model.ts";
 import { type Action, ActionButton, duration, List, linkTo, number, Table, time } from "./parts.tsx";
 
 /** The recent counts of each queue that the page has shown. */
@@ -9,7 +9,7 @@ export type Depths = Map<string, readonly Point[]>;
 
 interface Props {
   readonly prefix: string;
-  /** If set, only this queue is shown, with its dead letters. */
+  /** If set, only this queue is shown, with its messages. */
   readonly name: string | undefined;
   readonly perform: (action: Action) => void;
   readonly depths: Depths;
@@ -28,34 +28,53 @@ export function Queues({ prefix, name, perform, depths }: Props): VNode {
   };
   const list = { path: "queues", prefix: name ?? prefix, children };
   if (name === undefined) return <List title="Queues" empty="No queue is in use." {...list} />;
-  const actions = ({ id, isWritable }: DeadLetterRow) =>
-    isWritable && (
-      <div class="actions">
-        {button(perform, "Redrive", { name, action: "redrive", id: `${id}` })}
-        {button(perform, "Delete", { name, action: "cancel", id: `${id}` }, "This cannot be undone.")}
-      </div>
-    );
   return (
     <>
       <List title="Queue" query={{ exact: "true" }} tools={<a href="#queues">All queues</a>} {...list} />
-      <List<DeadLetterRow> title="Dead letters" path="dead" prefix={`${name}#`} empty="No dead letters.">
-        {({ rows }) => (
-          <Table
-            rows={rows}
-            id="id"
-            columns={{
-              Message: (row) => <code>{row.id}</code>,
-              Time: (row) => time(row.atMs),
-              Attempts: (row) => number(row.attempts),
-              Reason: (row) => <code class="text bad">{row.reason}</code>,
-              Body: (row) => <code class="text">{row.body}</code>,
-              Format: (row) => row.format,
-              Actions: actions,
-            }}
-          />
-        )}
-      </List>
+      <Messages name={name} state="dead" perform={perform} />
+      <Messages name={name} state="heldBack" perform={perform} />
+      <Messages name={name} state="delayed" perform={perform} />
     </>
+  );
+}
+
+const lists = {
+  dead: { title: "Dead letters", empty: "No dead letters." },
+  heldBack: { title: "Held back", empty: "No message waits behind its ordering key." },
+  delayed: { title: "Delayed", empty: "No message waits for its time or its retry." },
+};
+
+function Messages({
+  name,
+  state,
+  perform,
+}: { name: string; state: keyof typeof lists } & Pick<Props, "perform">) {
+  const actions = ({ id, isWritable }: MessageRow) =>
+    isWritable && (
+      <div class="actions">
+        {button(perform, "Redrive", { name, action: "redrive", id })}
+        {button(perform, "Delete", { name, action: "cancel", id }, "This cannot be undone.")}
+      </div>
+    );
+  return (
+    <List<MessageRow> {...lists[state]} path="messages" prefix={`${name}#`} query={{ state }}>
+      {({ rows }) => (
+        <Table
+          rows={rows}
+          id="id"
+          columns={{
+            Message: (row) => <code>{row.id}</code>,
+            "Ordering key": (row) => <code class="text">{row.orderingKey}</code>,
+            Time: (row) => time(row.atMs),
+            Attempts: (row) => number(row.attempts),
+            Reason: (row) => <code class="text bad">{row.reason}</code>,
+            Body: (row) => <code class="text">{row.body}</code>,
+            Format: (row) => row.format,
+            ...(state === "dead" && { Actions: actions }),
+          }}
+        />
+      )}
+    </List>
   );
 }
 
@@ -68,9 +87,9 @@ function button(perform: Props["perform"], label: string, query: Action["query"]
 function record(depths: Depths, { rows, nowMs: atMs }: Page<QueueRow>): void {
   const isRecent = (point: Point) => point.atMs < atMs && atMs - point.atMs < historyMs;
   for (const [name, points] of depths) if (!points.some(isRecent)) depths.delete(name);
-  for (const { name, ready, delayed, inFlight, dead } of rows) {
+  for (const { name, ready, heldBack, delayed, inFlight, dead } of rows) {
     const earlier = depths.get(name)?.filter(isRecent) ?? [];
-    depths.set(name, [...earlier, { atMs, values: [ready, delayed, inFlight, dead] }]);
+    depths.set(name, [...earlier, { atMs, values: [ready, heldBack, delayed, inFlight, dead] }]);
   }
 }
 
@@ -117,6 +136,7 @@ function Summary({
         Ready: (row) => number(row.ready),
         Oldest: (row) => (row.ready > 0 ? duration(row.oldestReadyAgeMs) : "–"),
         Trend: (row) => <Trend points={depths.get(row.name) ?? []} />,
+        "Held back": (row) => number(row.heldBack),
         Delayed: (row) => number(row.delayed),
         "In flight": (row) => number(row.inFlight),
         Dead: ({ dead }) => (dead > 0 ? <span class="badge bad">{number(dead)}</span> : 0),

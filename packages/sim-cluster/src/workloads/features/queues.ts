@@ -9,6 +9,7 @@ import {
   type CommandResult,
   decodeUtf8,
   formatMessageId,
+  type MessageSelector,
   type ReceivedMessage,
 } from "@quorate/protocol";
 import type { SimulatedClient } from "../../cluster/client.ts";
@@ -34,6 +35,8 @@ interface Message {
   /** The delay or visibility timeout during which nobody may receive the message. */
   hidden: Timer | undefined;
   isDead: boolean;
+  /** A later send has taken the deduplication id of this delivery. */
+  isReplaced?: boolean;
   /** The session of the latest delivery. */
   session?: number;
   /** The sessions whose attempts have failed or crashed, since one of them last did so again. */
@@ -68,7 +71,7 @@ export class Queues implements Feature<"queues"> {
     const { id, duplicate } = await queueOf(client).send(body, {
       ...(random.happens(0.5) && { orderingKey: random.pick(["a", "b"]) }),
       ...(random.happens(0.2) && { delayMs: 600 }),
-      ...(random.happens(0.2) && { deduplicationId: String(random.below(6)) }),
+      ...(random.happens(0.4) && { ...ownId(random), replace: random.happens(0.5) }),
     });
     this.context.assert(duplicate || this.bodies.get(Number(id)) === body, `message ${id} is not in the log`);
   }
@@ -83,13 +86,35 @@ export class Queues implements Feature<"queues"> {
       if (random.happens(0.2)) await message.extend(600);
       await sleep(client.processClock, random.pick([0, 0, 100, 700]));
       const answer = random.pick(["ack", "ack", "ack", "nack", "nack", "fail", "release"] as const);
-      if (answer === "nack") await message.nack({ delayMs: random.pick([0, 300]) });
-      else await (answer === "fail" ? message.fail("poison") : message[answer]());
+      if (answer === "nack" || answer === "release")
+        await message[answer]({ delayMs: random.pick([0, 300]) });
+      else await (answer === "fail" ? message.fail("poison") : message.ack());
     }
   }
 
+  /** The read must find the message that had the id before the call, unless that has changed since. */
+  async get(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
+    const selector = ownId(random);
+    const current = (): number => {
+      const id = this.deduplicated.get(selector.deduplicationId) ?? 0;
+      return this.messages.has(id) ? id : 0;
+    };
+    const before = current();
+    const found = await queueOf(client).get(selector);
+    const id = Number(found?.id ?? 0);
+    const isRight =
+      found === undefined
+        ? before === 0 || before !== current()
+        : id >= before && this.bodies.get(id) === found.body;
+    this.context.assert(
+      isRight,
+      `a get returns message ${id}, but message ${before} had its deduplication id`,
+    );
+  }
+
   async cancel(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
-    await queueOf(client).cancel(formatMessageId(random.pick([1, ...this.messages.keys()])));
+    const id = formatMessageId(random.pick([1, ...this.messages.keys()]));
+    await queueOf(client).cancel(random.happens(0.5) ? id : ownId(random));
   }
 
   async pause(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
@@ -110,8 +135,7 @@ export class Queues implements Feature<"queues"> {
     const { isEarly, assert, store } = this.context;
     if ("name" in logged.command && logged.command.name === name) this.record(logged);
     const queue = store.queues.byName.get(name);
-    const size = queue ? sizeOf(queue) : 0;
-    assert(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
+    const keys = new Set<string | undefined>();
     for (const [id, message] of this.messages) {
       const isDead = queue?.messages.dead.has(id) === true;
       if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
@@ -125,9 +149,17 @@ export class Queues implements Feature<"queues"> {
         else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
         countFailure(message);
         Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
+        if (message.isReplaced && this.messages.delete(id)) continue;
       }
       assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
+      if (isDead) continue;
+      const isBehind = message.orderingKey !== undefined && keys.has(message.orderingKey);
+      const wrongState = isBehind ? "ready" : "heldBack";
+      assert(queue?.messages[wrongState].has(id) !== true, `message ${id} is wrongly ${wrongState}`);
+      keys.add(message.orderingKey);
     }
+    const size = queue ? sizeOf(queue) : 0;
+    assert(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
   }
 
   /** A worker must get every message that is not a dead letter. */
@@ -158,6 +190,8 @@ export class Queues implements Feature<"queues"> {
     if (command.kind === "pauseQueue" && result.kind === "done") this.isPaused = command.isPaused;
     if (command.kind === "receiveMessages" && result.kind === "messagesReceived")
       for (const each of result.messages) this.delivered(each, result.term, session, command.workers ?? []);
+    if (result.kind === "messageChanged" && command.kind === "cancelMessage")
+      this.cancelled(command.message, result.outcome !== "missed");
     if (result.kind === "messageChanged" && "id" in command)
       this.changed(command, result.outcome !== "missed");
     if (result.kind === "messagesChanged") this.endDeadLetters(command.kind === "redriveMessages");
@@ -182,10 +216,12 @@ export class Queues implements Feature<"queues"> {
 
   private sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
     const { assert } = this.context;
-    const { value, orderingKey, deduplication, delayMs } = command;
+    const { value, orderingKey, deduplication, delayMs, replace } = command;
     const latest = (deduplication && this.deduplicated.get(deduplication.id)) ?? 0;
-    const original = this.messages.has(latest) || this.acked.has(latest) ? latest : undefined;
-    const isFull = original === undefined && this.messages.size >= options.maxMessages;
+    const earlier = this.messages.get(latest);
+    const original = !replace && (earlier !== undefined || this.acked.has(latest)) ? latest : undefined;
+    const isFull =
+      original === undefined && earlier === undefined && this.messages.size >= options.maxMessages;
     assert(
       result.kind !== (isFull ? "messageSent" : "queueFull"),
       `a send to ${this.messages.size} messages returns ${result.kind}`,
@@ -194,6 +230,8 @@ export class Queues implements Feature<"queues"> {
     const { id, duplicate } = result;
     assert(original === (duplicate ? id : undefined), `message ${id} is deduplicated wrongly`);
     if (original !== undefined) return;
+    if (earlier !== undefined && earlier.term > 0) earlier.isReplaced = true;
+    else this.messages.delete(latest);
     if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
     this.bodies.set(id, Number(decodeUtf8(value)));
     this.messages.set(id, {
@@ -249,22 +287,26 @@ export class Queues implements Feature<"queues"> {
     });
   }
 
-  private changed(
-    command: CommandOf<"cancelMessage" | "extendMessage" | "settleMessage">,
-    isAccepted: boolean,
-  ): void {
+  private cancelled(selector: MessageSelector, isAccepted: boolean): void {
+    const id = selector.kind === "id" ? selector.id : (this.deduplicated.get(selector.id) ?? 0);
+    const isValid = this.messages.get(id)?.term === 0;
+    this.context.assert(
+      isAccepted === isValid,
+      `a cancel of ${id} is wrongly ${isValid ? "refused" : "accepted"}`,
+    );
+    if (isValid) this.messages.delete(id);
+    if (selector.kind === "deduplicationId") this.acked.delete(id);
+  }
+
+  private changed(command: CommandOf<"extendMessage" | "settleMessage">, isAccepted: boolean): void {
     const { nowMs, assert } = this.context;
     const message = this.messages.get(command.id);
-    const isValid = message?.term === ("term" in command ? command.term : 0);
+    const isValid = message?.term === command.term;
     assert(
       isAccepted === isValid,
       `${command.kind} of ${command.id} is wrongly ${isValid ? "refused" : "accepted"}`,
     );
     if (!isValid) return;
-    if (command.kind === "cancelMessage") {
-      this.messages.delete(command.id);
-      return;
-    }
     if (command.kind === "extendMessage") {
       message.hidden = { sinceMs: nowMs(), forMs: command.visibilityTimeoutMs };
       return;
@@ -276,6 +318,7 @@ export class Queues implements Feature<"queues"> {
     if (answer === "nack") countFailure(message);
     if (answer === "release") message.attempts -= 1;
     if (answer === "ack" && this.messages.delete(command.id)) this.acked.add(command.id);
+    if (message.isReplaced) this.messages.delete(command.id);
   }
 
   /** A delay runs on wall clocks, which keep the error of any clock fault since the start of the run. */
@@ -287,6 +330,10 @@ export class Queues implements Feature<"queues"> {
 function countFailure(message: Message): void {
   const { session = 0, failedBy } = message;
   message.failedBy = failedBy.includes(session) ? [session] : [...failedBy, session];
+}
+
+function ownId(random: DeterministicRandom): { readonly deduplicationId: string } {
+  return { deduplicationId: String(random.below(6)) };
 }
 
 function queueOf(client: SimulatedClient): Queue<number> {
