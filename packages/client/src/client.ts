@@ -54,6 +54,7 @@ import { Shutdown } from "./shutdown.ts";
 import { sessionCloseTimeoutMs } from "./shutdownTimeouts.ts";
 import type { EmbeddedNode } from "./supervision/ports.ts";
 import { Supervisor } from "./supervision/supervisor.ts";
+import { limitedWarnings } from "./warnings.ts";
 
 export interface ClusterPorts {
   readonly network: Network;
@@ -114,11 +115,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const requestPorts = { calls, retrier, requestTimeoutMs };
   const { leases: counts, meters } = collector;
   const members = clusterMembers(requestPorts);
-  const supervisor = new Supervisor({ ...ports, hold, meters, probe: members.list });
+  const warn = limitedWarnings(clock);
+  const supervisor = new Supervisor({ ...ports, hold, warn, meters, probe: members.list });
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const shared = { clock, logger, random: ports.random, hold, holder, router, supervisor, ...requestPorts };
   const kv = keyValueStore({ ...shared, fenced, writer, watches });
-  const handleOf = leaseHandles(clock, ports.warnsOfForgottenLeases ?? false);
+  const handleOf = leaseHandles(ports.warnsOfForgottenLeases ? warn : undefined);
   const lease = leaseStore({ ...shared, fenced, sessions, writer, kv, counts, handleOf });
   const clusterId = (): string | undefined => retrier.clusterId;
   const recipePorts = { ...shared, workTracker, meters, clusterId, closeHooks, closing: calls.closing };
@@ -126,6 +128,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     kv,
     lease,
     handleOf,
+    warn,
     sessionTtlMs,
     ...recipePorts,
   });

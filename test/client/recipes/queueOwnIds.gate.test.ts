@@ -115,10 +115,10 @@ describe("a dropped send", () => {
     "a later time than that of a ready message": () => [{}, { at: inMs(30_000) }],
   };
   for (const [name, times] of Object.entries(moves))
-    scenario(`warns once about ${name}`, async (cluster) => {
+    scenario(`warns about ${name}`, async (cluster) => {
       expectWarnings(warning);
       const [first, second] = times();
-      for (const time of [first, second, second]) await cluster.queue("q").send(1, { ...own, ...time });
+      for (const time of [first, second]) await cluster.queue("q").send(1, { ...own, ...time });
       expect(process.emitWarning).toHaveBeenCalledOnce();
     });
 

@@ -5,30 +5,26 @@
  * collected handle causes only a warning. A release would be unsafe, because the work may continue with the term alone.
  */
 
-import type { Cancel, Clock } from "@quorate/base";
+import type { Cancel } from "@quorate/base";
 import type { Lease, LeaseCheck, LeaseMode, LeaseStatus } from "../api/lease.ts";
 import type { RequestOptions, Value } from "../api/types.ts";
+import type { Warn } from "../warnings.ts";
 import { type HeldLease, heldLeaseOf } from "./lease.ts";
 
 /** Returns the object that the application gets for a lease that it must release itself. */
 export type HandleOf = (lease: Lease) => Lease;
 
-const maxWarnings = 10;
-const warningPeriodMs = 60_000;
-
-export function leaseHandles(clock: Clock, warns: boolean): HandleOf {
-  let warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
-  const collected = new FinalizationRegistry((lease: HeldLease) => {
-    const nowMs = clock.nowMs();
-    if (nowMs >= warnings.endMs) warnings = { count: 0, endMs: nowMs + warningPeriodMs };
-    if (++warnings.count <= maxWarnings) warn(lease, warnings.count === maxWarnings);
-  });
+/** Without `warn`, the handles are not watched. */
+export function leaseHandles(warn: Warn | undefined): HandleOf {
+  const collected = new FinalizationRegistry((lease: HeldLease) =>
+    warn?.("QUORATE_LEASE_FORGOTTEN", describe(lease)),
+  );
   return (given) => {
     const lease = heldLeaseOf(given);
     const stopWatching = (): void => void collected.unregister(lease);
     const handle = new LeaseHandle(lease, stopWatching);
     // A lease that needs calls of `renew()` or `progress()` ends by itself.
-    if (warns && !lease.params.isManual && lease.params.progressMs === undefined) {
+    if (warn !== undefined && !lease.params.isManual && lease.params.progressMs === undefined) {
       collected.register(handle, lease, lease);
       lease.onEnd(stopWatching);
     }
@@ -36,13 +32,12 @@ export function leaseHandles(clock: Clock, warns: boolean): HandleOf {
   };
 }
 
-function warn({ names, term }: HeldLease, isLast: boolean): void {
-  const message =
+function describe({ names, term }: HeldLease): string {
+  return (
     `The lease ${names.map((name) => JSON.stringify(name)).join(", ")} (term ${term}) was garbage-collected ` +
     "without release(). The client renews it until the client closes, whatever its ttlMs. Release it on every path, " +
-    'for example with run(). To hold it on purpose, handle its loss with lease.signal.addEventListener("abort", …).';
-  const detail = "Further such warnings are omitted for a minute. See cluster.metrics().leases.held.";
-  process.emitWarning(message, { code: "QUORATE_LEASE_FORGOTTEN", ...(isLast && { detail }) });
+    'for example with run(). To hold it on purpose, handle its loss with lease.signal.addEventListener("abort", …).'
+  );
 }
 
 class LeaseHandle implements Lease {

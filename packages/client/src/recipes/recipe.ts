@@ -18,6 +18,7 @@ import { keyBytes } from "../encoding.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
+import type { Warn } from "../warnings.ts";
 import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
@@ -46,6 +47,7 @@ export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   /** See `Router.reconnectedMs`. */
   readonly router: { readonly reconnectedMs: number };
   readonly logger: Logger;
+  readonly warn: Warn;
   readonly random: Random;
 }
 

@@ -2,6 +2,7 @@
 
 import type { Cancel, Clock, Logger, Random } from "@quorate/base";
 import type { JobState } from "@quorate/protocol";
+import type { Warn } from "../warnings.ts";
 import type { RecipeMeters } from "./meters.ts";
 
 /** The node that ends if the client's process ends. */
@@ -18,6 +19,7 @@ export interface SupervisorPorts {
   readonly node?: EmbeddedNode | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly warn: Warn;
   readonly random: Random;
   readonly meters: RecipeMeters;
   /** Keeps the process alive until the returned function is called. */

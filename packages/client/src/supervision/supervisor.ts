@@ -21,16 +21,15 @@ import type { StopOptions } from "../api/recipes.ts";
 import type { SupervisorPorts } from "./ports.ts";
 import {
   type Crash,
+  failingCode,
   isDue,
   type Problem,
-  remindAfterMs,
   reportAfterMs,
   SupervisedTask,
   type TaskOptions,
   type TaskOwner,
 } from "./task.ts";
 
-const maxWarningsPerReminder = 10;
 const probeIntervalMs = 2_000;
 /** The number of problems and of failures that `health()` and `metrics()` list. */
 const maxListed = 100;
@@ -71,7 +70,6 @@ export class Supervisor implements TaskOwner {
   /** The tasks that are not passive, and those of them that are stopping. */
   readonly #counts = { active: 0, stopping: 0 };
   #jobState: JobState = "none";
-  #warnings = { count: 0, endMs: Number.NEGATIVE_INFINITY };
 
   constructor(ports: SupervisorPorts) {
     this.ports = ports;
@@ -217,17 +215,6 @@ export class Supervisor implements TaskOwner {
     return [...this.#tasks].flatMap((task) => task.recentFailure() ?? []).slice(0, maxListed);
   }
 
-  warn(message: string, code: string = "QUORATE_RECIPE_FAILING"): void {
-    const nowMs = this.ports.clock.nowMs();
-    if (nowMs >= this.#warnings.endMs) this.#warnings = { count: 0, endMs: nowMs + remindAfterMs };
-    if (++this.#warnings.count > maxWarningsPerReminder) return;
-    const isLast = this.#warnings.count === maxWarningsPerReminder;
-    const detail = isLast
-      ? { detail: "Further warnings are omitted for a minute. See cluster.health()." }
-      : {};
-    process.emitWarning(message, { code, ...detail });
-  }
-
   #trackJob({ stopping, ended }: SupervisedTask<never>): void {
     this.#count(1, Number(stopping.aborted));
     onAbort(stopping, () => this.#count(0, 1));
@@ -282,7 +269,8 @@ export class Supervisor implements TaskOwner {
     const [first] = unheard;
     const others = unheard.length > 1 ? ` and ${unheard.length - 1} more` : "";
     this.ports.logger.warn({ error: errorText(error) }, "Recipes cannot use the cluster.");
-    if (first !== undefined) this.warn(`The ${first.subject}${others} cannot work: ${errorText(error)}`);
+    if (first !== undefined)
+      this.ports.warn(failingCode, `The ${first.subject}${others} cannot work: ${errorText(error)}`);
   }
 }
 

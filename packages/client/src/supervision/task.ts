@@ -25,12 +25,15 @@ export const reportAfterMs = 3_000;
 /** A loop has recovered if a step runs this long without an error. */
 const recoveredAfterMs = 10_000;
 /** How often a lasting problem is reported again, and how long `health()` mentions a failed attempt. */
-export const remindAfterMs = 60_000;
+const remindAfterMs = 60_000;
 /** A stop that follows an uncaught exception within this time is not graceful. */
 const crashWindowMs = 30_000;
 
 /** How long a module may take to end after it has started a job, for example while it starts a server. */
 const newForMs = 1_000;
+
+/** The code of the process warning for a job without `onError`. The default logger is silent. */
+export const failingCode = "QUORATE_RECIPE_FAILING";
 
 const restartBackoff: Backoff = { firstMs: 200, capMs: 2_000 };
 /** Like retryable errors, these are expected during an outage or a takeover. */
@@ -96,8 +99,6 @@ export interface TaskOwner {
   trackLastChance(): Cancel;
   /** Stops listing the problems of a task that has ended. */
   forget(task: SupervisedTask<never>): void;
-  /** Emits a process warning, unless there have been too many. The default logger is silent. */
-  warn(message: string): void;
 }
 
 /** One running recipe. Its three signals abort in the order `stopping`, `interrupted`, `ended`. */
@@ -288,7 +289,7 @@ export class SupervisedTask<Context = never> {
     const message =
       `The ${this.subject} was closed as soon as it had started, because the scope of an "await using" ended. ` +
       'To keep it running, declare the cluster and the job with "const", and call cluster.close() on SIGTERM.';
-    process.emitWarning(message, { code: "QUORATE_CLOSED_AT_START" });
+    this.#supervisor.ports.warn("QUORATE_CLOSED_AT_START", message);
     return true;
   }
 
@@ -333,6 +334,6 @@ export class SupervisedTask<Context = never> {
     if (nowMs - (this.#warnedMs.get(event) ?? Number.NEGATIVE_INFINITY) < remindAfterMs) return;
     this.#warnedMs.set(event, nowMs);
     this.#supervisor.ports.logger.warn({ error: errorText(error) }, `${summary}.`);
-    if (!isHeard) this.#supervisor.warn(`${summary}: ${errorText(error)}`);
+    if (!isHeard) this.#supervisor.ports.warn(failingCode, `${summary}: ${errorText(error)}`);
   }
 }

@@ -12,24 +12,25 @@ import {
   recipeKey,
   textOfByteString,
 } from "@quorate/protocol";
+import type { Warn } from "../../warnings.ts";
 
 type Send = CommandOf<"sendMessage">;
 type Sent = Extract<CommandResult, { kind: "messageSent" }>;
 
 /** Times that are this close count as one, because a repeat may compute its time again. */
 const toleranceMs = 1_000;
-const warningGapMs = 60_000;
 
 /** All queue objects of a client share one instance, because a handler may send through any of them. */
 export class DroppedSends {
   readonly #clock: Clock;
+  readonly #emit: Warn;
   /** The deliveries in this client that have a deduplication id. */
   readonly #held: Map<string, ReceivedMessage> = new Map();
   /** A receiver may send the successor just after its ack. */
   #lastEnded: { readonly key: string; readonly message: ReceivedMessage; readonly atMs: number } | undefined;
-  #nextWarningMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, warn: Warn) {
+    this.#emit = warn;
     this.#clock = clock;
   }
 
@@ -66,13 +67,11 @@ export class DroppedSends {
   }
 
   #warn(name: ByteString, id: ByteString, original: string, purpose: string): void {
-    if (this.#clock.nowMs() < this.#nextWarningMs) return;
-    this.#nextWarningMs = this.#clock.nowMs() + warningGapMs;
     const [queue, quotedId] = [name, id].map((bytes) => JSON.stringify(textOfByteString(bytes)));
-    process.emitWarning(
+    this.#emit(
+      "QUORATE_SEND_DROPPED",
       `A send to the queue ${queue} was dropped, because its deduplicationId ${quotedId} belongs to ${original}. ` +
         `Pass replace: true to ${purpose}, or replace: false if the send is meant to be dropped.`,
-      { code: "QUORATE_SEND_DROPPED" },
     );
   }
 }

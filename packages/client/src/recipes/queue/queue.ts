@@ -43,7 +43,7 @@ import { type Receive, startWorker } from "./worker.ts";
 /** Returns the `queue` method of a client. */
 export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluster["queue"] {
   const receivers = new Map<string, Receivers>();
-  const droppedSends = new DroppedSends(ports.clock);
+  const droppedSends = new DroppedSends(ports.clock, ports.warn);
   return (name, given = {}) => {
     requireRecipeName("queue name", name);
     const options = resolveOptions(given, ports.holder);

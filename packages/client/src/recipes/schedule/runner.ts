@@ -248,10 +248,10 @@ class Runner {
     if (this.#hasWarnedOfExpression || isSameExpression(writer.state, plan)) return;
     this.#hasWarnedOfExpression = true;
     const show = ({ cron, timeZone }: Expression): string => `${JSON.stringify(cron)} (${timeZone})`;
-    ports.supervisor.warn(
+    ports.warn(
+      "QUORATE_SCHEDULE_CHANGED",
       `The ${task.subject} runs at ${show(writer.state)}, because another replica has changed it. This ` +
         `replica runs the job that it was given with ${show(plan)}. Make the same call on every replica.`,
-      "QUORATE_SCHEDULE_CHANGED",
     );
   }
 
