@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { failureText, runAttempt } from "../../packages/client/src/supervision/attempt.ts";
 import { RecipeMeters } from "../../packages/client/src/supervision/meters.ts";
 import { Supervisor } from "../../packages/client/src/supervision/supervisor.ts";
-import { limitedWarnings } from "../../packages/client/src/warnings.ts";
+import { limitedWarnings } from "../../packages/client/src/supervision/warnings.ts";
 import { virtualClock } from "../harness/virtualClock.ts";
 import { advance } from "./fakeCluster.ts";
 

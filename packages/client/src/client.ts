@@ -54,7 +54,7 @@ import { Shutdown } from "./shutdown.ts";
 import { sessionCloseTimeoutMs } from "./shutdownTimeouts.ts";
 import type { EmbeddedNode } from "./supervision/ports.ts";
 import { Supervisor } from "./supervision/supervisor.ts";
-import { limitedWarnings } from "./warnings.ts";
+import { limitedWarnings } from "./supervision/warnings.ts";
 
 export interface ClusterPorts {
   readonly network: Network;

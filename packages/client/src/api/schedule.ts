@@ -76,7 +76,10 @@ export interface TriggerOptions extends RequestOptions {
 /** Inspects and controls a schedule from any client. */
 export interface ScheduleControl {
   readonly name: string;
-  /** Returns undefined if the schedule does not exist. On a replica's client, first stores that replica's expression. */
+  /**
+   * Returns undefined if the schedule does not exist. If this client has a replica, the call first stores that
+   * replica's expression, so await it to know that a change has taken effect.
+   */
   info(options?: RequestOptions): Promise<ScheduleInfo | undefined>;
   /** Returns the latest results, newest first. The default `limit` is 100. */
   history(options?: LimitOptions): Promise<readonly RunRecord[]>;

@@ -8,7 +8,7 @@
 import type { Cancel } from "@quorate/base";
 import type { Lease, LeaseCheck, LeaseMode, LeaseStatus } from "../api/lease.ts";
 import type { RequestOptions, Value } from "../api/types.ts";
-import type { Warn } from "../warnings.ts";
+import type { Warn } from "../supervision/warnings.ts";
 import { type HeldLease, heldLeaseOf } from "./lease.ts";
 
 /** Returns the object that the application gets for a lease that it must release itself. */

@@ -18,7 +18,7 @@ import { keyBytes } from "../encoding.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
-import type { Warn } from "../warnings.ts";
+import type { Warn } from "../supervision/warnings.ts";
 import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {

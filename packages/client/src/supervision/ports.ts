@@ -2,8 +2,8 @@
 
 import type { Cancel, Clock, Logger, Random } from "@quorate/base";
 import type { JobState } from "@quorate/protocol";
-import type { Warn } from "../warnings.ts";
 import type { RecipeMeters } from "./meters.ts";
+import type { Warn } from "./warnings.ts";
 
 /** The node that ends if the client's process ends. */
 export interface EmbeddedNode {

@@ -279,8 +279,8 @@ export class SupervisedTask<Context = never> {
   }
 
   /**
-   * Call this before a disposal closes the task. If the scope has ended before the task could do any work, it is probably
-   * the main module of a service, which would exit in silence. Returns true if it has warned.
+   * Call this before a disposal closes the task. If the scope has ended before the task could do any work, it is
+   * probably the main module of a service, which would exit in silence. Returns true if it has warned.
    */
   warnIfNew(): boolean {
     const hasWorked = this.#attempts > 0 || this.#attemptEndMs >= this.#startedMs;

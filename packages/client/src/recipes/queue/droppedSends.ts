@@ -12,7 +12,7 @@ import {
   recipeKey,
   textOfByteString,
 } from "@quorate/protocol";
-import type { Warn } from "../../warnings.ts";
+import type { Warn } from "../../supervision/warnings.ts";
 
 type Send = CommandOf<"sendMessage">;
 type Sent = Extract<CommandResult, { kind: "messageSent" }>;
