@@ -73,7 +73,7 @@ async function heartbeats(): Promise<System> {
   const first = await freePortBlock(3);
   const ports = [first, first + 1, first + 2].map(String);
   return processes(
-    ports.map((own) => script("../bareProcess", own, ...ports)),
+    ports.map((own) => script("../children/bareProcess", own, ...ports)),
     0,
   );
 }

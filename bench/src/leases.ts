@@ -14,9 +14,9 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { type Cluster, connect } from "quorate";
+import type { Instruction, Report } from "./children/leaseHolders.ts";
 import { shareOfOneCore } from "./cpuTime.ts";
 import { byRelease, byResignation, Handovers, type HandoverTime } from "./handovers.ts";
-import type { Instruction, Report } from "./leaseHolders.ts";
 import { startNodes } from "./localNodes.ts";
 
 const [given, ...parts] = process.argv.slice(2);
@@ -35,7 +35,7 @@ const putEveryMs = 5;
 /** Only every nth lease is watched. To check the others, all leases are listed one second after they should expire. */
 const watchEvery = 20;
 
-const program = fileURLToPath(new URL("./leaseHolders.js", import.meta.url));
+const program = fileURLToPath(new URL("./children/leaseHolders.js", import.meta.url));
 const local = await startNodes();
 const endpoints = [...local.endpoints];
 const uptimeMs = (): number => Number(process.hrtime.bigint()) / 1e6;

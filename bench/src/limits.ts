@@ -77,7 +77,7 @@ async function measure(name: string, directory: string, children: ChildProcess[]
       // The loads name past revisions by number.
       smallRevisions: true,
     };
-    const node = fork(new URL("snapshotNode.js", import.meta.url), [
+    const node = fork(new URL("./children/snapshotNode.js", import.meta.url), [
       id,
       join(directory, id),
       JSON.stringify(options),

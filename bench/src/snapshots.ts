@@ -50,7 +50,7 @@ const tickMs = 5;
 /** The time for the nodes to finish the first phase's work and compile new code paths. */
 const settlingMs = 10_000;
 const directory = mkdtempSync(join(tmpdir(), "quorate-snapshots-"));
-const program = fileURLToPath(new URL("./snapshotNode.js", import.meta.url));
+const program = fileURLToPath(new URL("./children/snapshotNode.js", import.meta.url));
 const nowMs = (): number => performance.timeOrigin + performance.now();
 
 function start(id: string, place: Record<string, unknown>): Running {

@@ -5,7 +5,7 @@
 
 import { dedicateProcess } from "@quorate/node/internal/tuning";
 import { join } from "quorate";
-import { LoopPauses } from "./loopPauses.ts";
+import { LoopPauses } from "../loopPauses.ts";
 
 dedicateProcess();
 
