@@ -18,11 +18,17 @@ reminders.process(({ id, body }) => console.log(JSON.stringify({ id, ...body }))
 // The store has each user's settings. Every replica follows them, so that any replica can run any schedule.
 const settings = await cluster.kv.cache("schedules/");
 const schedules = new Map();
-settings.onChange((changes) => Promise.all(changes.map(({ key }) => follow(key))));
-for (const [name] of settings) void follow(name);
+settings.onChange((changes) => {
+  for (const { key } of changes) follow(key);
+});
+for (const [name] of settings) follow(name);
 
-/** Makes the schedule `name` match its settings. */
-async function follow(name) {
+/** One user's invalid settings must not keep the service from starting. */
+function follow(name) {
+  applySettings(name).catch((error) => app.log.error(error, `Cannot apply ${name}.`));
+}
+
+async function applySettings(name) {
   const setting = settings.getValue(name);
   void schedules.get(name)?.close();
   schedules.delete(name);
@@ -44,7 +50,7 @@ async function follow(name) {
 
 async function followLater(name) {
   await sleep(1_000, undefined, { ref: false });
-  if (!stopping.signal.aborted) await follow(name);
+  if (!stopping.signal.aborted) follow(name);
 }
 
 app.put("/users/:user/schedule", async ({ params: { user }, body }) => {

@@ -45,6 +45,9 @@ export interface KeyValueCache<T = unknown> extends Iterable<[string, T]>, Async
   /**
    * Calls `listener` after each revision or reload that changed the cache. If the listener throws or rejects,
    * the error goes to `onError`. Returns a function that removes the listener.
+   *
+   * If the listener returns a promise, its next call waits for that promise, and has one change for each key that has
+   * changed meanwhile. The cache itself does not wait. A listener that keeps changes waiting for 10 s is reported.
    */
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
   /**

@@ -8,7 +8,6 @@
 
 import {
   AbortScope,
-  callGuarded,
   invalidArgument,
   onAbort,
   QuorateError,
@@ -26,6 +25,7 @@ import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
+import { CacheListener } from "./cacheListener.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */
@@ -44,7 +44,7 @@ export class Cache<T> implements KeyValueCache<T> {
   readonly #maxBytes: number;
   readonly #request: RequestOptions;
   readonly #entries: Map<ByteString, KeyValue<T>> = new Map();
-  readonly #listeners: Set<(changes: readonly CacheChange<T>[]) => unknown> = new Set();
+  readonly #listeners: Set<CacheListener<T>> = new Set();
   readonly #changed: Wakeup = new Wakeup();
   /** After the cache has ended, reads and `waitFor` throw the abort reason of this controller. */
   readonly #end: AbortController = new AbortController();
@@ -96,7 +96,12 @@ export class Cache<T> implements KeyValueCache<T> {
     return entry && refusingConversion(copyOf(entry));
   }
 
-  list(): KeyValue<T>[] {
+  list(...given: readonly unknown[]): KeyValue<T>[] {
+    // Ignoring a prefix, as `kv.list` takes one, could show one customer the keys of all others.
+    if (given.length > 0)
+      throw invalidArgument(
+        "cache.list() takes no arguments. Filter its result, or open a cache with a longer prefix.",
+      );
     return refusingPairs(this.#sorted().map(copyOf));
   }
 
@@ -111,8 +116,12 @@ export class Cache<T> implements KeyValueCache<T> {
 
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void {
     requireFunction(listener, "The listener");
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    const added = new CacheListener<T>((changes) => listener(changes.map(copyOfChange)));
+    this.#listeners.add(added);
+    return () => {
+      this.#listeners.delete(added);
+      added.remove();
+    };
   }
 
   async waitFor(revision: number, options: RequestOptions = {}): Promise<void> {
@@ -154,6 +163,7 @@ export class Cache<T> implements KeyValueCache<T> {
   #finish(error: unknown): void {
     this.#end.abort(error);
     this.#entries.clear();
+    for (const listener of this.#listeners) listener.remove();
     this.#changed.wake();
     const reason: unknown = this.#end.signal.reason;
     if (!(reason instanceof QuorateError) || reason.code !== "CLOSED") throw reason;
@@ -217,7 +227,7 @@ export class Cache<T> implements KeyValueCache<T> {
 
   #apply(updates: Updates<T>, revision: number): void {
     this.#end.signal.throwIfAborted();
-    const changes: CacheChange<T>[] = [];
+    const changes = new Map<ByteString, CacheChange<T>>();
     for (const [key, entry] of updates) {
       const previous = this.#entries.get(key);
       const either = entry ?? previous;
@@ -226,17 +236,13 @@ export class Cache<T> implements KeyValueCache<T> {
       if (entry === undefined) this.#entries.delete(key);
       else this.#entries.set(key, entry);
       this.#bytes += sizeOf(entry) - sizeOf(previous);
-      changes.push({ key: either.key, entry, previous });
+      changes.set(key, { key: either.key, entry, previous });
     }
     this.revision = revision;
     this.#requireSpace(this.#bytes);
     this.#changed.wake();
-    if (changes.length === 0) return;
-    for (const listener of [...this.#listeners])
-      callGuarded(
-        () => listener(changes.map(copyOfChange)),
-        (error) => this.#task?.reportFailure(error),
-      );
+    if (changes.size === 0 || this.#task === undefined) return;
+    for (const listener of [...this.#listeners]) listener.notify(changes, this.#task);
   }
 
   #requireSpace(bytes: number): void {

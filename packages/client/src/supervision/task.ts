@@ -229,8 +229,11 @@ export class SupervisedTask<Context = never> {
   }
 
   /** Reports that an attempt of the application's work has failed. */
-  reportFailure(error: unknown, context?: Context): void {
-    const summary = `An attempt of the ${this.subject} failed`;
+  reportFailure(
+    error: unknown,
+    context?: Context,
+    summary: string = `An attempt of the ${this.subject} failed`,
+  ): void {
     this.#failure = { error, text: `${summary}: ${errorText(error)}`, atMs: this.clock.nowMs() };
     this.#report("attempt_failed", summary, error, context);
   }
