@@ -92,7 +92,8 @@ describe("kv.update", () => {
     await virtualCluster({}, async (world) => {
       const { kv } = world.connect("a");
       const { revision } = await kv.put("n", 1);
-      expect(await kv.update("n", () => undefined)).toEqual({ value: 1, revision, updated: false });
+      expect(await kv.update("n", () => undefined)).toBeUndefined();
+      expect(await kv.get("n")).toMatchObject({ value: 1, modRevision: revision });
       await expect(kv.update("n", () => Promise.reject(new Error("mine")))).rejects.toThrow("mine");
       const slow = kv.update("n", () => world.sleep(900).then(() => 2), { timeoutMs: 500 });
       await expect(slow).rejects.toMatchObject({ code: "TIMED_OUT", outcome: "none" });

@@ -87,9 +87,9 @@ describe.each([
   it("an updater may change and return its argument, replace it, or leave it", async () => {
     await store().put("k", [2, 1]);
     const update = (updater: (list: number[]) => unknown) => store().update("k", updater as never);
-    expect(await update(() => undefined)).toMatchObject({ value: [2, 1], updated: false });
-    expect(await update((list) => list.sort())).toMatchObject({ value: [1, 2], updated: true });
-    expect(await update((list) => list.length)).toMatchObject({ value: 2, updated: true });
+    expect(await update(() => undefined)).toBeUndefined();
+    expect(await update((list) => list.sort())).toMatchObject({ value: [1, 2] });
+    expect(await update((list) => list.length)).toMatchObject({ value: 2 });
   });
 
   it("a result cannot be mistaken for its value", async () => {

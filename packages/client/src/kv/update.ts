@@ -30,7 +30,7 @@ export async function updateKey<T extends Value>(
   givenKey: Key,
   updater: Updater<T>,
   options: UnconditionalPutOptions,
-): Promise<Updated<T>> {
+): Promise<Updated<T> | undefined> {
   const label = formatKey(keyBytes(givenKey, "key"));
   const key = copyKey(givenKey);
   if (typeof updater !== "function")
@@ -43,8 +43,7 @@ export async function updateKey<T extends Value>(
       const { clusterId } = retrier;
       const value = await within(runUpdater(updater, entry, label), call);
       if (call.ended !== undefined) break;
-      if (value === undefined)
-        return { value: entry?.value, revision: entry?.modRevision ?? 0, updated: false };
+      if (value === undefined) return undefined;
       // Read the key again if the cluster was replaced, because the old revision is not valid in the new cluster.
       if (retrier.clusterId !== clusterId) continue;
       const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
@@ -54,7 +53,7 @@ export async function updateKey<T extends Value>(
           ...condition,
           timeoutMs: call.remainingMs,
         });
-        return { value, revision, updated: true };
+        return { value, revision };
       } catch (error) {
         if (!(error instanceof ConflictError)) throw error;
       }
