@@ -49,6 +49,18 @@ it("gives runs of different schedules and namespaces different ids", () =>
     expect(await first.trigger()).toMatch(/^ada@manual-\d+$/);
   }));
 
+it.each([
+  ["*/45 * * * * *", true],
+  ["*/7 * * * *", true],
+  ["0 */5 * * *", true],
+  ["*/5 */8 */7 * *", false],
+  ["0-59/45 * * * *", false],
+  ["@hourly", false],
+])("warns about an uneven step in %s: %s", async (cron, isUneven) => {
+  const warnings = await withReplicas(({ a }) => a.schedule("job", cron, nothing).close());
+  expect(warnings).toEqual(isUneven ? ["QUORATE_UNEVEN_STEP"] : []);
+});
+
 describe("changing a schedule", () => {
   it("is refused while the client has a replica, and works as soon as that one is closing", async () => {
     const warnings = await withReplicas(async ({ world, a, runs, job }) => {
@@ -154,6 +166,22 @@ describe("removing a schedule", () => {
       expect(await c.lease.list()).toMatchObject([{ state: "free", waiting: 0 }]);
       expect(await c.schedule("job").remove()).toBe(false);
       for (const cluster of [a, b]) expect(await cluster.health()).toMatchObject({ problems: [] });
+    });
+    expect(warnings).toEqual([]);
+  });
+
+  it.each(["a", "b"] as const)("on client %s fences a run that ignores its signal", async (remover) => {
+    const warnings = await withReplicas(async ({ world, ...clients }) => {
+      let write: unknown;
+      const replica = clients.a.schedule("job", "1 * * * * *", async (run) => {
+        await world.sleep(700);
+        write = await clients.a.kv.put("status", 1, { fence: run.lease }).catch((error: unknown) => error);
+      });
+      await world.sleep(1_500);
+      await clients[remover].schedule("job").remove();
+      await replica.closed;
+      expect(write).toMatchObject({ code: expect.stringMatching(/STALE_TERM|LEASE_LOST/) });
+      expect(await countKeys(clients.b)).toBe(0);
     });
     expect(warnings).toEqual([]);
   });

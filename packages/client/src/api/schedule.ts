@@ -101,11 +101,13 @@ export interface ScheduleControl {
   /**
    * Asks the runner to cancel an active or requested run, and returns false if there is no such run. The run's signal
    * aborts, and the run is not retried. It is recorded as cancelled, even if the job still returns.
+   * `run.lease` stays valid, because it belongs to the runner.
    */
   cancel(runId: string, options?: RequestOptions): Promise<boolean>;
   /**
-   * Deletes the schedule and its history, and stops its replicas in all processes. No run starts afterwards, and the
-   * signal of an active run aborts. Returns false if the schedule did not exist.
+   * Deletes the schedule and its history, and stops its replicas in all processes. No run starts afterwards. As
+   * soon as the runner learns of the removal, it aborts the signal of an active run and releases `run.lease`, so that
+   * the run's fenced writes fail. Returns false if the schedule did not exist.
    */
   remove(options?: RequestOptions): Promise<boolean>;
 }

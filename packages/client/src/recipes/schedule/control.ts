@@ -22,7 +22,6 @@ import type { LeaseListOptions } from "../../api/lease.ts";
 import type { RunRecord, ScheduleControl, ScheduleInfo, TriggerOptions } from "../../api/schedule.ts";
 import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
-import type { SupervisedTask } from "../../supervision/task.ts";
 import type { RecipePorts } from "../recipe.ts";
 import type { Registration } from "./registration.ts";
 import { changedTo, manualRunId, parseExpression, readState } from "./state.ts";
@@ -76,20 +75,14 @@ async function infoOf(
   return { name, cron, timeZone, ...current, lastCompletedMs, lastRun, consecutiveFailures, totals };
 }
 
-/** The replica of a schedule in this client. */
-export interface Replica {
-  readonly registration: Registration;
-  readonly task: Pick<SupervisedTask, "interrupt">;
-}
-
 /** The operations take effect after the call that started the replica, if this client has one. */
 export function scheduleControl(
   ports: RecipePorts,
   name: string,
-  currentReplica: () => Replica | undefined,
+  currentReplica: () => Registration | undefined,
 ): ScheduleControl {
   const ifExists = async <const Then extends readonly TxnOp[]>(then: Then, request: RequestOptions) => {
-    await currentReplica()?.registration.store(request);
+    await currentReplica()?.store(request);
     const exists = { key: scheduleKey(name), is: ">", version: 0 } as const;
     const result = await ports.kv.txn({ if: [exists], then }, request);
     if (!result.succeeded) throw notFound(name);
@@ -110,7 +103,7 @@ export function scheduleControl(
     name,
     async info(options = {}) {
       const request = checkOptions("schedule.info", options);
-      await currentReplica()?.registration.store(request);
+      await currentReplica()?.store(request);
       const stored = await readState(ports, name, request);
       return stored && infoOf(ports, name, stored.state, request);
     },
@@ -126,9 +119,9 @@ export function scheduleControl(
     async remove(options = {}) {
       const request = checkOptions("schedule.remove", options);
       const replica = currentReplica();
-      await replica?.registration.store(request);
+      await replica?.store(request);
       const existed = await remove(ports, name, request);
-      replica?.task.interrupt();
+      replica?.removed.abort();
       return existed;
     },
   };

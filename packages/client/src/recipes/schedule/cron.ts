@@ -19,6 +19,8 @@ const dayMs = 86_400_000;
  * library would read text with a colon as a date.
  */
 const cronShape = /^(@\w+|[^\s:]+(\s+[^\s:]+){4,5})$/;
+const intervalAdvice =
+  "For an interval that cron cannot express, let a queue's handler send its own successor with delayMs";
 /** One entry per zone in use, because a formatter is slow to create. */
 const zones: Map<string, OffsetAt> = new Map([["utc", () => 0]]);
 /** A parsed expression takes 80 KB, so schedules do not keep their own. */
@@ -40,10 +42,26 @@ export function parseCron(cron: string, timeZone: string): NextAfter {
     return (timeMs) => nextInstant(nextLocal, offsetAt, isFixedTime, Math.floor(timeMs));
   } catch (cause) {
     const reason = errorText(cause).replace(/^Cron\w*: |\.$/g, "");
-    throw new QuorateError("INVALID_ARGUMENT", `Invalid cron expression ${showValue(cron)}: ${reason}.`, {
-      cause,
-    });
+    const mayBeInterval = typeof cron !== "string" || /\/|every/.test(cron);
+    const advice = mayBeInterval ? ` ${intervalAdvice}.` : "";
+    const message = `Invalid cron expression ${showValue(cron)}: ${reason}.${advice}`;
+    throw new QuorateError("INVALID_ARGUMENT", message, { cause });
   }
+}
+
+/** Describes a step that looks like an interval, but starts again in each minute, hour or day. */
+export function unevenStepIn(cron: string): string | undefined {
+  const timeFields = cron.trim().split(/\s+/).slice(0, -3).reverse();
+  for (const [at, field] of timeFields.entries()) {
+    const count = at === 0 ? 24 : 60;
+    const step = Number(/^\*\/(\d+)$/.exec(field)?.[1] ?? 1);
+    if (count % step === 0) continue;
+    return (
+      `The step ${field} in ${JSON.stringify(cron)} gives gaps of ${step} and ${count % step}, because ${step} does ` +
+      `not divide ${count}. ${intervalAdvice}. If you want these gaps, write 0-${count - 1}/${step}.`
+    );
+  }
+  return undefined;
 }
 
 function patternOf(cron: string): Pattern {

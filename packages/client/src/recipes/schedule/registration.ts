@@ -2,7 +2,7 @@
  * Ties a replica to its schedule. The replica stores its expression once, and belongs to the schedule until that is
  * removed. A schedule that is created again under the same name is another schedule.
  */
-import { QuorateError } from "@quorate/base";
+import { AbortScope, QuorateError } from "@quorate/base";
 import {
   expressionKey,
   isExpression,
@@ -16,6 +16,8 @@ import type { SchedulePorts } from "./shared.ts";
 import { initialState } from "./state.ts";
 
 export class Registration {
+  /** Aborts when this replica learns that its schedule was removed. */
+  readonly removed: AbortScope = new AbortScope();
   readonly #ports: SchedulePorts;
   readonly #plan: SchedulePlan;
   /** Identifies the schedule by the creation of its `expressionKey`. */

@@ -70,7 +70,7 @@ async function readRequests(
   if (!registration.isRemoved(expression) && expression !== undefined)
     return { entries, expression, revision };
   ports.logger.info({}, `The ${task.subject} was removed.`);
-  task.interrupt();
+  registration.removed.abort();
   return undefined;
 }
 

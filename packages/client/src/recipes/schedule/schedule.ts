@@ -1,7 +1,7 @@
 /**
  * Implements `cluster.schedule`. All replicas wait for the same lease, and its holder runs every occurrence of the job.
  */
-import { deferred, errorCode, onAbort, QuorateError, whenAborted } from "@quorate/base";
+import { AbortScope, deferred, errorCode, onAbort, QuorateError, whenAborted } from "@quorate/base";
 import { scheduleKey } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { StopOptions } from "../../api/recipes.ts";
@@ -15,7 +15,8 @@ import type {
 import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
-import { type Replica, scheduleControl } from "./control.ts";
+import { scheduleControl } from "./control.ts";
+import { unevenStepIn } from "./cron.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
 import { Registration } from "./registration.ts";
 import { runSchedule } from "./runner.ts";
@@ -25,7 +26,7 @@ import { type SchedulePorts, schedulePorts } from "./shared.ts";
 export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
   const ports = schedulePorts(recipePorts);
   /** The replicas of this client that have not begun to stop. */
-  const replicas = new Map<string, Replica>();
+  const replicas = new Map<string, Registration>();
   return ((name: string, ...rest: [] | [string, ScheduleJob, ScheduleOptions?]) => {
     requireRecipeName("schedule name", name);
     const control = scheduleControl(ports, name, () => replicas.get(name));
@@ -39,6 +40,8 @@ export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
           "close() on that replica first. For another job, use another name.",
       );
     }
+    const unevenStep = unevenStepIn(cron);
+    if (unevenStep !== undefined) ports.warn("QUORATE_UNEVEN_STEP", unevenStep);
     return { ...control, ...startReplica(ports, plan, replicas) };
   }) as Cluster["schedule"];
 }
@@ -46,7 +49,7 @@ export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
 function startReplica(
   ports: SchedulePorts,
   plan: SchedulePlan,
-  replicas: Map<string, Replica>,
+  replicas: Map<string, Registration>,
 ): Omit<Schedule, keyof ScheduleControl> {
   const { name, signal, onError } = plan;
   const registration = new Registration(ports, plan);
@@ -57,8 +60,9 @@ function startReplica(
         .repeat((recovered) => serve({ ports, plan, task: started, registration }, recovered))
         .catch((error: unknown) => (errorCode(error) === "CLOSED" ? undefined : Promise.reject(error))),
   );
-  if (!task.stopping.aborted) replicas.set(name, { registration, task });
+  if (!task.stopping.aborted) replicas.set(name, registration);
   onAbort(task.stopping, () => replicas.delete(name));
+  onAbort(registration.removed.signal, () => task.interrupt());
   const closed = Promise.race([done, whenAborted(task.ended)]);
   // The supervisor reports a rejection, so the application need not handle it.
   void Promise.allSettled([closed]);
@@ -100,9 +104,10 @@ async function serve(
       }
     }
   };
-  const untrack = task.meter.track("runner");
-  const outcome = await Promise.race([runWithLease(ports, lease, work, plan), gaveUp.promise]).finally(
-    untrack,
-  );
+  using serving = new AbortScope();
+  serving.onEnd(task.meter.track("runner"));
+  // Do not wait for the job, whose fenced writes could bring back what the application has deleted.
+  serving.onEnd(onAbort(registration.removed.signal, () => void lease[Symbol.asyncDispose]()));
+  const outcome = await Promise.race([runWithLease(ports, lease, work, plan), gaveUp.promise]);
   if (outcome !== undefined && outcome.kind !== "done") throw outcome.error;
 }
