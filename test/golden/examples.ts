@@ -330,7 +330,7 @@ const results = examples<CommandResult>({
   leaseNotHeld: [{ term }],
   acquireCancelled: [{}],
   staleFence: [{ term }],
-  messageSent: [{ id: 3, duplicate: true, scheduled: { atMs: 7, delayMs: 6 } }],
+  messageSent: [{ id: 3, duplicate: true, scheduledMs: 7 }],
   queueFull: [{ messages: 9 }],
   messagesReceived: [
     {

@@ -122,10 +122,23 @@ describe("a dropped send", () => {
       expect(process.emitWarning).toHaveBeenCalledOnce();
     });
 
+  for (const when of ["waits", "was processed by another client"])
+    scenario(
+      `warns about the same delay from a later time, if the original ${when}`,
+      async (cluster, world) => {
+        expectWarnings(warning);
+        const send = () => cluster.queue("q").send(1, { ...own, delayMs: 5_000 });
+        await send();
+        if (when === "waits") await world.sleep(2_000);
+        else await (await world.connect("worker").queue("q").receive()).ack();
+        await send();
+      },
+    );
+
   scenario("does not warn about a repeat, or with replace: false", async (cluster, world) => {
     expectWarnings();
     const [queue, worker] = [cluster.queue("q"), world.connect("worker").queue("q")];
-    for (const time of [{ at: inMs(5_000) }, { delayMs: 5_000 }, {}]) {
+    for (const time of [{ at: inMs(5_000) }, {}]) {
       const repeat = () => queue.send(1, { ...own, ...time });
       await repeat();
       await world.sleep(3_000);
@@ -133,7 +146,7 @@ describe("a dropped send", () => {
       await queue.send(2, { ...own, at: inMs(60_000), replace: false });
       await (await worker.receive()).release({ delayMs: 9_000 });
       await repeat();
-      const message = await ("delayMs" in time ? worker : queue).receive();
+      const message = await queue.receive();
       await repeat();
       await message.ack();
       expect((await repeat()).duplicate).toBe(true);

@@ -180,8 +180,8 @@ export const queueResults = {
   messageSent: {
     id: positive,
     duplicate: boolean,
-    /** Set for a duplicate if the original still waits for the time that its send gave. */
-    scheduled: optional(struct({ atMs: nonNegative, delayMs: optional(keyTtlField) })),
+    /** For a duplicate: the time that the original's send gave, if the original still waits for it. */
+    scheduledMs: optional(nonNegative),
   },
   queueFull: { messages: nonNegative },
   /** `more` is true if the session could receive another message now. */

@@ -53,7 +53,7 @@ export class DroppedSends {
     const sentMs = this.#clock.wallMs();
     return (sent) => {
       if (!sent.duplicate) return;
-      if (own?.id === sent.id && isSuccessor(send, own))
+      if (own?.id === sent.id && (send.delayMs !== undefined || hasOtherBody(send, own)))
         this.#warn(send.name, id, "the message that this client has just received", "send a successor");
       else if (asksForOtherTime(send, sent, sentMs))
         this.#warn(send.name, id, "a message for another time", "use the new time");
@@ -76,15 +76,13 @@ export class DroppedSends {
   }
 }
 
-function isSuccessor({ value, delayMs }: Send, own: ReceivedMessage): boolean {
-  const isSameBody = value.length === own.value.length && value.every((byte, at) => byte === own.value[at]);
-  return !isSameBody || delayMs !== undefined;
+function hasOtherBody({ value }: Send, own: ReceivedMessage): boolean {
+  return value.length !== own.value.length || value.some((byte, at) => byte !== own.value[at]);
 }
 
-function asksForOtherTime({ atMs, delayMs }: Send, { scheduled }: Sent, sentMs: number): boolean {
-  // The time of the original has passed.
-  if (scheduled === undefined) return atMs !== undefined && atMs > sentMs + toleranceMs;
-  if (delayMs !== undefined && delayMs === scheduled.delayMs) return false;
+function asksForOtherTime({ atMs, delayMs }: Send, { scheduledMs }: Sent, sentMs: number): boolean {
   const wantedMs = delayMs === undefined ? atMs : sentMs + delayMs;
-  return wantedMs !== undefined && Math.abs(wantedMs - scheduled.atMs) > toleranceMs;
+  if (wantedMs === undefined) return false;
+  // Without `scheduledMs`, the time of the original has passed.
+  return (scheduledMs === undefined ? wantedMs - sentMs : Math.abs(wantedMs - scheduledMs)) > toleranceMs;
 }

@@ -200,7 +200,7 @@ function replaced(message: Message): Message | undefined {
 /** The delay of a send has no timer for `atMs`, and a timer with the revision of the send for `delayMs`. */
 function scheduleOf({ id, state, atMs, timer }: Message) {
   if (state !== "delayed" || (timer !== undefined && timer.revision !== id)) return undefined;
-  return { scheduled: { atMs, ...(timer && { delayMs: timer.ttlMs }) } };
+  return { scheduledMs: atMs };
 }
 
 function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessages">): CommandResult {
