@@ -101,7 +101,11 @@ describe("quorate put", () => {
       '{"a":1,"a":2}',
       "{a:1}",
       "\ufeff[]",
-    ].map((value) => [value, "text", "text, so a program reads a string. To store JSON, add --format json"]),
+    ].map((value) => [
+      value,
+      "text",
+      "text, because it would not read back the same as JSON. To store JSON, add --format json",
+    ]),
     ...["hello", "01234", "1.2.3", ""].map((value) => [value, "text"]),
   ])("stores a new %j as %s, and reads it back unchanged", async (value = "", format, type) => {
     const key = `new/${value}`;
