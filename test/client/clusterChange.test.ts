@@ -56,6 +56,17 @@ describe("a client whose cluster is replaced", () => {
     expect(await control.trigger({ wait: true })).toMatchObject({ result: "ran" });
   });
 
+  it("does not undo a later change of its schedule", async () => {
+    const { client, replace } = await setUp();
+    await client.schedule("job", "@yearly", () => {}).trigger({ wait: true });
+    const later = (await replace()).schedule("job", "@daily", () => {});
+    await expect.poll(() => later.info(), { timeout: 30_000 }).toMatchObject({ standbys: 1 });
+    await later.close();
+    await expect.poll(() => later.info(), { timeout: 30_000 }).toMatchObject({ standbys: 0 });
+    await later.trigger({ wait: true });
+    expect(await later.info()).toMatchObject({ cron: "@daily" });
+  });
+
   it("writes under a new session if another client has its old session id", async () => {
     const { client, replace } = await setUp();
     await client.kv.put("old", 1);

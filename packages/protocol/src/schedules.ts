@@ -74,13 +74,8 @@ export interface ScheduleInfo {
   readonly totals: Readonly<Record<RunStatus, number>>;
 }
 
-export type Expression = Pick<ScheduleInfo, "cron" | "timeZone">;
-
 /** The value stored at `expressionKey(name)`. */
-export interface StoredExpression extends Expression {
-  /** When the expression was set, on the clock of the replica that set it. */
-  readonly sinceMs: number;
-}
+export type Expression = Pick<ScheduleInfo, "cron" | "timeZone">;
 
 /**
  * The value stored at `scheduleKey(name)`. Only the runner changes it. The runner is the replica that holds the lease
@@ -125,6 +120,11 @@ export function expressionKey(name: string): string {
   return `${requestPrefix(name)}expression`;
 }
 
+/** The value of this key is the time at which the expression was set, on the clock of the replica that set it. */
+export function sinceKey(name: string): string {
+  return `${requestPrefix(name)}since`;
+}
+
 /** This key exists while the schedule is paused. */
 export function pauseKey(name: string): string {
   return `${requestPrefix(name)}pause`;
@@ -149,15 +149,6 @@ export function isSameExpression(one: Expression, other: Expression): boolean {
 /** The range of `Date`, less a margin for the offset of a time zone. */
 const maxDateMs = 8.6e15;
 
-function isInRange(value: unknown): boolean {
-  return Number.isFinite(value) && Math.abs(value as number) <= maxDateMs;
-}
-
-export function isExpression(value: unknown): value is StoredExpression {
-  const { cron, timeZone, sinceMs } = Object(value) as StoredExpression;
-  return typeof cron === "string" && typeof timeZone === "string" && isInRange(sinceMs);
-}
-
 /** Validates a stored value, because any client with write access can overwrite a schedule's key. */
 export function isScheduleState(value: unknown): value is ScheduleState {
   const state = Object(value) as ScheduleState;
@@ -176,5 +167,8 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     ...active.flatMap((run) => [run?.crashesIfHit, run?.retryMs ?? 0]),
     ...runStatuses.map((status) => totals?.[status]),
   ];
-  return texts.every((text) => typeof text === "string") && numbers.every(isInRange);
+  return (
+    texts.every((text) => typeof text === "string") &&
+    numbers.every((number) => Number.isFinite(number) && Math.abs(number) <= maxDateMs)
+  );
 }

@@ -85,6 +85,7 @@ describe("a daily schedule", () => {
     inWorld(async (world, a) => {
       const fromMs = Date.parse(`2030-${expected[0]}Z`) - 3_600_000;
       const times: string[] = [];
+      world.setWallClock("a", fromMs);
       a.schedule("job", cron, () => times.push(new Date().toISOString().slice(5, 16)), {
         timeZone,
         missed: "all",
@@ -336,7 +337,7 @@ describe("a schedule", () => {
       await schedule.close();
       const { entries } = await a.kv.list({ prefix: "" });
       expect((await schedule.info())?.totals.completed).toBe(occurrences);
-      expect(entries).toHaveLength(102);
+      expect(entries).toHaveLength(103);
       expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(22_000);
       expect(await a.lease.list()).toHaveLength(1);
       expect(await schedule.remove()).toBe(true);
@@ -545,7 +546,7 @@ describe("an operator", () => {
       expect(await schedule.history({ limit: 1 })).toMatchObject([{ id: first, status: "cancelled" }]);
       expect(job).toHaveBeenCalledOnce();
       const { entries } = await a.kv.list({ prefix: "quorate/run/job#request/" });
-      expect(entries).toMatchObject([{ key: "quorate/run/job#request/expression" }]);
+      expect(entries.map(({ key }) => key.split("/").at(-1))).toEqual(["expression", "since"]);
     }));
 
   it("stops waiting for a run at the timeout, or if the schedule is removed", () =>

@@ -101,6 +101,33 @@ describe("changing a schedule", () => {
     expect(warnings).toEqual(["QUORATE_SCHEDULE_CHANGED"]);
   });
 
+  it("warns even if the new expression is not due for a long time, as after a rollback", async () => {
+    const warnings = await withReplicas(async ({ world, a, b }) => {
+      await a.schedule("job", "@daily", nothing).info();
+      await b.schedule("job", "@yearly", nothing).close();
+      await world.sleep(4_000);
+    });
+    expect(warnings).toEqual(["QUORATE_SCHEDULE_CHANGED"]);
+  });
+
+  it("follows the order of one client's calls, whenever its replicas are closed", () =>
+    withReplicas(async ({ world, a, b }) => {
+      const stored = async () => (await world.sleep(100).then(() => b.schedule("job").info()))?.cron;
+      for (let delayMs = 0; delayMs < 6; delayMs += 0.25) {
+        await a.schedule("job", "@daily", nothing).close();
+        expect(await stored()).toBe("@daily");
+        const edited = a.schedule("job", "@yearly", nothing);
+        await world.sleep(delayMs);
+        void edited.close();
+        const undone = a.schedule("job", "@daily", nothing);
+        expect(await stored()).toBe("@daily");
+        void undone.close();
+        const last = a.schedule("job", "@hourly", nothing);
+        await Promise.all([last.info(), last.close(), a.schedule("job").remove()]);
+        expect(await stored()).toBeUndefined();
+      }
+    }));
+
   it("outlasts the replica that changed it", () =>
     withReplicas(async ({ world, a, b, c, runs, job }) => {
       a.schedule("job", "8 * * * * *", job("a"));
@@ -134,7 +161,7 @@ describe("changing a schedule", () => {
     withReplicas(async ({ world, a, b, runs, job }) => {
       const onError = vi.fn();
       await a.schedule("job", "5 * * * * *", job("a"), { onError }).info();
-      const value = { cron: "@daily", timeZone: "Mars/Base", sinceMs: startMs };
+      const value = { cron: "@daily", timeZone: "Mars/Base" };
       await b.kv.put("quorate/run/job#request/expression", value);
       await world.sleep(1_000);
       expect(onError.mock.calls).toMatchObject([[{ code: "INVALID_STATE" }, undefined]]);

@@ -107,7 +107,8 @@ export interface ScheduleControl {
   /**
    * Deletes the schedule and its history, and stops its replicas in all processes. No run starts afterwards. As
    * soon as the runner learns of the removal, it aborts the signal of an active run and releases `run.lease`, so that
-   * the run's fenced writes fail. Returns false if the schedule did not exist.
+   * the run's fenced writes fail. The standbys of other clients then stop in turn. This client's replica stops at once,
+   * even if the call fails. Returns false if the schedule did not exist.
    */
   remove(options?: RequestOptions): Promise<boolean>;
 }

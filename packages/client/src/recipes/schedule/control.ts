@@ -5,11 +5,11 @@ import {
   cancelKey,
   cancelledTrigger,
   expressionKey,
-  isExpression,
   isSameExpression,
   isScheduleState,
   maxRequestTimeoutMs,
   pauseKey,
+  requestPrefix,
   runKey,
   type ScheduleState,
   scheduleKey,
@@ -24,7 +24,7 @@ import type { LimitOptions, RequestOptions } from "../../api/types.ts";
 import { checkOptions } from "../../options.ts";
 import type { RecipePorts } from "../recipe.ts";
 import type { Registration } from "./registration.ts";
-import { changedTo, manualRunId, parseExpression, readState } from "./state.ts";
+import { changedTo, expressionIn, manualRunId, readState } from "./state.ts";
 
 type Store = Pick<Cluster, "kv" | "lease">;
 
@@ -54,21 +54,21 @@ async function infoOf(
   stored: ScheduleState,
   request: RequestOptions,
 ): Promise<ScheduleInfo> {
-  const [{ holder, waiting }, pause, expression] = await Promise.all([
+  const [{ holder, waiting }, { entries }] = await Promise.all([
     lease.get(scheduleKey(name), request),
-    kv.get(pauseKey(name), request),
-    kv.get(expressionKey(name), request),
+    kv.list({ prefix: requestPrefix(name) }, request),
   ]);
   const { lastCompletedMs, lastRun, consecutiveFailures, totals } = stored;
+  const expression = entries.find(({ key }) => key === expressionKey(name));
   // Show a change at once, even if the runner has not applied it yet.
-  const isChanged = isExpression(expression?.value) && !isSameExpression(expression.value, stored);
-  const { cron, timeZone, nextMs } = isChanged
-    ? changedTo(parseExpression(name, expression.value), stored, Number.POSITIVE_INFINITY)
-    : stored;
+  const { cron, timeZone, nextMs } =
+    expression === undefined || isSameExpression(Object(expression.value), stored)
+      ? stored
+      : changedTo(expressionIn(name, expression, entries), stored, Number.POSITIVE_INFINITY);
   const current = {
     runner: holder,
     standbys: waiting,
-    isPaused: pause !== undefined,
+    isPaused: entries.some(({ key }) => key === pauseKey(name)),
     nextMs,
     active: stored.active.map(({ crashesIfHit, ...run }) => run),
   };
@@ -117,12 +117,10 @@ export function scheduleControl(
     },
     cancel: async (id, options = {}) => cancel(ports, name, id, checkOptions("schedule.cancel", options)),
     async remove(options = {}) {
-      const request = checkOptions("schedule.remove", options);
-      const replica = currentReplica();
-      await replica?.store(request);
-      const existed = await remove(ports, name, request);
-      replica?.removed.abort();
-      return existed;
+      const removed = remove(ports, name, checkOptions("schedule.remove", options));
+      // Stop at once, so that a registration that still waits for its turn cannot follow the removal.
+      currentReplica()?.removed.abort();
+      return removed;
     },
   };
 }

@@ -1,5 +1,5 @@
 /** Decides which occurrences and requests start a run, for as long as this process holds the schedule's lease. */
-import { AbortScope, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/base";
+import { AbortScope, type Cancel, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/base";
 import {
   cancelKey,
   cancelledTrigger,
@@ -14,7 +14,14 @@ import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
 import { lastUntil } from "./cron.ts";
 import { type RunnerContext, Runs } from "./runs.ts";
-import { manualRunId, newRun, readState, scheduledRunId } from "./state.ts";
+import {
+  expressionIn,
+  manualRunId,
+  newRun,
+  readState,
+  type StoredExpression,
+  scheduledRunId,
+} from "./state.ts";
 import { StateWriter } from "./stateWriter.ts";
 
 const maxConcurrentRuns = 16;
@@ -24,6 +31,8 @@ const recheckMs = 1_000;
 const maxClockSkewMs = 60_000;
 /** A run without a timeout is reported once it has blocked later runs for this long. */
 const reportBlockedAfterMs = 10_000;
+/** How long the application has to make a change on the runner too, after another replica has made it. */
+const warnOfChangeAfterMs = 3_000;
 
 /**
  * Runs the schedule until the replica stops, or gives up or loses the lease. Before it settles, every attempt has ended
@@ -52,7 +61,7 @@ export async function runSchedule(
 /** The keys below `requestPrefix`, as of `revision`. */
 interface Requests {
   readonly entries: readonly KeyValue[];
-  readonly expression: KeyValue;
+  readonly expression: StoredExpression;
   readonly revision: number;
 }
 
@@ -66,9 +75,9 @@ async function readRequests(
 ): Promise<Requests | undefined> {
   const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
   const { entries, revision } = await ports.requests.run(signal, list);
-  const expression = entries.find(({ key }) => key === expressionKey(plan.name));
-  if (!registration.isRemoved(expression) && expression !== undefined)
-    return { entries, expression, revision };
+  const entry = entries.find(({ key }) => key === expressionKey(plan.name));
+  if (!registration.isRemoved(entry) && entry !== undefined)
+    return { entries, expression: expressionIn(plan.name, entry, entries), revision };
   ports.logger.info({}, `The ${task.subject} was removed.`);
   registration.removed.abort();
   return undefined;
@@ -83,7 +92,7 @@ class Runner {
   #trigger: { readonly id: string; readonly seenMs: number; isHandled: boolean } | undefined;
   /** The runs that have kept another run from starting. */
   #blocking = "";
-  #hasWarnedOfExpression = false;
+  #cancelWarning: Cancel | undefined;
 
   constructor(context: RunnerContext, requests: Requests) {
     this.#requests = requests;
@@ -151,7 +160,12 @@ class Runner {
   }
 
   #adoptExpression(): Promise<void> {
-    return this.#context.writer.adoptExpression(this.#requests.expression, this.#isPaused);
+    const { ports, plan, writer } = this.#context;
+    const { expression } = this.#requests;
+    this.#cancelWarning?.();
+    if (!isSameExpression(expression, plan))
+      this.#cancelWarning = ports.clock.after(warnOfChangeAfterMs, () => this.#warnOfChange(expression));
+    return writer.adoptExpression(expression, this.#isPaused);
   }
 
   #isCancelled(id: string): boolean {
@@ -236,21 +250,18 @@ class Runner {
     const isRunning = writer.state.crashesInRow === 0;
     const run = { ...occurrence, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryMs: null };
     const isStarted = await writer.start(run, isManual);
-    if (!isStarted) return false;
-    this.#checkExpression();
-    this.#runs.launch(run, "started", this.#isCancelled(run.id));
-    return true;
+    if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
+    return isStarted;
   }
 
   /** The job may be out of date too, or the expression may be left from a deploy that was rolled back. */
-  #checkExpression(): void {
-    const { ports, plan, task, writer } = this.#context;
-    if (this.#hasWarnedOfExpression || isSameExpression(writer.state, plan)) return;
-    this.#hasWarnedOfExpression = true;
+  #warnOfChange(expression: Expression): void {
+    const { ports, plan, task, stop } = this.#context;
+    if (stop.ended) return;
     const show = ({ cron, timeZone }: Expression): string => `${JSON.stringify(cron)} (${timeZone})`;
     ports.warn(
       "QUORATE_SCHEDULE_CHANGED",
-      `The ${task.subject} runs at ${show(writer.state)}, because another replica has changed it. This ` +
+      `The ${task.subject} runs at ${show(expression)}, because another replica has changed it. This ` +
         `replica runs the job that it was given with ${show(plan)}. Make the same call on every replica.`,
     );
   }

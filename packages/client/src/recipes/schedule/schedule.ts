@@ -37,7 +37,8 @@ export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
       throw new QuorateError(
         "IN_USE",
         `This client already has a replica of schedule ${JSON.stringify(name)}. To change the schedule, call ` +
-          "close() on that replica first. For another job, use another name.",
+          "close() on that replica first, even if another client has just removed the schedule. " +
+          "For another job, use another name.",
       );
     }
     const unevenStep = unevenStepIn(cron);
@@ -81,7 +82,8 @@ async function serve(
   const { ports, plan, task, registration } = replica;
   const { name, holder, ttlMs, health } = plan;
   const signal = task.stopping;
-  if (!registration.isStored) await ports.requests.run(signal, () => registration.store({ signal }));
+  // A write that is sent is not aborted, so that closing the replica does not undo its change.
+  if (!registration.isStored) await ports.requests.run(signal, () => registration.store({}));
   if (health !== undefined) await task.untilHealthy(health, signal);
   const options = { holder, signal, ttlMs };
   // A waiting acquire cannot count towards the limit on requests. The first call paces the second one.

@@ -2,15 +2,14 @@
 import { errorText, QuorateError } from "@quorate/base";
 import {
   type Expression,
-  isExpression,
   isScheduleState,
   type RunProgress,
   type ScheduleState,
-  type StoredExpression,
   scheduleKey,
+  sinceKey,
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
-import type { RequestOptions } from "../../api/types.ts";
+import type { KeyValue, RequestOptions } from "../../api/types.ts";
 import { type NextAfter, parseCron } from "./cron.ts";
 
 export interface StoredState {
@@ -18,8 +17,15 @@ export interface StoredState {
   readonly revision: number;
 }
 
-export interface ParsedExpression extends StoredExpression {
+export interface ParsedExpression extends Expression {
   readonly nextAfter: NextAfter;
+}
+
+export interface StoredExpression extends ParsedExpression {
+  /** The value of `sinceKey`. */
+  readonly sinceMs: number;
+  /** The entry of `expressionKey`. */
+  readonly entry: KeyValue;
 }
 
 type Cursor = Pick<ScheduleState, "cursorMs" | "nextMs">;
@@ -38,26 +44,26 @@ export async function readState(
   );
 }
 
-/** Parses the value of `expressionKey`. Another replica may know a time zone that this one does not. */
-export function parseExpression(name: string, value: unknown): ParsedExpression {
+/**
+ * Finds the expression among the keys below `requestPrefix`. Throws `INVALID_STATE` if it cannot be used, for example
+ * because another replica knows a time zone that this one does not.
+ */
+export function expressionIn(name: string, entry: KeyValue, requests: readonly KeyValue[]): StoredExpression {
+  const { cron, timeZone } = Object(entry.value) as Expression;
+  const sinceMs = Number(requests.find(({ key }) => key === sinceKey(name))?.value) || 0;
   try {
-    if (!isExpression(value)) throw new Error("Its record is invalid.");
-    return { ...value, nextAfter: parseCron(value.cron, value.timeZone) };
+    return { cron, timeZone, nextAfter: parseCron(cron, timeZone), sinceMs, entry };
   } catch (cause) {
     const message = `This process cannot use the stored expression of schedule ${JSON.stringify(name)}.`;
     throw new QuorateError("INVALID_STATE", `${message} ${errorText(cause)}`, { cause });
   }
 }
 
-export function initialState(
-  { cron, timeZone }: Expression,
-  nextAfter: NextAfter,
-  sinceMs: number,
-): ScheduleState {
+export function initialState({ cron, timeZone, nextAfter }: ParsedExpression, nowMs: number): ScheduleState {
   return {
     cron,
     timeZone,
-    ...cursorAt(nextAfter, sinceMs),
+    ...cursorAt(nextAfter, nowMs),
     lastCompletedMs: null,
     lastRun: null,
     crashesInRow: 0,
@@ -71,7 +77,7 @@ export function initialState(
 
 /** Returns the fields of the state that a new expression changes. It applies from the time at which it was set. */
 export function changedTo(
-  { cron, timeZone, nextAfter, sinceMs }: ParsedExpression,
+  { cron, timeZone, nextAfter, sinceMs }: StoredExpression,
   { cursorMs }: Cursor,
   nowMs: number,
 ): Expression & Cursor {

@@ -22,7 +22,7 @@ import {
 import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
-import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
+import type { RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
@@ -34,8 +34,7 @@ import {
   cursorAt,
   initialState,
   newRun,
-  type ParsedExpression,
-  parseExpression,
+  type StoredExpression,
   type StoredState,
   scheduledRunId,
 } from "./state.ts";
@@ -71,9 +70,7 @@ export class StateWriter {
    */
   #writes: Promise<unknown> = Promise.resolve();
   #revision: number;
-  #expression: ParsedExpression;
-  /** The entry of `expressionKey` that `#expression` comes from. */
-  #source: KeyValue;
+  #expression: StoredExpression;
   /** The latest record that covers a pause, and its sequence number. */
   #pause: { readonly record: RunRecord; readonly number: number } | undefined;
 
@@ -83,16 +80,15 @@ export class StateWriter {
     task: SupervisedTask<ScheduleRun>,
     lease: Lease,
     stored: StoredState | undefined,
-    source: KeyValue,
+    expression: StoredExpression,
   ) {
     this.#ports = ports;
     this.#plan = plan;
     this.#task = task;
     this.#lease = lease;
     this.#revision = stored?.revision ?? 0;
-    this.#source = source;
-    this.#expression = parseExpression(plan.name, source.value);
-    this.state = stored?.state ?? initialState(this.#expression, this.nextAfter, ports.clock.wallMs());
+    this.#expression = expression;
+    this.state = stored?.state ?? initialState(expression, ports.clock.wallMs());
     const hit = this.state.active.filter(({ isRunning }) => isRunning);
     const crashesInRow = Math.max(this.state.crashesInRow, ...hit.map((run) => run.crashesIfHit));
     this.state = { ...this.state, crashesInRow };
@@ -102,27 +98,25 @@ export class StateWriter {
     return this.#expression.nextAfter;
   }
 
-  /** Tells whether `source` is the entry of `expressionKey` that this writer uses. */
-  follows(source: KeyValue): boolean {
-    return source.modRevision === this.#source.modRevision;
+  follows({ entry }: StoredExpression): boolean {
+    return entry.modRevision === this.#expression.entry.modRevision;
   }
 
   /**
-   * Applies the expression in `source`, and drops the overdue occurrences of another expression. Writes only if
+   * Applies an expression, and drops the overdue occurrences of another expression. Writes only if
    * something changes, because thousands of schedules can move at once.
    */
-  async adoptExpression(source: KeyValue, isPaused: boolean): Promise<void> {
-    this.#source = source;
-    this.#expression = parseExpression(this.#plan.name, source.value);
+  async adoptExpression(expression: StoredExpression, isPaused: boolean): Promise<void> {
+    this.#expression = expression;
     const { cursorMs, nextMs } = this.state;
     const nowMs = this.#ports.clock.wallMs();
-    if (isSameExpression(this.state, this.#expression)) {
+    if (isSameExpression(this.state, expression)) {
       // The rules of the time zone may have changed since `nextMs` was computed.
       const cursor = cursorAt(this.nextAfter, Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1));
       if (this.#revision === 0 || cursor.nextMs !== nextMs) await this.#write(() => cursor);
       return;
     }
-    const change = changedTo(this.#expression, this.state, nowMs);
+    const change = changedTo(expression, this.state, nowMs);
     if (nextMs === null || nextMs > change.cursorMs) return void (await this.#write(() => change));
     const record = this.#recordOf(newRun(scheduledRunId(this.#plan.name, nextMs), nextMs, nowMs), {
       status: isPaused ? "skipped" : "missed",
@@ -328,7 +322,7 @@ export class StateWriter {
       { holds: lease },
       { key: lease.name, modRevision: this.#revision },
       // No write may bring back a part of a removed schedule.
-      { key: expressionKey(this.#plan.name), createRevision: this.#source.createRevision },
+      { key: expressionKey(this.#plan.name), createRevision: this.#expression.entry.createRevision },
     ];
     const result = await this.#ports.kv.txn({ if: isCurrent, then: [op] }, options);
     if (!result.succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
@@ -341,7 +335,10 @@ export class StateWriter {
 
   /** Moves the cursor past occurrences. That is right only while their expression is the current one. */
   #advance(cursorMs: number, ...conditions: readonly TxnCompare[]): Change {
-    const isUnchanged = { key: expressionKey(this.#plan.name), modRevision: this.#source.modRevision };
+    const isUnchanged = {
+      key: expressionKey(this.#plan.name),
+      modRevision: this.#expression.entry.modRevision,
+    };
     return { ...cursorAt(this.nextAfter, cursorMs), conditions: [isUnchanged, ...conditions] };
   }
 
