@@ -52,7 +52,8 @@ export async function writeData(cluster: Cluster): Promise<Record<string, unknow
   await cluster.once("migration", () => ({ rows: 3 }));
   await cluster.lock("export").run((lease) => lease.checkpoint({ row: 7 }));
   await cluster.barrier("maintenance").set();
-  await cluster.doubleBarrier("round", { parties: 1 }).enter();
+  // Reading the signal tells the client that the lease is held on purpose.
+  (await cluster.doubleBarrier("round", { parties: 1 }).enter()).signal.throwIfAborted();
   await cluster.group("workers").join({ id: "w", data: { port: 80 } });
   const schedule = cluster.schedule("report", "0 0 29 2 *", () => ({ pages: 2 }));
   await until("the schedule exists", async () => typeof (await schedule.info())?.runner === "string");

@@ -8,7 +8,7 @@ import { commandSpecs, latestClusterVersion, peekCommandKind } from "@quorate/pr
 import type { NodeId } from "@quorate/raft";
 import { inspectSnapshotFile } from "@quorate/storage";
 import { readRequests, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { hashMachineState, loadState, saveState } from "../../packages/node/src/hosting/savedState.ts";
 import { restoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/frame.ts";
@@ -139,7 +139,8 @@ describe.each(versions)("cluster version %i", (version) => {
   });
 
   frozen("can read the records that the recipes write now", async () => {
-    await using cluster = await startApplication(temporaryDirectory());
+    const cluster = await startApplication(temporaryDirectory());
+    onTestFinished(() => cluster.close());
     expect(await writeData(cluster)).toMatchObject(expected.records);
   });
 });

@@ -230,8 +230,8 @@ describe("Compaction", () => {
       Buffer.from((await batches.get(Buffer.from("m/record")))!).toString();
     await snapshotOf(store, at(2), "older");
     await snapshotOf(store, at(3), "newer");
-    expect(await record()).toContain('{"format":18,');
+    expect(await record()).toContain('{"format":19,');
     await store.compact(asIndex(2));
-    expect(await record()).toContain('{"format":18,');
+    expect(await record()).toContain('{"format":19,');
   });
 });
