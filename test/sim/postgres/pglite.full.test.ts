@@ -91,9 +91,9 @@ it("shows the writes to the row that a condition has found", async () => {
 
 it("the billing example fails without sqlFence, and passes the same runs with it", async () => {
   const check = (...flags: string[]) =>
-    promisify(execFile)(process.execPath, ["examples/billing/check.js", "--runs=15", ...flags]);
+    promisify(execFile)(process.execPath, ["examples/billing/check.js", ...flags]);
   await expect(check()).rejects.toThrow(
     /"each customer is charged once" fails with 1 fault.*INSERT.*billing.js:\d+/s,
   );
-  expect((await check("--fenced")).stdout).toContain("charged once in 15 runs");
+  expect((await check("--fenced")).stdout).toContain("charged once in 100 runs");
 }, 600_000);
