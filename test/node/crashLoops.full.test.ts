@@ -17,8 +17,6 @@ const jobs: Record<string, Job> = {
     cluster.schedule("job", "* * * * * *", () => work(300), { ...quiet, overlap: "allow", ttlMs: 2_000 }),
   "a schedule that cancels its runs": (cluster, work) =>
     cluster.schedule("job", "* * * * *", () => work(), { ...quiet, overlap: "cancel" }),
-  "each of three schedules": (cluster, work) =>
-    [1, 2, 3].map((step) => cluster.schedule(`job${step}`, `*/${step} * * * *`, () => work(), quiet)),
   "a leader": (cluster, work) => cluster.election("job").lead(() => work(), quiet),
   "a leader that works for 50 s": (cluster, work) => cluster.election("job").lead(() => work(50_000), quiet),
 };
@@ -60,8 +58,6 @@ it.each(Object.entries(jobs))(
       const delaysMs: number[] = [];
       const restarts = world.nodes.map((name) => keepRunning(world, name, delaysMs));
       const isDown = (name: string): boolean => world.stateOf(name) === "down";
-      // The first crashes of a job may coincide with those of another job.
-      if (title.includes("three")) await world.sleep(10 * minuteMs);
       world.always("at most one voter is down", () => world.nodes.filter(isDown).length <= 1);
       await Promise.race([world.sleep(30 * minuteMs), ...restarts]);
       expect(Math.max(...delaysMs)).toBeGreaterThan(minuteMs);
@@ -72,6 +68,31 @@ it.each(Object.entries(jobs))(
     });
   },
 );
+
+// The rule does not keep the quorum here: each job counts its own crashes, but all of them delay the restarts.
+it("resumes after a fix if each of three schedules has kept crashing", async () => {
+  await virtualCluster(options, async (world) => {
+    let isFixed = false;
+    const completed = new Set<number>();
+    const work = async (step: number): Promise<void> => {
+      await sleep(2_000);
+      if (!isFixed) process.exit(137);
+      completed.add(step);
+    };
+    for (const name of world.nodes) {
+      world.process(name, ({ cluster }) => {
+        for (const step of [1, 2, 3])
+          cluster.schedule(`job${step}`, `*/${step} * * * *`, () => work(step), quiet);
+      });
+    }
+    const restarts = world.nodes.map((name) => keepRunning(world, name, []));
+    await Promise.race([world.sleep(40 * minuteMs), ...restarts]);
+    isFixed = true;
+    const fixedMs = world.nowMs;
+    await world.until(() => completed.size === 3);
+    expect(world.nowMs - fixedMs).toBeLessThan(11 * minuteMs);
+  });
+});
 
 it.each(Object.entries(kinds))(
   "keeps the quorum while a %s crashes at once, and resumes after a fix",
