@@ -33,10 +33,12 @@ async function applySettings(name) {
   void schedules.get(name)?.close();
   schedules.delete(name);
   if (setting === undefined) {
-    await cluster
-      .schedule(name)
-      .remove()
-      .catch(() => followLater(name));
+    try {
+      await cluster.schedule(name).remove();
+    } catch (error) {
+      app.log.warn(error, `Cannot remove ${name} yet.`);
+      await followLater(name);
+    }
     return;
   }
   const { user, text, cron, timeZone } = setting;

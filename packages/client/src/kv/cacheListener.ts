@@ -2,7 +2,7 @@
  * Calls one `onChange` listener of a cache. Calls do not overlap, because an async listener would otherwise apply an
  * old change after a newer one. The changes that wait are merged by key, so their size is bounded by the cache's.
  */
-import { QuorateError } from "@quorate/base";
+import { isThenable, QuorateError } from "@quorate/base";
 import type { ByteString } from "@quorate/protocol";
 import type { CacheChange } from "../api/cache.ts";
 import type { SupervisedTask } from "../supervision/task.ts";
@@ -44,7 +44,7 @@ export class CacheListener<T> {
       try {
         const result = this.#listener(changes);
         // A synchronous listener gets each revision by itself.
-        if (typeof Object(result).then === "function") await result;
+        if (isThenable(result)) await result;
       } catch (error) {
         task.reportFailure(error, undefined, `An onChange listener of the ${task.subject} failed`);
       }

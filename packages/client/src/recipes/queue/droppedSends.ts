@@ -53,7 +53,7 @@ export class DroppedSends {
     const sentMs = this.#clock.wallMs();
     return (sent) => {
       if (!sent.duplicate) return;
-      if (own?.id === sent.id && (send.delayMs !== undefined || hasOtherBody(send, own)))
+      if (own?.id === sent.id && (send.delayMs !== undefined || Buffer.compare(send.value, own.value) !== 0))
         this.#warn(send.name, id, "the message that this client has just received", "send a successor");
       else if (asksForOtherTime(send, sent, sentMs))
         this.#warn(send.name, id, "a message for another time", "use the new time");
@@ -74,10 +74,6 @@ export class DroppedSends {
         `Pass replace: true to ${purpose}, or replace: false if the send is meant to be dropped.`,
     );
   }
-}
-
-function hasOtherBody({ value }: Send, own: ReceivedMessage): boolean {
-  return value.length !== own.value.length || value.some((byte, at) => byte !== own.value[at]);
 }
 
 function asksForOtherTime({ atMs, delayMs }: Send, { scheduledMs }: Sent, sentMs: number): boolean {

@@ -13,11 +13,12 @@ import {
 import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
 import { lastUntil } from "./cron.ts";
-import { type RunnerContext, Runs } from "./runs.ts";
+import { type Replica, type RunnerContext, Runs } from "./runs.ts";
 import {
   expressionIn,
   manualRunId,
   newRun,
+  type ParsedExpression,
   readState,
   type StoredExpression,
   scheduledRunId,
@@ -39,7 +40,7 @@ const warnOfChangeAfterMs = 3_000;
  * or was abandoned.
  */
 export async function runSchedule(
-  base: Pick<RunnerContext, "ports" | "plan" | "task" | "registration" | "lease" | "abandoned">,
+  base: Replica & Pick<RunnerContext, "lease" | "abandoned">,
   recovered: () => void,
 ): Promise<void> {
   const { ports, plan, task, lease } = base;
@@ -48,7 +49,7 @@ export async function runSchedule(
   const { signal } = stop;
   try {
     const stored = await ports.requests.run(signal, () => readState(ports, plan.name, { signal }));
-    const requests = await readRequests(base, signal);
+    const requests = await readRequests(base, plan, signal);
     if (requests === undefined) return;
     const writer = new StateWriter(ports, plan, task, lease, stored, requests.expression);
     const changed = new Wakeup();
@@ -70,14 +71,15 @@ interface Requests {
  * because each of them gets the lease in turn.
  */
 async function readRequests(
-  { ports, plan, task, registration }: Pick<RunnerContext, "ports" | "plan" | "task" | "registration">,
+  { ports, plan, task, registration }: Replica,
+  known: ParsedExpression,
   signal: AbortSignal,
 ): Promise<Requests | undefined> {
   const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
   const { entries, revision } = await ports.requests.run(signal, list);
   const entry = entries.find(({ key }) => key === expressionKey(plan.name));
   if (!registration.isRemoved(entry) && entry !== undefined)
-    return { entries, expression: expressionIn(plan.name, entry, entries), revision };
+    return { entries, expression: expressionIn(plan.name, entry, entries, known), revision };
   ports.logger.info({}, `The ${task.subject} was removed.`);
   registration.removed.abort();
   return undefined;
@@ -126,7 +128,7 @@ class Runner {
 
   async #readRequests(): Promise<void> {
     const { interrupt, changed } = this.#context;
-    const requests = await readRequests(this.#context, interrupt.signal);
+    const requests = await readRequests(this.#context, this.#requests.expression, interrupt.signal);
     // Two reads can overlap.
     if (requests === undefined || requests.revision < this.#requests.revision) return;
     this.#requests = requests;

@@ -19,12 +19,16 @@ const maxResultBytes = 1_024;
 /** After this many failed attempts in a row, a runner moves the schedule even if it must wait for other attempts. */
 const maxFailuresInRow = 3;
 
-/** What the parts of a runner share while it holds the schedule's lease. */
-export interface RunnerContext {
+/** One call of `schedule()`, whether it is the runner or a standby. */
+export interface Replica {
   readonly ports: SchedulePorts;
   readonly plan: SchedulePlan;
   readonly task: SupervisedTask<ScheduleRun>;
   readonly registration: Registration;
+}
+
+/** What the parts of a runner share while it holds the schedule's lease. */
+export interface RunnerContext extends Replica {
   readonly lease: Lease;
   readonly writer: StateWriter;
   /** Aborts the signals of all attempts, and also ends `stop`. */

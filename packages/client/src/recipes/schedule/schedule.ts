@@ -20,7 +20,7 @@ import { unevenStepIn } from "./cron.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
 import { Registration } from "./registration.ts";
 import { runSchedule } from "./runner.ts";
-import type { RunnerContext } from "./runs.ts";
+import type { Replica } from "./runs.ts";
 import { type SchedulePorts, schedulePorts } from "./shared.ts";
 
 export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
@@ -75,10 +75,7 @@ function startReplica(
 }
 
 /** Waits to become the runner, and runs the schedule until this replica gives up or loses the lease. */
-async function serve(
-  replica: Pick<RunnerContext, "ports" | "plan" | "task" | "registration">,
-  recovered: () => void,
-): Promise<void> {
+async function serve(replica: Replica, recovered: () => void): Promise<void> {
   const { ports, plan, task, registration } = replica;
   const { name, holder, ttlMs, health } = plan;
   const signal = task.stopping;

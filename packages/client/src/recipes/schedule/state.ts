@@ -2,6 +2,7 @@
 import { errorText, QuorateError } from "@quorate/base";
 import {
   type Expression,
+  isSameExpression,
   isScheduleState,
   type RunProgress,
   type ScheduleState,
@@ -47,12 +48,20 @@ export async function readState(
 /**
  * Finds the expression among the keys below `requestPrefix`. Throws `INVALID_STATE` if it cannot be used, for example
  * because another replica knows a time zone that this one does not.
+ * An expression that equals `known` is not parsed again.
  */
-export function expressionIn(name: string, entry: KeyValue, requests: readonly KeyValue[]): StoredExpression {
+export function expressionIn(
+  name: string,
+  entry: KeyValue,
+  requests: readonly KeyValue[],
+  known?: ParsedExpression,
+): StoredExpression {
   const { cron, timeZone } = Object(entry.value) as Expression;
   const sinceMs = Number(requests.find(({ key }) => key === sinceKey(name))?.value) || 0;
   try {
-    return { cron, timeZone, nextAfter: parseCron(cron, timeZone), sinceMs, entry };
+    const isKnown = known !== undefined && isSameExpression(known, { cron, timeZone });
+    const nextAfter = isKnown ? known.nextAfter : parseCron(cron, timeZone);
+    return { cron, timeZone, nextAfter, sinceMs, entry };
   } catch (cause) {
     const message = `This process cannot use the stored expression of schedule ${JSON.stringify(name)}.`;
     throw new QuorateError("INVALID_STATE", `${message} ${errorText(cause)}`, { cause });
