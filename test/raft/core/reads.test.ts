@@ -1,5 +1,13 @@
 /** Linearizable reads by ReadIndex, on leaders and on followers. */
-import { asIndex, asTerm, type Message, type ReadOutcome } from "@quorate/raft";
+import {
+  asIndex,
+  asTerm,
+  type MemberId,
+  type Message,
+  memberId,
+  nodeIdOf,
+  type ReadOutcome,
+} from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   advance,
@@ -338,6 +346,19 @@ describe("a follower's read", () => {
     expect(nodeOf(cluster, "a").state.role).toBe("leader");
   });
 
+  it("is confirmed at once for a voter, but not for a wiped node with that voter's name", () => {
+    const cluster = led();
+    const message = {
+      kind: "readIndexRequest",
+      term: asTerm(1),
+      requestId: { bootCount: 1, counter: 1 },
+    } as const;
+    const ask = (from: MemberId) =>
+      sentOf(turn(cluster, "a", { kind: "received", from, message }), "readIndexResponse");
+    expect(ask(idOf("b"))).toMatchObject([{ readIndex: 2 }]);
+    expect(ask(memberId(nodeIdOf(idOf("b")), "fedcba9876543210"))).toEqual([]);
+  });
+
   it("is not confirmed twice by a duplicate request (etcd#20418)", () => {
     const cluster = led();
     read(cluster, "b", 1);
@@ -352,7 +373,7 @@ describe("a follower's read", () => {
   });
 
   it("is rejected by a leader that steps down", () => {
-    const cluster = led();
+    const cluster = led(["a", "b", "c", "d", "e"]);
     read(cluster, "b", 1);
     deliver(cluster, hold(cluster, ({ message }) => message.kind === "readIndexRequest")[0]!);
     cluster.queue = [];

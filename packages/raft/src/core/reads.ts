@@ -4,6 +4,9 @@
  * The leader batches reads into a round and then sends a new token (a counter) in its heartbeats. The round is
  * confirmed when a quorum echoes that token. The leader generates a higher token for each round, so a late or duplicate
  * response cannot confirm a newer read (etcd#20418).
+ *
+ * A follower's request needs no round if the follower and the leader are a quorum. The package's README has the safety
+ * argument, under "Reads".
  */
 
 import type { RefusalReason } from "./contract.ts";
@@ -31,10 +34,26 @@ function rejectRead(state: RaftState, id: number, reason: RefusalReason): void {
 // --- Leader
 
 export function onReadIndexRequest(state: RaftState, from: MemberId, request: ReadIndexRequest): void {
+  const { leaderState } = state;
   const read: LeaderRead = { kind: "remote", from, requestId: request.requestId };
-  if (state.leaderState !== undefined && request.term === state.currentTerm)
-    admitRead(state, state.leaderState, read);
-  else rejectLeaderRead(state, read, "notLeader");
+  if (leaderState === undefined || request.term !== state.currentTerm)
+    rejectLeaderRead(state, read, "notLeader");
+  else if (hasCommittedInTerm(state, leaderState) && isQuorumWith(state, from))
+    respond(state, from, request.requestId, state.commitIndex);
+  else admitRead(state, leaderState, read);
+}
+
+/** Until a leader has committed an entry of its own term, its commit index may be stale (etcd#7331). */
+function hasCommittedInTerm(state: RaftState, leaderState: LeaderState): boolean {
+  return state.commitIndex >= leaderState.noopIndex;
+}
+
+/**
+ * A request shows that its sender was in this term after the request's reads began, just as an echo would. It shows
+ * nothing about any other read, because it may have been delayed.
+ */
+function isQuorumWith({ log, options }: RaftState, sender: MemberId): boolean {
+  return hasQuorum(configurationOf(log), (id) => id === sender || id === options.self);
 }
 
 function admitRead(state: RaftState, leaderState: LeaderState, read: LeaderRead): void {
@@ -57,13 +76,10 @@ function respond(
   post(state, to, { kind: "readIndexResponse", term: state.currentTerm, requestId, readIndex });
 }
 
-/**
- * Starts one round for all waiting reads, unless a round is in flight. The leader must first commit an entry
- * of its own term, because until then its commit index may be stale (etcd#7331).
- */
+/** Starts one round for all waiting reads, unless a round is in flight. */
 export function startReadRound(state: RaftState, leaderState: LeaderState): void {
   if (leaderState.readRound !== undefined || leaderState.readsWaiting.length === 0) return;
-  if (state.commitIndex < leaderState.noopIndex) return;
+  if (!hasCommittedInTerm(state, leaderState)) return;
   leaderState.token += 1;
   leaderState.readRound = {
     token: leaderState.token,
