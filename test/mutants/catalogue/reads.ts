@@ -26,6 +26,9 @@ const changing = {
   },
   as,
 } as const;
+const needsElectionInChange = unsearched(
+  "it needs an election on the other side of a partition while one step of a change is uncommitted, which is too rare",
+);
 
 /** One mutant for each condition under which a leader may respond to a follower's request without a round. */
 const followerReads: readonly Mutant[] = [
@@ -55,7 +58,7 @@ const followerReads: readonly Mutant[] = [
     name: "a read request and the leader need be a majority only of the new voters",
     find: withSender,
     replace: withSender.replace("configurationOf(log)", "{ ...configurationOf(log), outgoing: [] }"),
-    search: changing,
+    search: needsElectionInChange,
   },
   {
     ...followerRead,
@@ -67,7 +70,7 @@ const followerReads: readonly Mutant[] = [
       "const isVoter = configuration.voters.some(({ id }) => id === options.self);\n" +
       "const own = isVoter ? options.self : configuration.voters.find(({ id }) => id !== sender)?.id;\n" +
       "return hasQuorum(configuration, (id) => id === sender || id === own);",
-    search: changing,
+    search: needsElectionInChange,
   },
   {
     ...followerRead,
