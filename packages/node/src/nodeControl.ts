@@ -25,8 +25,8 @@ export interface NodeControl {
   waitUntilReady(options?: RequestOptions): Promise<void>;
   /**
    * Returns the node's status. For a node in a worker or child process, the result is a cached copy. The copy is
-   * updated whenever the node responds to a call, and when its readiness, standing, role, term, leader, configuration
-   * or connections to peers change. Other fields, such as the indexes and `warnings`, can be about a second old.
+   * updated when the node's readiness, standing, role, term, leader, configuration or connections to peers change.
+   * Other fields, such as the indexes and `warnings`, can be about a second old, even right after a write.
    */
   status(): NodeStatus;
   /**

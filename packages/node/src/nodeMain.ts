@@ -17,7 +17,7 @@ const linger = { stepMs: 20, maxMs: 450 };
 
 let running: AssembledNode;
 let hostMetrics: ClusterMetrics | undefined;
-let sentStatus = "";
+let isStatusDue = true;
 let droppedLogs = 0;
 
 const methods: NodeMethods = {
@@ -26,11 +26,9 @@ const methods: NodeMethods = {
     if (options.machines?.length) catchStrayErrorsOfThread();
     running = await runNode(
       { ...options, logger },
-      { stopClient, statusChanged: () => link.flush(), metrics: () => hostMetrics },
+      { stopClient, statusChanged, metrics: () => hostMetrics },
     );
     const { node, local } = running;
-    // If the status has changed, add it to the next batch, so that the host's copy of the status is at least as recent
-    // as any response that the host receives. The host calls `metrics` each second, so no timer is needed.
     link.beforePost = sendStatus;
     void node.closed
       .then(() => undefined, encode)
@@ -49,6 +47,8 @@ const methods: NodeMethods = {
   },
   metrics(metrics) {
     hostMetrics = metrics;
+    // The host calls this method each second, so the fields that change without an event need no timer.
+    isStatusDue = true;
   },
   setJobState: (state) => running.local.setJobState(state),
   close: (departure) => running.local.close(departure),
@@ -63,16 +63,20 @@ function stopClient(reason: string, hasFailed: boolean): Promise<void> {
   return Promise.race([link.call("stopClient", reason, hasFailed), sleep(stopClientTimeoutMs)]);
 }
 
+/** Adds the status to the next batch, so that it reaches the host with the first response that follows the change. */
+function statusChanged(): void {
+  isStatusDue = true;
+  link.flush();
+}
+
 function sendStatus(): void {
   if (link.isCongested) return;
   if (droppedLogs > 0) {
     link.notify("log", "warn", [], `Dropped ${droppedLogs} log messages while the application was blocked.`);
     droppedLogs = 0;
   }
-  const status = running.node.status();
-  const text = JSON.stringify(status);
-  if (text !== sentStatus) link.notify("status", status);
-  sentStatus = text;
+  if (isStatusDue) link.notify("status", running.node.status());
+  isStatusDue = false;
 }
 
 function log(level: keyof Logger): (fields: LogFields, message: string) => void {

@@ -233,7 +233,7 @@ it("is not ready while its child process is frozen, or after that process has di
   await expect(node.waitUntilReady()).rejects.toMatchObject({ code: "NODE_CRASHED" });
 });
 
-it("sends its status unasked while it starts, but only with responses once it is idle", async () => {
+it("sends its status unasked while it starts, and then only once per second", async () => {
   const port = await freePortBlock(2);
   const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };
   const options = { peers, memory: true, autopilot: false, electionTimeoutMs: { min: 1_000, max: 1_500 } };
@@ -245,10 +245,10 @@ it("sends its status unasked while it starts, but only with responses once it is
     );
     const cluster = await join({ id, ...options });
     onTestFinished(() => cluster.close());
-    return { node: cluster.node, batches };
+    return { node: cluster.node, kv: cluster.kv, batches };
   }
   const replicas = [await start("a"), await start("b")];
-  const { batches } = await until("a leader is ready", () =>
+  const { node, kv, batches } = await until("a leader is ready", () =>
     replicas.find(({ node }) => node.isReady && node.status().role === "leader"),
   );
   expect(batches).toContain("status");
@@ -257,6 +257,12 @@ it("sends its status unasked while it starts, but only with responses once it is
     "nothing arrives between two responses",
     () => batches.slice(-2).join(" ") === "resolve,status resolve,status",
   );
+  const [from, { lastIndex }] = [batches.length, node.status()];
+  for (let count = 0; count < 100; count += 1) await kv.put("key", count);
+  const withFrames = batches.slice(from).filter((batch) => batch.includes("frame"));
+  expect(withFrames.length).toBeGreaterThanOrEqual(100);
+  expect(withFrames.filter((batch) => batch.includes("status")).length).toBeLessThan(10);
+  await until("the indexes are refreshed", () => node.status().lastIndex >= lastIndex + 100);
 });
 
 it("runs a node with peers in a worker by default, and warns if an inline one is blocked", async () => {
