@@ -178,27 +178,34 @@ describe("the directory lock", () => {
   });
 });
 
-describe.each([
-  ["write", { term: 2 }],
-  ["small append", { term: 1, entries: [entry(2, 1)] }],
-])("the next %s fails", (_kind, fields) => {
-  it.each<[string, (directory: string) => void]>([
-    ["the directory is deleted", (directory) => rmSync(directory, { recursive: true })],
-    ["the journal is truncated", (directory) => truncateSync(join(directory, "superblock"), 8_192)],
-    ["the database is deleted", (directory) => rmSync(join(directory, "log"), { recursive: true })],
-    ["the *.log file is deleted", (directory) => rmSync(filesEnding(join(directory, "log"), ".log")[0]!)],
-    [
-      "the directory is replaced by a copy",
-      (directory) => {
-        renameSync(directory, `${directory}.old`);
-        cpSync(`${directory}.old`, directory, { recursive: true });
-      },
-    ],
-  ])("if %s", async (_, damage) => {
+type Damage = [string, (directory: string) => void];
+const damageToJournal: Damage[] = [
+  ["the directory is deleted", (directory) => rmSync(directory, { recursive: true })],
+  ["the journal is truncated", (directory) => truncateSync(join(directory, "superblock"), 8_192)],
+  [
+    "the directory is replaced by a copy",
+    (directory) => {
+      renameSync(directory, `${directory}.old`);
+      cpSync(`${directory}.old`, directory, { recursive: true });
+    },
+  ],
+];
+const damageToDatabase: Damage[] = [
+  ["the database is deleted", (directory) => rmSync(join(directory, "log"), { recursive: true })],
+  ["the *.log file is deleted", (directory) => rmSync(filesEnding(join(directory, "log"), ".log")[0]!)],
+];
+const smallAppend = persist({ term: 1, entries: [entry(2, 1)] });
+
+describe.each<[string, Damage[], (store: LogStore) => Promise<unknown>]>([
+  ["write", [...damageToJournal, ...damageToDatabase], (store) => store.write(persist({ term: 2 }))],
+  ["small append", damageToJournal, (store) => store.write(smallAppend)],
+  ["checkpoint", damageToDatabase, (store) => store.write(smallAppend).then(() => store.checkpoint())],
+])("the next %s fails", (_kind, damages, write) => {
+  it.each(damages)("if %s", async (_, damage) => {
     const directory = join(temporaryDirectory(), "a");
     const store = await create(directory);
     damage(directory);
-    await expect(store.write(persist(fields))).rejects.toMatchObject({
+    await expect(write(store)).rejects.toMatchObject({
       code: "STORAGE_FAILED",
       message: expect.stringMatching(/was (deleted, moved or replaced|truncated) while/),
     });
