@@ -25,6 +25,11 @@ export interface KeyExpirerPorts {
  */
 const resolutionMs = 50;
 /**
+ * A message's timer may wait for its start for this share of its length, up to `minRecordMs`. A busy queue always has
+ * such a timer, and most of them end with an ack long before they are due.
+ */
+const messageDelayShare = 0.02;
+/**
  * The lower bound of the progress record interval. A long-lived leader writes the key clock to the log once per
  * interval. The interval is normally a tenth of the time until the next key expires.
  */
@@ -54,6 +59,8 @@ export class KeyExpirer {
   #lastWallMs = 0;
   /** The store's revision at the most recent reading. */
   #lastRevision: number;
+  /** The longest time after that reading until the next one, for the timers that were set up to `revision`. */
+  #startWithin = { ms: minRecordMs, revision: 0 };
   /** How many entries the next reading gets. See `maxEntries`. */
   #entries = 1;
   #hasFailed = false;
@@ -117,14 +124,30 @@ export class KeyExpirer {
 
   #nextForTimersMs(): number {
     const [startMs, lastMs] = [this.#startMs, this.#lastMs];
-    const { pending, running, clockMs } = this.#ports.store.keyTimers;
+    const { running, clockMs } = this.#ports.store.keyTimers;
     const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
     if (this.#isBehind()) return lastMs;
-    if (pending.size > 0) return lastMs + resolutionMs;
-    if (!Number.isFinite(dueMs)) return dueMs;
+    const pendingMs = lastMs + Math.max(resolutionMs, this.#startWithinMs());
+    if (!Number.isFinite(dueMs)) return pendingMs;
     const intervalMs = Math.min(maxRecordMs, Math.max(minRecordMs, (dueMs - clockMs) / 10));
     const recordMs = Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs));
-    return Math.max(lastMs + resolutionMs, Math.min(recordMs, dueMs - this.#offsetMs + 1));
+    return Math.max(lastMs + resolutionMs, Math.min(pendingMs, recordMs, dueMs - this.#offsetMs + 1));
+  }
+
+  /** Returns how soon after the last reading a timer needs the next one in order to start. Visits each timer once. */
+  #startWithinMs(): number {
+    const { revision, keyTimers } = this.#ports.store;
+    const { pending } = keyTimers;
+    if (pending.size === 0) return Number.POSITIVE_INFINITY;
+    if (this.#hasFailed) return 0;
+    const known = this.#startWithin;
+    let timer = pending.maxKey();
+    while (timer !== undefined && timer.revision > known.revision && known.ms > resolutionMs) {
+      known.ms = Math.min(known.ms, "id" in timer ? timer.ttlMs * messageDelayShare : 0);
+      timer = pending.nextLowerKey(timer);
+    }
+    known.revision = revision;
+    return known.ms;
   }
 
   async #propose(): Promise<void> {
@@ -134,6 +157,7 @@ export class KeyExpirer {
     this.#lastMs = clock.bootMs();
     this.#lastWallMs = clock.wallMs();
     this.#lastRevision = revision;
+    this.#startWithin = { ms: minRecordMs, revision };
     this.#isProposing = true;
     const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(this.#lastMs + this.#offsetMs));
     const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision } as const;
