@@ -188,6 +188,7 @@ export class WriteRequests {
         ? (outcome) => this.#machines.complete(command.name, outcome, settle)
         : settle,
     );
+    if (command.kind === "sendMessage") this.#ports.leadership.current?.lines.proposed(command);
   }
 
   /** Adds what only the leader knows. Values that the client has set are replaced. */

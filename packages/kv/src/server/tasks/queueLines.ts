@@ -1,5 +1,11 @@
 import type { Cancel, Clock, WorkQueue } from "@quorate/base";
-import { type ByteString, maxFailedWorkers, type QueueRequest, type ResponseBody } from "@quorate/protocol";
+import {
+  type ByteString,
+  type CommandOf,
+  maxFailedWorkers,
+  type QueueRequest,
+  type ResponseBody,
+} from "@quorate/protocol";
 import {
   type Applied,
   createOrderedMap,
@@ -105,6 +111,18 @@ export class QueueLines {
     return () => void this.#remove(line, waiter);
   }
 
+  /**
+   * Wakes a waiter while a send is still being replicated, if the message will be receivable at once. The waiter's
+   * receive follows the send in the log. If the send fails, the waiter finds nothing, and keeps its place.
+   */
+  proposed({ name, delayMs, atMs, orderingKey, deduplication }: CommandOf<"sendMessage">): void {
+    const line = this.#lines.get(name);
+    const waiter = line?.waiters.minKey();
+    if (line === undefined || waiter === undefined || line.offered > 0) return;
+    const mayWait = (delayMs ?? atMs ?? orderingKey ?? deduplication) !== undefined;
+    if (!mayWait && !this.#store.queues.byName.get(name)?.isPaused) this.#offer(line, waiter, 1);
+  }
+
   applied({ queues, proposal }: Applied): void {
     const receiver = proposal?.command.kind === "receiveMessages" ? proposal.origin : undefined;
     for (const name of queues?.keys() ?? []) {
@@ -171,15 +189,18 @@ export class QueueLines {
         line.cancelRecheck ??= this.#clock.after(turnMs, () => this.#schedule(line));
         continue;
       }
-      const cancelTimer = this.#clock.after(turnMs, () => {
-        line.missed += 1;
-        this.#endTurn(line, session);
-      });
-      const messages = Math.min(max, receivable);
-      line.turns.set(session, { messages, cancelTimer });
-      line.offered += messages;
-      this.#answer(line, waiter, true);
+      this.#offer(line, waiter, Math.min(max, receivable));
     }
+  }
+
+  #offer(line: Line, waiter: Waiter, messages: number): void {
+    const cancelTimer = this.#clock.after(turnMs, () => {
+      line.missed += 1;
+      this.#endTurn(line, waiter.session);
+    });
+    line.turns.set(waiter.session, { messages, cancelTimer });
+    line.offered += messages;
+    this.#answer(line, waiter, true);
   }
 
   #endTurn(line: Line, session: number): boolean {
