@@ -54,6 +54,9 @@ catalogs:
     '@types/ws':
       specifier: 8.18.2
       version: 8.18.2
+    bufferutil:
+      specifier: 4.3.0
+      version: 4.3.0
     bullmq:
       specifier: 6.9.0
       version: 6.9.0
@@ -277,7 +280,7 @@ importers:
         version: 5.8.0(ioredis@5.11.1(supports-color@7.2.0))(supports-color@7.2.0)
       ws:
         specifier: 'catalog:'
-        version: 8.23.4
+        version: 8.23.4(bufferutil@4.3.0)
     devDependencies:
       '@types/ws':
         specifier: 'catalog:'
@@ -302,7 +305,7 @@ importers:
         version: link:../packages/quorate
       ws:
         specifier: 'catalog:'
-        version: 8.23.4
+        version: 8.23.4(bufferutil@4.3.0)
     devDependencies:
       '@types/ws':
         specifier: 'catalog:'
@@ -512,11 +515,15 @@ importers:
         version: 0.2.2
       ws:
         specifier: 'catalog:'
-        version: 8.23.4
+        version: 8.23.4(bufferutil@4.3.0)
     devDependencies:
       '@electric-sql/pglite':
         specifier: 'catalog:'
         version: 0.5.16
+    optionalDependencies:
+      bufferutil:
+        specifier: 'catalog:'
+        version: 4.3.0
 
   packages/raft:
     dependencies:
@@ -632,11 +639,15 @@ importers:
         version: 2.1.6
       ws:
         specifier: 'catalog:'
-        version: 8.23.4
+        version: 8.23.4(bufferutil@4.3.0)
     devDependencies:
       '@types/ws':
         specifier: 'catalog:'
         version: 8.18.2
+    optionalDependencies:
+      bufferutil:
+        specifier: 'catalog:'
+        version: 4.3.0
 
   test:
     devDependencies:
@@ -738,7 +749,7 @@ importers:
         version: 7.8.2
       ws:
         specifier: 'catalog:'
-        version: 8.23.4
+        version: 8.23.4(bufferutil@4.3.0)
 
 packages:
 
@@ -1944,6 +1955,10 @@ packages:
 
   buffer@6.0.3:
     resolution: {integrity: sha512-FTiCpNxtwiZZHEZbcbTIcZjERVICn9yq/pDFkTl95/AxzD1naBctN7YO68riM/gLSDY7sdrMby8hofADYuuqOA==}
+
+  bufferutil@4.3.0:
+    resolution: {integrity: sha512-EwE0k1whEPu7R2PN5r6HW0MCNTYTeEc2comaQz5CcigOGapqNUfvdW2gdj48GhUOsFw+3jSo8Ofg42jRhlMMSg==}
+    engines: {node: '>=6.14.2'}
 
   bullmq@6.9.0:
     resolution: {integrity: sha512-35XNWLoMXQkORu/LXpVGjHzs/TMkCNaDtYgg2rEguPQLgRLTEIYmZCZ7iih4Mrj1PQwHDrULER6MVrjnJRDOLg==}
@@ -4210,6 +4225,11 @@ snapshots:
       base64-js: 1.5.1
       ieee754: 1.2.1
 
+  bufferutil@4.3.0:
+    dependencies:
+      node-gyp-build: 4.8.4
+    optional: true
+
   bullmq@6.9.0(ioredis@5.11.1(supports-color@7.2.0))(pg@8.23.1):
     dependencies:
       cron-parser: 5.10.7
@@ -5443,7 +5463,9 @@ snapshots:
       string-width: 4.2.3
       strip-ansi: 6.0.1
 
-  ws@8.23.4: {}
+  ws@8.23.4(bufferutil@4.3.0):
+    optionalDependencies:
+      bufferutil: 4.3.0
 
   xtend@4.0.2: {}
 

@@ -22,6 +22,7 @@ catalog:
   "@types/pg": 8.23.1
   "@types/snappyjs": 0.7.1
   "@types/ws": 8.18.2
+  bufferutil: 4.3.0
   bullmq: 6.9.0
   commander: 14.0.3
   crc-32: 1.2.2
@@ -66,6 +67,7 @@ overrides:
 
 # These packages ship prebuilt binaries, so they need no build step.
 allowBuilds:
+  bufferutil: false
   classic-level: false
   esbuild: false
   msgpackr-extract: false

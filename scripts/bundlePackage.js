@@ -20,6 +20,8 @@ export const isInQuorate = (name) => isPrivate(name) && !name.startsWith("@quora
 
 /** The dependencies of `quorate`. Its other libraries are small, and are bundled. */
 const dependencies = ["level", "msgpackr", "pino", "ws"];
+/** `ws` loads this native module to mask frames, and masks them byte by byte without it. */
+const optionalDependencies = ["bufferutil"];
 /** These parse what the network sends, so an application must get their fixes without a release of Quorate. */
 const acceptsPatches = ["msgpackr", "ws"];
 /** The ranges are wide, because npm refuses an install that conflicts with an optional peer. */
@@ -102,6 +104,7 @@ function dependencyFields(folder) {
   return {
     bin: { quorate: "dist/bin.js" },
     dependencies: ranges(dependencies),
+    optionalDependencies: ranges(optionalDependencies),
     peerDependencies: optionalPeers,
     peerDependenciesMeta: Object.fromEntries(
       Object.keys(optionalPeers).map((name) => [name, { optional: true }]),

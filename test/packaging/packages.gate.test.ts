@@ -11,7 +11,7 @@ import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { entryPoints, itRunsOn } from "./installed.ts";
-import { emptyProject, env, install, program, run as runIn, tarball } from "./project.ts";
+import { emptyProject, env, install, nativeMaskProbe, program, run as runIn, tarball } from "./project.ts";
 
 const project = emptyProject();
 const run = (command: string, args: readonly string[], cwd = project) => runIn(command, args, cwd);
@@ -71,7 +71,11 @@ it("an application can install patch releases of the libraries that parse networ
   expect(dependencies).toMatchObject({ msgpackr: patches, ws: patches });
 });
 
-/** Runs `script`, and returns the sources of Quorate that its thread has loaded. Native modules fail the test. */
+it("the installed package masks frames in native code", async () => {
+  expect(await run(process.execPath, ["-e", nativeMaskProbe])).toBe("true\n");
+});
+
+/** Runs `script`, and returns the sources of Quorate that its thread has loaded. LevelDB and pino fail the test. */
 async function loadedSources(script: string): Promise<string[]> {
   const listing = `(async () => { ${script} })().then(() => console.log(Object.keys(require.cache).join("\\n")));`;
   const files = (await run(process.execPath, ["-e", listing])).trim().split("\n");

@@ -70,3 +70,8 @@ export function program(project: string, extension: string, scenario: string, ar
   writeFileSync(`${project}/main.${extension}`, `${imports}\n${call}\n`);
   return `main.${extension}`;
 }
+
+/** Prints true if the `ws` of the installed Quorate masks frames in native code. */
+export const nativeMaskProbe = `require("quorate");
+  const isLoaded = Object.keys(require.cache).some((file) => file.endsWith("bufferutil.node"));
+  console.log(isLoaded || "websocketMask" in require("node:http"));`;

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "quorate";
 import { beforeAll, expect, it } from "vitest";
 import { authority, certificate, key, otherAuthority } from "../transport/certificates.ts";
-import { emptyProject, install, program, run, runtime, tarball } from "./project.ts";
+import { emptyProject, install, nativeMaskProbe, program, run, runtime, tarball } from "./project.ts";
 
 const project = emptyProject();
 beforeAll(async () => install(project, [await tarball("quorate")]), 300_000);
@@ -34,7 +34,12 @@ it.for([
 });
 
 it.each([
-  ["pnpm@12", "pnpm", "exec node", "--allow-build=classic-level --allow-build=msgpackr-extract"],
+  [
+    "pnpm@12",
+    "pnpm",
+    "exec node",
+    "--allow-build=bufferutil --allow-build=classic-level --allow-build=msgpackr-extract",
+  ],
   ["yarn@1.22.22", "yarn", "--silent node", "--non-interactive"],
   ["@yarnpkg/cli-dist@4.19.0", "yarn", "node", "--exact"],
 ])("%s installs the tarballs, and runs a node and the simulator", async (name, command, node, flags) => {
@@ -52,5 +57,6 @@ it.each([
   await manager("add", ...flags.split(" "), await tarball("quorate"), await tarball("quorate-sim"));
   const main = program(directory, "mjs", "node", ["inline", "worker", "process"]);
   expect(await manager(...node.split(" "), main)).toMatch(/^ok$/m);
+  expect(await manager(...node.split(" "), "-e", nativeMaskProbe)).toMatch(/^true$/m);
   await manager("quorate", "sim", "--seed", "1", "--layer", "raft");
 });
