@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { Command, InvalidArgumentError } from "commander";
 import { peerSpecs } from "./compare/peers.ts";
 import { Child, root, script } from "./compare/processes.ts";
-import { cell, writeEmbedded, writeOverview, writeReport, writeTables } from "./compare/report.ts";
+import { cell, writeOverview, writeReport, writeTables } from "./compare/report.ts";
 import type { Result, Results } from "./compare/results.ts";
 import { Runner } from "./compare/runner.ts";
 import { type Sizes, scenarios } from "./compare/scenarios.ts";
@@ -36,6 +36,7 @@ const standalone = [
   "sim",
   "snapshots",
   "start",
+  "ttl",
 ];
 
 const positive =
@@ -97,7 +98,7 @@ mkdirSync(options.out, { recursive: true });
 save();
 
 const machine = `Servers and load share ${availableParallelism()} cores (${cpus()[0]?.model}), Node.js ${process.version}`;
-const method = `${options.runs} runs of ${options.seconds} s, by default with 3 nodes, ${options.keys.toLocaleString("en-US")} keys and 256-byte values`;
+const method = `By default, ${options.runs} runs of ${options.seconds} s with 3 nodes, ${options.keys.toLocaleString("en-US")} keys and 256-byte values`;
 const runner = new Runner(Object.fromEntries(peers), options.runs, options.seconds);
 const chosen = known.filter(({ id, group }) => isChosen(id, group));
 for (const [index, scenario] of chosen.entries()) {
@@ -105,13 +106,23 @@ for (const [index, scenario] of chosen.entries()) {
   process.stderr.write(
     `[${index + 1}/${chosen.length}, ${Math.round(process.uptime())} s] ${title} (${unit}) `,
   );
-  const result: Result = { group, title, unit, conditions: [machine, method], samples: {}, problems: {} };
+  const result: Result = {
+    group,
+    title,
+    unit,
+    conditions: [machine, method],
+    samples: {},
+    warmUpSeconds: {},
+    problems: {},
+  };
   await runner.run(scenario, result, results);
   results[id] = result;
   save();
   console.error();
   for (const peer of Object.keys({ ...result.samples, ...result.problems }))
-    console.error(`  ${peer.padEnd(13)}${result.problems[peer] ?? cell(result, peer).replaceAll("*", "")}`);
+    console.error(`  ${peer.padEnd(16)}${result.problems[peer] ?? cell(result, peer).replaceAll("*", "")}`);
+  const warmUps = Object.entries(result.warmUpSeconds).map(([peer, seconds]) => `${peer} ${seconds} s`);
+  if (warmUps.length > 0) console.error(`  Warm-up: ${warmUps.join(", ")}`);
 }
 await runner.stop();
 
@@ -138,6 +149,7 @@ for (const name of standalone.filter((each) => isChosen(each))) {
     unit: "",
     conditions: [machine],
     samples: {},
+    warmUpSeconds: {},
     problems,
     output,
   };
@@ -146,15 +158,21 @@ for (const name of standalone.filter((each) => isChosen(each))) {
 
 console.log(`\n${writeReport(results, options.out)}\nThe report, JSON and plots are in ${options.out}.`);
 if (options.readme) {
-  const rowsOf = (groups: string[]): Result[] =>
+  const rowsOf = (name: string): Result[] =>
     known
-      .filter(({ group }) => groups.includes(group))
+      .filter(({ group }) => group === name)
       .map(({ id }) => results[id] ?? command.error(`The README needs a result for ${id}.`));
-  if (Object.values(results).some(({ group }) => group === "embedded"))
-    writeEmbedded(rowsOf(["embedded"]), root);
-  // The group "embedded" has its own tables, so it can be updated alone.
-  if (names.join() !== "embedded") {
-    writeTables(rowsOf(mainGroups), root);
+  // These groups have their own sections, so they can be updated alone.
+  const separate = ["embedded", "hosts", "jobs"];
+  for (const name of separate.filter((each) => Object.values(results).some(({ group }) => group === each))) {
+    const rows = rowsOf(name);
+    // The calls of embedded replicas have other columns than their takeovers.
+    const calls = rows.filter((row) => "etcd3" in { ...row.samples, ...row.problems });
+    const tables = [rows.filter((row) => !calls.includes(row)), calls].filter(({ length }) => length > 0);
+    writeTables(name, tables, root);
+  }
+  if (!names.every((name) => separate.includes(name))) {
+    writeTables("bench", mainGroups.map(rowsOf), root);
     writeOverview(results, root);
   }
 }

@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
-import type { Cluster, ConnectOptions, QueueOptions } from "quorate";
+import type { Cluster, ConnectOptions, QueueOptions, StoreLimits } from "quorate";
 import { WebSocket } from "ws";
 
 export interface Job {
@@ -22,15 +22,16 @@ export interface Job {
   readonly count: number;
   /** If above 0, this many operations start per second, regardless of responses. */
   readonly rate: number;
+  /** For `process`, how long each handler waits. */
+  readonly handlerMs?: number;
 }
 
-/** A queue whose workers do nothing with a message. */
 export interface JobQueue {
   /** Returns the number of stored messages. */
   size(): Promise<number>;
   add(count: number): Promise<unknown>;
   /** Starts a worker that calls `handler` for each message. */
-  work(concurrency: number, handler: () => void): { close(): Promise<unknown> };
+  work(concurrency: number, handler: () => unknown): { close(): Promise<unknown> };
   clear(): Promise<unknown>;
 }
 
@@ -77,6 +78,19 @@ export async function connectTo(
     requestTimeoutMs: 60_000,
     ...options,
   });
+}
+
+/** Returns the index of Quorate's leader, or -1, and its term. Sets the limits first, if there are any. */
+export async function leaderOf(
+  checkout: string,
+  endpoints: readonly string[],
+  limits?: Partial<StoreLimits>,
+): Promise<{ leader: number; term: number }> {
+  await using cluster = await connectTo(checkout, endpoints);
+  await (limits ? cluster.kv.limit(limits) : cluster.kv.get("probe"));
+  const { nodes, leader, term } = await cluster.status();
+  const ids = nodes.map(({ id }) => id).sort();
+  return { leader: ids.indexOf(leader ?? ""), term };
 }
 
 /** Each operation finishes when its work has started. The work never ends. */

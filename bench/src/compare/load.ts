@@ -14,6 +14,7 @@ import {
   embedded,
   type Job,
   type JobQueue,
+  leaderOf,
   type Operation,
 } from "./clients.ts";
 import { openTunnels } from "./tunnel.ts";
@@ -58,7 +59,7 @@ async function drain(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
   const queue = queues[0] as JobQueue;
   const micros: number[] = [];
   let elapsedMs = 0;
-  while (elapsedMs < job.seconds * 1_000) {
+  do {
     // The spare messages keep every slot busy until the round ends.
     const size = job.keys + roundMessages + job.callers;
     for (let missing = size - (await queue.size()); missing > 0; missing -= 1_000)
@@ -66,7 +67,7 @@ async function drain(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
     let workers: ReturnType<JobQueue["work"]>[] = [];
     await new Promise<void>((resolve) => {
       let [seen, lastMs] = [0, 0];
-      const handler = (): void => {
+      const handler = (): unknown => {
         const nowMs = performance.now();
         // Start once as many messages as there are slots have arrived, so that connecting is not measured.
         const measured = ++seen - job.callers;
@@ -77,13 +78,43 @@ async function drain(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
         }
         lastMs = nowMs;
         if (isOver || measured === roundMessages) resolve();
+        return job.handlerMs ? sleep(job.handlerMs) : undefined;
       };
       workers = queues.map((each) => each.work(job.callers / queues.length, handler));
     });
     await Promise.all(workers.map((worker) => worker.close()));
-  }
+  } while (elapsedMs < job.seconds * 1_000);
   return { seconds: elapsedMs / 1_000, micros };
 }
+
+/** Long enough for a worker to finish its message and wait for the next. */
+const idleMs = 10;
+
+/** Sends one message at a time to an idle worker on another connection. `micros` holds the times until the handler. */
+async function dispatch(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
+  const [sender, receiver] = queues as [JobQueue, JobQueue];
+  let started = (_atMs: number): void => {};
+  const worker = receiver.work(1, () => started(performance.now()));
+  const deliver = async (): Promise<number> => {
+    const sentMs = performance.now();
+    const [startedMs] = await Promise.all([
+      new Promise<number>((resolve) => (started = resolve)),
+      sender.add(1),
+    ]);
+    await sleep(idleMs);
+    return Math.round((startedMs - sentMs) * 1_000);
+  };
+  // The first message also waits for the worker to connect.
+  await deliver();
+  const micros: number[] = [];
+  const startMs = performance.now();
+  while (performance.now() < startMs + job.seconds * 1_000) micros.push(await deliver());
+  const seconds = (performance.now() - startMs) / 1_000;
+  await worker.close();
+  return { seconds, micros };
+}
+
+const queueLoads: Record<string, typeof drain> = { process: drain, dispatch };
 
 process.on("uncaughtException", (error) => {
   console.error(String(error));
@@ -102,6 +133,10 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log(JSON.stringify(replica.node.status().role ?? null));
     continue;
   }
+  if (job.op === "leader") {
+    console.log(JSON.stringify(await leaderOf(checkout, job.endpoints, JSON.parse(line).limits)));
+    continue;
+  }
   if (job.op === "close") {
     if (open.length > operations.length) await open[0]?.queue?.clear();
     await Promise.all(open.splice(0).map((client) => client.close()));
@@ -113,12 +148,12 @@ for await (const line of createInterface({ input: process.stdin })) {
   while (open.length < job.connections) {
     const client = replica ? embedded(job, replica) : await clients[name](job, checkout);
     open.push(client);
-    if (job.op === "process" && client.queue !== undefined) continue;
+    if (job.op in queueLoads && client.queue !== undefined) continue;
     const prepare = client.operations[job.op];
     if (prepare === undefined) throw new Error(`The ${name} client has no operation "${job.op}".`);
     operations.push(await prepare());
   }
   const queues = open.flatMap(({ queue }) => queue ?? []);
-  console.log(JSON.stringify(await (job.op === "process" ? drain(job, queues) : run(job, operations))));
+  console.log(JSON.stringify(await (queueLoads[job.op]?.(job, queues) ?? run(job, operations))));
 }
 process.exit(0);

@@ -8,7 +8,7 @@ import type { ClientName, Job } from "./clients.ts";
 import { hostsProbe } from "./hosts.ts";
 import type { Timings } from "./load.ts";
 import { Child, root, scratch, script } from "./processes.ts";
-import { postgresPath, type ServerKind, type Servers, secondPort } from "./servers.ts";
+import { postgresPath, quotaBytes, type ServerKind, type Servers, secondPort } from "./servers.ts";
 import { inNamespace } from "./tunnel.ts";
 
 export interface PeerSpec {
@@ -28,6 +28,7 @@ export interface PeerSpec {
 }
 
 export interface Measured {
+  readonly operations: number;
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -36,6 +37,7 @@ export interface Measured {
   readonly histogram: string;
 }
 
+export const defaultCallers = 64;
 const goLoad = `${root}/bench/dist/etcd-load`;
 
 function output(program: string, ...args: string[]): string {
@@ -43,12 +45,14 @@ function output(program: string, ...args: string[]): string {
   return execFileSync(program, args, { encoding: "utf8", env, stdio: "pipe" }).trim();
 }
 
+const version = (program: string, flag = "--version") => /\d+\.[\d.]+/.exec(output(program, flag))?.[0];
+const npm = (name: string) =>
+  `${name} ${JSON.parse(readFileSync(`${root}/bench/node_modules/${name}/package.json`, "utf8")).version}`;
+const etcd = () => `etcd ${version("etcd")}, synced log`;
+const quorate = (checkout = root) =>
+  `Quorate ${commitOf(checkout)}, default settings except a quota of ${quotaBytes / 2 ** 20} MiB, synced log`;
+
 export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec> {
-  const version = (program: string, flag = "--version") => /\d+\.[\d.]+/.exec(output(program, flag))?.[0];
-  const npm = (name: string) =>
-    `${name} ${JSON.parse(readFileSync(`${root}/bench/node_modules/${name}/package.json`, "utf8")).version}`;
-  const etcd = () => `etcd ${version("etcd")}, synced log`;
-  const quorate = (checkout = root) => `Quorate ${commitOf(checkout)}, default settings, synced log`;
   const go = () => {
     output("go", "build", "-o", goLoad, `${root}/bench/go/load.go`);
     return `etcd's Go client (Go ${version("go", "version")})`;
@@ -80,13 +84,27 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     }),
     join,
   });
+  const hosts = (checkout: string): PeerSpec => {
+    const prepare = (): string => {
+      requireHosts();
+      return `${quorate(checkout)}, plain \`ws://\` between four network namespaces`;
+    };
+    return peer("hosts", "quorate", prepare, checkout);
+  };
   const older = baseline ? peer("quorate", "quorate", () => quorate(baseline), baseline) : undefined;
   return {
     quorate: peer("quorate", "quorate", quorate),
     ...(older && { baseline: older, control: { ...older, isControl: true } }),
+    hosts: hosts(root),
+    ...(baseline && { "baseline-hosts": hosts(baseline) }),
     connection: remote("connection", '`failureDetector: "connection"`'),
-    "no-witness": remote("quorate", "default settings"),
-    embedded: embedded({}, () => `${quorate()}, \`join()\` in three network namespaces`),
+    "no-witness": remote("quorate", "default client options"),
+    embedded: embedded(
+      {},
+      () =>
+        `Quorate ${commitOf(root)}, default settings (TTL 15 s), synced log, \`join()\` in three network namespaces`,
+    ),
+    "+ttl": embedded({ sessionTtlMs: 5_000 }, () => "embedded, `sessionTtlMs: 5_000`"),
     "+connection": embedded(
       { failureDetector: "connection" },
       () => 'embedded, `failureDetector: "connection"`',
@@ -129,19 +147,19 @@ export class Peer {
   readonly servers: Servers;
   readonly #process: Child | undefined;
 
-  /** Starts a load generator, unless the servers are embedded replicas. `replica` chooses one of those. */
+  /** Starts a load generator, unless the servers have their own. `replica` chooses one of the embedded replicas. */
   constructor(spec: PeerSpec, servers: Servers, replica?: number) {
     this.spec = spec;
     this.servers = servers;
     const command = spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout);
-    if (spec.server !== "embedded")
+    if (spec.server !== "embedded" && spec.server !== "hosts")
       this.#process = new Child(spec.isRemote ? [...inNamespace, ...command, scratch] : command);
     else if (replica !== undefined) this.#process = servers.nodes[replica];
   }
 
   /** The default among embedded replicas is a follower, because most replicas are followers. */
   get generator(): Child {
-    return this.#process ?? (this.servers.nodes[this.servers.afterLeader(1)] as Child);
+    return this.#process ?? this.servers.client ?? (this.servers.nodes[this.servers.afterLeader(1)] as Child);
   }
 
   async stop(): Promise<void> {
@@ -158,7 +176,7 @@ export class Peer {
     const endpoints = [first, ...others].map((index) => servers.endpoint(index + offset));
     const defaults = {
       op: "put",
-      callers: 64,
+      callers: defaultCallers,
       connections: 1,
       valueBytes: 256,
       seconds: 0,
@@ -171,6 +189,7 @@ export class Peer {
     const histogram = build();
     for (const latency of micros) histogram.recordValue(latency);
     return {
+      operations: micros.length,
       perSecond: micros.length / seconds,
       p50Ms: histogram.getValueAtPercentile(50) / 1_000,
       p99Ms: histogram.getValueAtPercentile(99) / 1_000,

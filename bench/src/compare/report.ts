@@ -12,7 +12,16 @@ const conditionsOf = (rows: Result[]): string =>
   unique(rows.flatMap((row) => row.conditions))
     .map((line) => `- ${line}`)
     .join("\n");
-const ownPeers = ["quorate", "connection", "no-witness", "embedded", "+connection", "+process"];
+const ownPeers = [
+  "quorate",
+  "connection",
+  "no-witness",
+  "hosts",
+  "embedded",
+  "+ttl",
+  "+connection",
+  "+process",
+];
 const etcdLabels = { quorate: "Quorate", etcd: "etcd, Go client", etcd3: "etcd, npm client" };
 /** The panels of the README's plot, by scenario. Each has a title and labels that need no other page. */
 const overview: Record<string, [title: string, labels: Record<string, string>]> = {
@@ -44,7 +53,7 @@ function markdown(head: string[], rows: string[][]): string {
 export function cell(result: Result, peer: string): string {
   const values = valuesOf(result, peer);
   if (values.length === 0) return result.problems[peer]?.split(":")[0] ?? "";
-  const own = "embedded" in result.samples ? "embedded" : "quorate";
+  const own = ["embedded", "hosts"].find((name) => name in result.samples) ?? "quorate";
   const ratios = peer === own ? [] : pairedRatios(result, own, peer);
   const ratio = ratios.length > 0 ? ` **${format(median(ratios))}×**${spread(ratios)}` : "";
   const elections = result.samples[peer]?.reduce((sum, sample) => sum + (sample.elections ?? 0), 0);
@@ -131,6 +140,11 @@ export function writeReport(results: Results, directory: string): string {
       const ratio = median(pairedRatios(row, "port-go", "etcd"));
       if (ratio > 0)
         parts.push(`${row.title}: the Go client reaches ${format(ratio)}× its rate against etcd.`);
+      const old = pairedRatios(row, "baseline-hosts", "baseline");
+      if (old.length > 0)
+        parts.push(
+          `${row.title}: baseline-hosts needs ${format(median(old))}×${spread(old)} that of baseline.`,
+        );
     }
     parts.push(
       ...unique(rows.flatMap((row) => Object.entries(row.problems).map((entry) => entry.join(" ")))),
@@ -141,18 +155,16 @@ export function writeReport(results: Results, directory: string): string {
   return report;
 }
 
-/** Replaces the tables in docs/performance.md, which have every scenario of the groups "takeover" and "table". */
-export function writeTables(rows: Result[], root: string): void {
-  const peers = peersOf(rows).filter((peer) => peer !== "baseline" && peer !== "control");
-  const conditions = conditionsOf(rows).replace(/\n- (baseline|control):.*/g, "");
-  const tables = unique(rows.map(({ group }) => group)).map((name) => {
-    const some = rows.filter(({ group }) => group === name);
-    return table(
-      some,
-      peersOf(some).filter((peer) => peers.includes(peer)),
-    );
-  });
-  replaceSection("bench", [...tables, legend, conditions].join("\n\n"), root);
+/** Replaces a section of docs/performance.md with one table for each list of rows. Other checkouts are left out. */
+export function writeTables(section: string, tables: Result[][], root: string): void {
+  const isPublished = (peer: string): boolean => !/^(baseline|control)/.test(peer);
+  const conditions = conditionsOf(tables.flat()).replace(/\n- (baseline|control).*/g, "");
+  const parts = tables.map((rows) => table(rows, peersOf(rows).filter(isPublished)));
+  replaceSection(
+    section,
+    [...parts, ...(section === "bench" ? [legend] : []), conditions].join("\n\n"),
+    root,
+  );
 }
 
 /** Replaces the plot of the README. */
@@ -166,13 +178,6 @@ export function writeOverview(results: Results, root: string): void {
     return { ...result, title, samples: Object.fromEntries(samples), problems: {} };
   });
   writeFileSync(`${root}/docs/images/benchmark.svg`, plot(rows));
-}
-
-/** Replaces the tables of the group "embedded" in docs/performance.md: first takeovers, and then calls. */
-export function writeEmbedded(rows: Result[], root: string): void {
-  const calls = rows.filter((row) => peersOf([row]).includes("etcd3"));
-  const takeovers = rows.filter((row) => !calls.includes(row));
-  replaceSection("embedded", [table(takeovers), table(calls), conditionsOf(rows)].join("\n\n"), root);
 }
 
 function replaceSection(name: string, text: string, root: string): void {

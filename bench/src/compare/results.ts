@@ -4,6 +4,8 @@
 export interface Sample {
   /** Infinity if the peer did not finish. The runner records that as a problem. */
   readonly value: number;
+  /** Only in a load scenario. */
+  readonly perSecond?: number;
   /** Only in `soak`. */
   readonly elections?: number;
 }
@@ -16,6 +18,8 @@ export interface Result {
   /** The machine, options and versions. Stored per result, because results from separate invocations can be merged. */
   readonly conditions: string[];
   readonly samples: Record<string, Sample[]>;
+  /** How long each peer ran the load before the first sample. */
+  readonly warmUpSeconds: Record<string, number>;
   /** Why a peer was skipped or failed. */
   readonly problems: Record<string, string>;
   /** The output of a standalone benchmark. */

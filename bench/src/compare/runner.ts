@@ -5,10 +5,11 @@ import { Peer, type PeerSpec } from "./peers.ts";
 import type { Result, Results } from "./results.ts";
 import type { Scenario } from "./scenarios.ts";
 import { Servers, type Setup } from "./servers.ts";
+import { isLevel, maxWarmUpSeconds, sliceSeconds } from "./warmUp.ts";
 
 const messageOf = (error: unknown): string => (error as Error).message.replace(/\s+/g, " ").slice(0, 500);
 
-const warmUpSliceSeconds = 2;
+type Step = (name: string, work: (peer: Peer) => Promise<void>) => Promise<void>;
 
 export class Runner {
   readonly #specs: Record<string, PeerSpec>;
@@ -29,7 +30,7 @@ export class Runner {
     if (scenario.setup.name !== this.#setup) await this.stop();
     this.#setup = scenario.setup.name;
     const names = scenario.peers.filter((name) => this.#isAvailable(name, scenario, result, earlier));
-    const step = async (name: string, work: (peer: Peer) => Promise<void>): Promise<void> => {
+    const step: Step = async (name, work) => {
       if (name in result.problems) return;
       try {
         await work(await this.#peer(name, scenario.setup));
@@ -40,24 +41,16 @@ export class Runner {
         await this.stop(this.#peers.get(name)?.servers);
       }
     };
-    // New processes need a longer warm-up for JIT compilation.
-    const slices = names.map(
-      (name) => ((scenario.warmUpSeconds ?? 0) * (this.#peers.has(name) ? 1 : 2)) / warmUpSliceSeconds,
-    );
     for (const name of Object.keys(this.#specs).filter((each) => names.includes(each)))
       await step(name, async ({ servers }) => void (await servers.findLeader()));
-    // The peers take turns, because a peer that idles through the warm-ups of the others becomes slow again.
-    for (let left = Math.max(...slices); left > 0; left -= 1) {
-      for (const name of names.filter((_, at) => slices[at]! >= left))
-        await step(name, async (peer) => void (await scenario.measure(peer, warmUpSliceSeconds, earlier)));
-    }
+    await warmUp(scenario, names, step, result, earlier);
     for (const name of names) await step(name, settle);
     const runs = scenario.series ? 1 : Math.min(this.#runs, scenario.maxRuns ?? Infinity);
     for (let run = 0; run < runs; run += 1) {
       for (const name of run % 2 === 0 ? names : names.toReversed()) {
         await step(name, async (peer) => {
           for (let taken = 0; taken < (scenario.series ?? 1); taken += 1) {
-            const sample = await scenario.measure(peer, this.#seconds, earlier);
+            const sample = await scenario.measure(peer, scenario.seconds ?? this.#seconds, earlier);
             if (sample.value === Infinity) result.problems[name] = "never: it did not finish in time.";
             else result.samples[name] = [...(result.samples[name] ?? []), sample];
             process.stderr.write(".");
@@ -113,6 +106,30 @@ export class Runner {
     }
     await peer.preload(peer.spec.keys ?? setup.keys);
     return peer;
+  }
+}
+
+/** Runs the load in turns, until the rate of each peer is level or its time is over. */
+async function warmUp(
+  { callers, measure }: Scenario,
+  names: readonly string[],
+  step: Step,
+  result: Result,
+  earlier: Results,
+): Promise<void> {
+  if (callers === undefined) return;
+  const rates = new Map(names.map((name): [string, number[]] => [name, []]));
+  const isPending = (name: string): boolean => !(name in result.warmUpSeconds || name in result.problems);
+  for (let turn = 1; names.some(isPending); turn += 1) {
+    for (const [name, own] of rates) {
+      // A warm peer still takes some turns, because a peer that idles becomes slow again.
+      if (!isPending(name) && turn % 5 !== 0) continue;
+      await step(name, async (peer) => {
+        own.push(Number((await measure(peer, sliceSeconds, earlier)).perSecond));
+        const seconds = own.length * sliceSeconds;
+        if (isLevel(own, callers) || seconds >= maxWarmUpSeconds) result.warmUpSeconds[name] ??= seconds;
+      });
+    }
   }
 }
 

@@ -1,7 +1,8 @@
 /** The scenarios, in the order in which they run. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { processorSeconds } from "../cpuTime.ts";
 import { holderTtlMs, type Job } from "./clients.ts";
-import type { Peer } from "./peers.ts";
+import { defaultCallers, type Peer } from "./peers.ts";
 import { median, type Results, type Sample, valuesOf } from "./results.ts";
 import type { Setup } from "./servers.ts";
 import { replicaTakeoverMs, takeoverMs, type Victim } from "./takeover.ts";
@@ -23,8 +24,10 @@ export interface Scenario {
   readonly series?: number;
   /** Limits `--runs` for a slow scenario. */
   readonly maxRuns?: number;
-  /** If set, unrecorded runs of this total duration come first. */
-  readonly warmUpSeconds?: number;
+  /** Replaces `--seconds`. */
+  readonly seconds?: number;
+  /** The concurrency of a load. If set, the peers warm up first, and each sample has `perSecond`. */
+  readonly callers?: number;
   /** Returns a reason if the scenario cannot run. */
   skip?(results: Results): string | undefined;
   measure(peer: Peer, seconds: number, results: Results): Promise<Sample>;
@@ -51,9 +54,14 @@ function load(
     const measured = await peer.run({ seconds, ...job, count: job.callers ?? 1 });
     return { value: measured[latency ?? "perSecond"], ...measured };
   };
-  // V8 optimizes a function after thousands of calls. A single caller needs much longer to make that many commits.
-  const warmUpSeconds = ["put-latency", "put-1"].includes(id) ? 16 : 2;
-  return { id, title, peers, unit: latency ? "ms" : "ops/s", warmUpSeconds, measure };
+  return {
+    id,
+    title,
+    peers,
+    unit: latency ? "ms" : "ops/s",
+    callers: job.callers ?? defaultCallers,
+    measure,
+  };
 }
 
 function gauge(
@@ -181,7 +189,12 @@ function embeddedScenarios(): Scenario[] {
     ...gauge(`embedded-${victim}-${work}`, title, "ms", (peer) =>
       replicaTakeoverMs(peer, `hold-${work}`, victim),
     ),
-    peers: ["embedded", "+connection", ...(victim === "leader" ? ["+process"] : [])],
+    peers: [
+      "embedded",
+      ...(work === "lock" ? ["+ttl"] : []),
+      "+connection",
+      ...(victim === "leader" ? ["+process"] : []),
+    ],
     // These runs are long, and a timer decides their result.
     maxRuns: 2,
   });
@@ -189,15 +202,15 @@ function embeddedScenarios(): Scenario[] {
     ...group(
       "embedded",
       { name: "embedded calls", keys: 1_000 },
-      { ...latency("put", "Put"), warmUpSeconds: 16 },
+      latency("put", "Put"),
       latency("get", "Linearizable get"),
       latency("lock", "Lock and unlock"),
     ),
     ...group(
       "embedded",
       { name: "embedded takeover", keys: 0 },
-      takeover("lock", "follower", "Lock of a killed follower, TTL 15 s"),
-      takeover("lock", "leader", "Lock of a killed Raft leader, TTL 15 s"),
+      takeover("lock", "follower", "Lock of a killed follower"),
+      takeover("lock", "leader", "Lock of a killed Raft leader"),
       takeover("message", "follower", "Message of a killed follower, timeout 30 s"),
       {
         ...takeover("lock", "restarted", "Lock of a restarted follower, after join()"),
@@ -209,15 +222,61 @@ function embeddedScenarios(): Scenario[] {
 }
 
 function queueScenarios(): Scenario[] {
+  const peers = [...own, "bullmq"];
   const row = (id: string, title: string, job: Partial<Job>): Row =>
-    load(id, `Messages processed, ${title}`, [...own, "bullmq"], { op: "process", keys: 0, ...job });
+    load(id, `Messages processed, ${title}`, peers, { op: "process", keys: 0, ...job });
+  const syncs = (id: string, title: string, handlerMs: number): Row => ({
+    ...gauge(id, `Log syncs of a node, ${title}`, "per message", async (peer, seconds) => {
+      const job = { op: "process", keys: 0, callers: 1, handlerMs };
+      // This run fills the queue, so that the sends are not counted.
+      await peer.run(job);
+      const before = await peer.servers.logWrites();
+      const { operations } = await peer.run({ ...job, seconds });
+      return ((await peer.servers.logWrites()) - before) / operations;
+    }),
+    peers: own,
+    // Starting and stopping the worker adds a few syncs to each run.
+    seconds: 4,
+    maxRuns: 2,
+  });
+  const dispatch = { op: "dispatch", callers: 1, connections: 2 };
   return group(
     "jobs",
     { name: "jobs", keys: 0 },
     row("jobs-1", "one at a time", { callers: 1 }),
+    syncs("jobs-syncs", "one message at a time", 0),
+    syncs("jobs-syncs-20ms", "one message at a time, handler of 20 ms", 20),
+    load("jobs-latency", "From send to the handler on an idle queue, p50", peers, dispatch, "p50Ms"),
     row("jobs-64", "64 at a time", {}),
     row("jobs-1000", "1,000 at a time on 20 connections", { callers: 1_000, connections: 20 }),
     row("jobs-backlog", "64 at a time, backlog of 100,000", { keys: 100_000 }),
+  );
+}
+
+/** Frames are masked only between hosts, so the other scenarios do not show what that costs. */
+function hostsScenarios(): Scenario[] {
+  const job = { valueBytes: 64 * 1_024, keys: 100, callers: 16 };
+  const measure: Row["measure"] = async (peer, seconds) => {
+    const pids = [...peer.servers.pids, peer.generator.process.pid as number];
+    const usedSeconds = (): number => pids.reduce((sum, pid) => sum + processorSeconds(pid), 0);
+    const before = usedSeconds();
+    const measured = await peer.run({ ...job, seconds });
+    return { value: (1_000 * (usedSeconds() - before)) / measured.operations, ...measured };
+  };
+  return group(
+    "hosts",
+    { name: "hosts", keys: 0 },
+    {
+      id: "hosts-cpu",
+      title: "CPU time of all processes for a put of 64 KiB, 16 callers",
+      unit: "ms",
+      peers: ["hosts", "quorate", "baseline-hosts", "baseline"],
+      callers: job.callers,
+      // Shorter runs would differ by whether they include a snapshot.
+      seconds: 3,
+      maxRuns: 8,
+      measure,
+    },
   );
 }
 
@@ -240,8 +299,8 @@ function sharedScenarios(shared: Setup): Scenario[] {
       load("put-connections", "Puts, 256 connections", writers, { callers: 256, connections: 256 }),
       load("put-latency", "Put p50, one caller", writers, { callers: 1 }, "p50Ms"),
       {
-        ...load("put-sustained", "Puts for 15 s, with snapshots, 64 callers", stores, { seconds: 15 }),
-        warmUpSeconds: 0,
+        ...load("put-sustained", "Puts for 15 s, with snapshots, 64 callers", stores, {}),
+        seconds: 15,
         maxRuns: 4,
       },
       halfPeak,
@@ -303,6 +362,7 @@ export function scenarios({ keys, maxKeys, soakSeconds }: Sizes): Scenario[] {
     ...takeoverScenarios(),
     ...embeddedScenarios(),
     ...sharedScenarios({ name: "shared", keys }),
+    ...hostsScenarios(),
     ...queueScenarios(),
     ...group("recovery", { name: "recovery", keys, etcdFlags }, failover, restart),
     ...growth(maxKeys),

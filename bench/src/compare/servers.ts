@@ -5,17 +5,19 @@ import { pathToFileURL } from "node:url";
 import type { JoinOptions, StoreLimits } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { memoryOf } from "../cpuTime.ts";
-import { connectTo } from "./clients.ts";
+import { leaderOf } from "./clients.ts";
 import { addressOf, Hosts } from "./hosts.ts";
 import { Child, isListening, scratch, script, until } from "./processes.ts";
 
 /**
  * "gateway" is Quorate with its etcd port open. An "embedded" server is a load generator that calls `join()` in its own
- * network namespace. An "application" calls `join()` on loopback.
+ * network namespace. An "application" calls `join()` on loopback. "hosts" is Quorate with a network namespace for each
+ * node, and one for its client.
  */
 export type ServerKind =
   | "quorate"
   | "gateway"
+  | "hosts"
   | "embedded"
   | "application"
   | "etcd"
@@ -30,11 +32,12 @@ export interface Setup {
   readonly nodes?: number;
   /** Adds 2 ms to each sync and 1 ms to each direction of each link. */
   readonly slow?: boolean;
-  /** Quorate's limits. Default: a quota of 512 MiB. */
+  /** Quorate's limits. Default: a quota of `quotaBytes`. */
   readonly limits?: Partial<StoreLimits>;
   readonly etcdFlags?: readonly string[];
 }
 
+export const quotaBytes: number = 512 * 2 ** 20;
 /** Offsets from a node's first port. The second port is etcd's peer port, or Quorate's etcd port. */
 export const secondPort = 10;
 const proxyPort = 20;
@@ -70,6 +73,8 @@ export class Servers {
   term = 0;
   keys = 0;
   emptyBytes = 0;
+  /** The load generator of "hosts", which other processes cannot reach. */
+  client: Child | undefined;
   readonly #kind: ServerKind;
   readonly #checkout: string;
   readonly #setup: Setup;
@@ -99,12 +104,25 @@ export class Servers {
     return this.pids.reduce((sum, pid) => sum + memoryOf(pid).residentBytes, 0) / this.pids.length;
   }
 
+  /** Returns the mean number of synced log writes of a Quorate node since its start. */
+  async logWrites(): Promise<number> {
+    let sum = 0;
+    for (const index of this.indexes) {
+      const page = await (await fetch(`http://${this.endpoint(index)}/metrics`)).text();
+      const [, count] = /^quorate_disk_write_duration_seconds_count\S* (\d+)/m.exec(page) ?? [];
+      if (count === undefined) throw new Error(`The metrics of n${index} have no count of log writes.`);
+      sum += Number(count);
+    }
+    return sum / this.indexes.length;
+  }
+
   /** Returns the index of the node that is `places` after the leader. */
   afterLeader(places: number): number {
     return (this.leader + places) % this.indexes.length;
   }
 
   endpoint(offset: number): string {
+    if (this.#kind === "hosts") return `${addressOf(offset)}:7101`;
     return `127.0.0.1:${this.#base + offset + (this.#setup.slow ? proxyPort : 0)}`;
   }
 
@@ -114,6 +132,10 @@ export class Servers {
       const ports = this.indexes.flatMap((index) => [this.#base + index, this.#base + index + secondPort]);
       this.#proxy = new Child(script("slowLinks", ...ports.map((port) => `${port + proxyPort}:${port}`)));
       await until("the proxy", () => isListening(Math.max(...ports) + proxyPort));
+    }
+    if (this.#kind === "hosts") {
+      const host = await this.#hosts.renew(this.indexes.length);
+      this.client = new Child([...host, ...script("load", "quorate", this.#checkout)]);
     }
     if (this.#kind === "bare") await this.launch([1, 2]);
     await this.launch(this.#kind === "bare" || this.#kind === "gateway" ? [0] : this.indexes);
@@ -136,13 +158,15 @@ export class Servers {
       const isNode = command[0] === process.execPath && this.#kind !== "application";
       if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS));
       if (this.#setup.slow) command.unshift(...slowSync(this.#kind));
+      if (this.#kind === "hosts") command.unshift(...(await this.#hosts.renew(index)));
       this.nodes[index] = new Child(command, isNode ? tuning.nodeEnvironment(process.env) : process.env);
     }
     for (const index of indexes) {
       const node = this.nodes[index] as Child;
-      await until(this.#kind, () => {
+      await until(this.#kind, async () => {
         if (node.process.exitCode !== null) throw new Error(`${this.#kind} exited: ${node.errors}`);
-        return isListening(this.#base + index);
+        // The client of "hosts" retries until the nodes listen.
+        return this.#kind === "hosts" || isListening(this.#base + index);
       });
     }
     await this.findLeader(true);
@@ -175,22 +199,19 @@ export class Servers {
         const roles = this.nodes.map((node) => node.ask("A replica", { op: "role" }));
         this.leader = (await Promise.all(roles)).indexOf("leader");
       } else {
-        await using cluster = await connectTo(this.#checkout, endpoints);
-        const { limits = { quotaBytes: 2 ** 29 } } = this.#setup;
-        await (setsLimits ? cluster.kv.limit(limits) : cluster.kv.get("probe"));
-        const { nodes, leader, term } = await cluster.status();
-        this.term = term;
-        this.leader = nodes
-          .map(({ id }) => id)
-          .sort()
-          .indexOf(leader ?? "");
+        const limits = setsLimits ? (this.#setup.limits ?? { quotaBytes }) : undefined;
+        const found = await (this.client?.ask<Awaited<ReturnType<typeof leaderOf>>>(
+          "The search for a leader",
+          { op: "leader", endpoints, limits },
+        ) ?? leaderOf(this.#checkout, endpoints, limits));
+        [this.leader, this.term] = [found.leader, found.term];
       }
       return this.leader >= 0;
     });
   }
 
   async stop(): Promise<void> {
-    await Promise.all([...this.nodes, this.#proxy].map((child) => child?.kill()));
+    await Promise.all([...this.nodes, this.#proxy, this.client].map((child) => child?.kill()));
     await this.#hosts.stop();
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
   }
@@ -204,9 +225,14 @@ export class Servers {
     const peers = (scheme: string, offset: number) =>
       this.indexes.map((other) => `n${other}=${scheme}://${this.endpoint(other + offset)}`);
     switch (this.#kind) {
-      case "quorate": {
-        const [listen, config] = [`ws://127.0.0.1:${port}`, `${dir}.json`];
-        writeFileSync(config, JSON.stringify(this.#join));
+      case "quorate":
+      case "hosts": {
+        const isRemote = this.#kind === "hosts";
+        const [listen, config] = [
+          `ws://${isRemote ? this.endpoint(index) : `127.0.0.1:${port}`}`,
+          `${dir}.json`,
+        ];
+        writeFileSync(config, JSON.stringify({ ...this.#join, ...(isRemote && { insecure: true }) }));
         return [...cli, "node", ...flags({ id, listen, peers: peers("ws", 0), "data-dir": dir, config })];
       }
       case "application": {
