@@ -34,7 +34,7 @@ function outcome(seed: number, probes: readonly string[] = [], fails = false): S
 
 describe("the options of quorate sim", () => {
   it("have defaults", () => {
-    expect(parse({})).toMatchObject({ from: 1, to: 100, nodes: 5, profile: "swarm", durationMs: 8_000 });
+    expect(parse({})).toMatchObject({ from: 1, to: 10, nodes: 5, profile: "swarm", durationMs: 8_000 });
     expect(parse({ seed: "9", nodes: "3", time: "2s" })).toMatchObject({ from: 9, to: 9, durationMs: 2_000 });
   });
 

@@ -47,6 +47,12 @@ describe("quorate sim", () => {
     expect(lines.at(-2)).toMatch(/^2 seeds, .*: no violation$/);
   });
 
+  it("runs ten seeds by default, and says how to search longer", async () => {
+    const lines = await linesOf(["--layer", "raft", "--nodes", "3", "--time", "100ms"]);
+    expect(lines.at(-3)).toMatch(/^10 seeds, .*: no violation$/);
+    expect(lines.at(-1)).toBe("To search longer, add --seed 1..1000.");
+  });
+
   it("replays a schedule as a story or a trace, with the same trace hash", async () => {
     const { schedule, traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     const file = join(folder, "run.json");

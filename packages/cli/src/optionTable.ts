@@ -76,7 +76,7 @@ const definitions = {
     value: "FILE",
     about: "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
   },
-  seed: { value: "N|A..B", about: "print the story of one seed, or check a range (default: 1..100)" },
+  seed: { value: "N|A..B", about: "print the story of one seed, or check a range (default: 1..10)" },
   "skip-grace-period": { about: "grant leases immediately; safe only if all previous holders have stopped" },
   "source-ca": { value: "FILE", about: "CA certificates used to verify etcd's certificate" },
   "source-cert": { value: "FILE", about: "certificate to present to etcd" },

@@ -20,6 +20,8 @@ export interface SimOptions {
   readonly json: boolean;
 }
 
+/** These seeds take about half a minute on two cores. */
+const defaultSeeds = "1..10";
 const lastSeed = 0xffff_ffff;
 
 const conflicts: Readonly<Partial<Record<OptionName, readonly OptionName[]>>> = {
@@ -36,7 +38,7 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
   }
   const nodes = Number(choiceOption(options, "nodes", ["3", "5", "7"]) ?? 5);
   const partition = partitionOption(options, nodes);
-  const [from, to] = seedRange(textOption(options, "seed") ?? (partition ? "1" : "1..100"));
+  const [from, to] = seedRange(textOption(options, "seed") ?? (partition ? "1" : defaultSeeds));
   const forOneRun = ["html", "trace"].find((name) => name in options);
   if (forOneRun !== undefined && from !== to && options.replay === undefined) {
     throw new UsageError(`--${forOneRun} requires --seed with one seed, or --replay.`);
