@@ -37,11 +37,11 @@ function includes(members: readonly Member[], id: MemberId): boolean {
 export function membersOf(configuration: Configuration): readonly Member[] {
   const { voters, outgoing, learners } = configuration;
   if (outgoing.length === 0 && learners.length === 0) return voters;
-  const members = new Map<MemberId, Member>();
-  for (const member of [...voters, ...learners, ...outgoing]) {
-    if (!members.has(member.id)) members.set(member.id, member);
+  const members: Member[] = [];
+  for (const member of voters.concat(learners, outgoing)) {
+    if (!includes(members, member.id)) members.push(member);
   }
-  return [...members.values()];
+  return members;
 }
 
 /** Returns the current and outgoing voters, without duplicates. */

@@ -201,7 +201,13 @@ export function storeNodeFactory(
           clock: process.clock,
           lifeline: () => lifelines.open(process, [host.name]),
           lifelines: lifelines.portOf(process, host.name),
-          machines: await loadMachines(host.machines, opened.logger, process.clock),
+          machines: await loadMachines(
+            host.machines,
+            opened.logger,
+            process.clock,
+            undefined,
+            host.machineGuards,
+          ),
           archive: async () => checkedPorts(cluster, host, await archiveDirectory(cluster, host, process)),
         },
         {

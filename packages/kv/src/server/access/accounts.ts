@@ -69,9 +69,10 @@ export function largestHolder<Holder extends { readonly account: Account; readon
   );
 }
 
+const resourceNames = Object.keys(resources) as Resource[];
+
 function eachResource<Value>(make: (resource: Resource) => Value): Record<Resource, Value> {
-  const names = Object.keys(resources) as Resource[];
-  return Object.fromEntries(names.map((name) => [name, make(name)])) as Record<Resource, Value>;
+  return Object.fromEntries(resourceNames.map((name) => [name, make(name)])) as Record<Resource, Value>;
 }
 
 export class Account {
@@ -194,7 +195,7 @@ export class Accounts {
    * user's share, whichever is larger.
    */
   report(): { name: string; used: number; ratio: number; warning: string | undefined }[] {
-    const local = eachResource((name): LimitUsage => {
+    const local = resourceNames.map((name): LimitUsage => {
       const users = new Map([...this.#users].map(([id, { held }]) => [id, held[name]]));
       const { portLimit, used } = this.#pools[name];
       const limit = Math.min(this.#pools[name].limit, portLimit);
@@ -208,7 +209,7 @@ export class Accounts {
       };
     });
     const limited = [...this.#store.access.users.values()].filter(isLimited);
-    return [...storeUsage(this.#store), ...Object.values(local)].map((usage) => {
+    return [...storeUsage(this.#store), ...local].map((usage) => {
       const { name, noun, limit, share, used, users } = usage;
       const holders = limited.map((user) => ({ user: user.name, held: users.get(user.id) ?? 0 }));
       const notices = holders

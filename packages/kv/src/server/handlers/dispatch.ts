@@ -346,25 +346,21 @@ export class RequestHandler {
 
   #status(isMonitor: boolean): Extract<ResponseBody, { kind: "status" }>["status"] {
     const { node, host, checker, leadership } = this.#ports;
+    const status = node.status();
     const limits = isMonitor ? this.#ports.accounts.report() : [];
     const warnings = [
       ...notices("QUOTA_LOW", quotaAlarm(host.store)),
       ...notices("LIMIT_NEAR", ...limits.map(({ warning }) => warning)),
-      ...notices("DISK_LOW", diskWarning(node.status())),
+      ...notices("DISK_LOW", diskWarning(status)),
       ...notices("GRACE_PERIOD", graceWarning(host.store)),
-      ...machineWarnings(host, node.status()),
+      ...machineWarnings(host, status),
       ...this.#ports.membership.warnings(),
       ...notices("STATE_DIVERGED", checker.warning),
       ...notices("REVISION_LOW", this.#minRevisionWarning()),
       ...(this.#options.warnings?.() ?? []),
       ...notices("LEASE_FLAPPING", ...(leadership.current?.ready?.flapping.warnings ?? [])),
     ];
-    const report = statusReport({
-      status: node.status(),
-      store: host.store,
-      ...this.#options,
-      warnings,
-    });
+    const report = statusReport({ status, store: host.store, ...this.#options, warnings });
     const machines = isMonitor ? machineSizes(host.store.machines) : [];
     return machines.length === 0 ? report : { ...report, machines };
   }
