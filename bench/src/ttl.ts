@@ -3,7 +3,7 @@
  *
  *   pnpm bench ttl [seeds, default 10]
  *
- * The leases that live replicas lose during a fault are counted in the simulator. The CPU time is measured on real nodes.
+ * The simulator counts the leases that live replicas lose during a fault. The CPU time is measured on real nodes.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";

@@ -22,8 +22,8 @@ const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: {
   };
 
 /**
- * `chain` neither hangs nor starts asynchronous work. A time limit would start a thread for each command, and would make
- * a run depend on the load of the computer.
+ * `chain` neither hangs nor starts asynchronous work. A time limit would start a thread for each command, and make a
+ * run depend on the load of the computer.
  */
 const noGuards: MachineGuards = {
   runWithin: (_timeoutMs, fn) => fn(),
