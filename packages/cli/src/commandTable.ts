@@ -651,7 +651,8 @@ export const commandTable: readonly CommandSpec[] = [
       "list",
     ],
     example: "--partition n1,n2 --at 2s --heal 5s\n--seed 7 --profile partitions\n--seed 1..1000",
-    notes: "To search longer, give --seed a larger range. A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
+    notes:
+      "To search longer, give --seed a larger range. A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
     optionDescriptions: {
       nodes: "number of nodes: 3, 5 or 7 (default: 5)",
       at: "start the partition at this virtual time (default: 2s)",

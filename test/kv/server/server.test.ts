@@ -167,7 +167,7 @@ describe("the server", () => {
   it("requests a read index in the same turn as a concurrent write", async () => {
     const [reads, proposed] = [node.reads, node.proposed.length];
     connected().request(put("key"), get);
-    await Promise.resolve();
+    await new Promise((resolve) => setImmediate(resolve));
     expect([node.reads - reads, node.proposed.length - proposed]).toEqual([1, 1]);
   });
 

@@ -63,6 +63,61 @@ it("authorizes each write as its own user when it is applied", async () => {
   expect([...fixture.host.store.pairs.records()].map(({ key }) => key)).toEqual(["first", "second"]);
 });
 
+it("combines the writes that different connections send in one turn", async () => {
+  const wires = ["a", "b", "c"].map((key) => ({ key, wire: fixture.connect("admin") }));
+  // Like the callbacks of sockets, each of these is followed by all microtasks.
+  for (const { key, wire } of wires) setImmediate(() => wire.request(...puts(key)));
+  await settle();
+  expect(entrySizes()).toEqual([3]);
+});
+
+/** Sends each key in its own turn, while commits take until the test ends them. Returns the functions that end them. */
+async function putDuringCommits(...keys: string[]): Promise<(() => void)[]> {
+  const commits: (() => void)[] = [];
+  fixture.node.onPropose = () => new Promise((resolve) => commits.push(resolve));
+  for (const key of keys) {
+    fixture.connect("admin").request(...puts(key));
+    await settle();
+  }
+  return commits;
+}
+
+it("collects writes while two entries are being committed, until one has its result", async () => {
+  const commits = await putDuringCommits("a", "b", "c", "d", "e");
+  expect(entrySizes()).toEqual([1, 1]);
+  commits[0]?.();
+  await settle();
+  expect(entrySizes()).toEqual([1, 1, 3]);
+});
+
+it("lets a write wait for at most 1 ms, however slow the commits are", async () => {
+  await putDuringCommits("a", "b", "c", "d");
+  await fixture.clock.pass(1);
+  expect(entrySizes()).toEqual([1, 1, 2]);
+  await putDuringCommits("e");
+  await fixture.clock.pass(1);
+  expect(entrySizes()).toEqual([1, 1, 2, 1]);
+});
+
+it("does not let the rest of a large request wait for its full entries", async () => {
+  fixture.node.onPropose = () => new Promise(() => {});
+  const request = execute({ ...put("a"), value: new Uint8Array(50_000) });
+  fixture.connect("admin").request(...Array(7).fill(request));
+  await settle();
+  expect(entrySizes()).toEqual([2, 2, 2, 1]);
+});
+
+it("does not let a single caller wait, also after failed entries", async () => {
+  const wire = fixture.connect("admin");
+  for (const isRefused of [true, true, true, false, false, false]) {
+    fixture.node.onPropose = () =>
+      isRefused ? Promise.reject(new QuorateError("OVERLOADED", "")) : undefined;
+    wire.request(...puts("a"));
+    await settle();
+  }
+  expect(entrySizes()).toEqual([1, 1, 1, 1, 1, 1]);
+});
+
 it("keeps other commands in order and in their own entries", async () => {
   const open = execute({ kind: "openSession", ttlMs: 60_000 });
   fixture.connect("admin").request(...puts("a", "b", "c"), open, open, ...puts("d", "e", "f"));

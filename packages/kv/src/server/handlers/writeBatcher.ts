@@ -1,12 +1,13 @@
 /**
- * Combines key-value writes into as few log entries as possible. Writes are combined if they are handled together, for
- * example because they arrived in one request. Commands enter the log in the order in which they are added.
+ * Combines key-value writes into as few log entries as possible, whichever connections they came from. Commands enter
+ * the log in the order in which they are added.
  *
- * A write is never delayed to wait for more writes. A batch is proposed in a microtask, so it is ready by the next time
- * that the Raft node processes proposals.
+ * A full batch is proposed at once. A partial batch is proposed at the end of the turn, after all sockets were read.
+ * If two partial batches are still being committed, it waits for one of them, but only for `maxWaitMs`. So a single
+ * caller never waits, and a slow link does not make the wait longer.
  */
 
-import type { QuorateError } from "@quorate/base";
+import type { Cancel, Clock, QuorateError } from "@quorate/base";
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
 import { asQuorateError } from "../errors.ts";
 
@@ -18,35 +19,60 @@ type Settle = (outcome: CommandResult | QuorateError) => void;
  * other work while it applies an entry.
  */
 const maxBatchWeight = 131_072;
+/** Each entry costs every node a frame, a sync and several wake-ups, however few writes it has. */
+const maxPartialBatches = 2;
+const maxWaitMs = 1;
 
 export class WriteBatcher {
+  readonly #clock: Pick<Clock, "after" | "defer">;
   readonly #propose: Propose;
   #proposals: Uint8Array[] = [];
   #settlers: Settle[] = [];
   #weight = 0;
+  /** The number of partial batches that are being committed. */
+  #partialBatches = 0;
+  #cancelWait: Cancel | undefined;
 
-  constructor(propose: Propose) {
+  constructor(clock: Pick<Clock, "after" | "defer">, propose: Propose) {
+    this.#clock = clock;
     this.#propose = propose;
   }
 
   /** Calls `settle` once, asynchronously. A proposal of infinite weight gets its own entry. */
   add(proposal: Uint8Array, weight: number, settle: Settle): void {
-    if (this.#weight + weight > maxBatchWeight) this.#flush();
+    if (this.#weight + weight > maxBatchWeight) void this.#flush();
     this.#proposals.push(proposal);
     this.#settlers.push(settle);
     this.#weight += weight;
-    if (weight >= maxBatchWeight) this.#flush();
-    else if (this.#proposals.length === 1) void Promise.resolve().then(() => this.#flush());
+    if (weight >= maxBatchWeight) void this.#flush();
+    else if (this.#proposals.length === 1) this.#schedule();
   }
 
-  #flush(): void {
+  #schedule(): void {
+    const flush = (): void => void this.#flushPartial();
+    if (this.#partialBatches < maxPartialBatches) this.#clock.defer(flush);
+    else this.#cancelWait ??= this.#clock.after(maxWaitMs, flush);
+  }
+
+  async #flushPartial(): Promise<void> {
+    if (this.#proposals.length === 0) return;
+    this.#partialBatches += 1;
+    await this.#flush();
+    this.#partialBatches -= 1;
+    if (this.#cancelWait !== undefined) this.#schedule();
+  }
+
+  /** Resolves when the batch has its outcome. */
+  async #flush(): Promise<void> {
     const proposals = this.#proposals;
     const settlers = this.#settlers;
     if (proposals[0] === undefined) return;
     this.#proposals = [];
     this.#settlers = [];
     this.#weight = 0;
-    this.#propose(proposals.length === 1 ? proposals[0] : encodeBatch(proposals)).then(
+    this.#cancelWait?.();
+    this.#cancelWait = undefined;
+    await this.#propose(proposals.length === 1 ? proposals[0] : encodeBatch(proposals)).then(
       ({ result }) => {
         for (const [at, settle] of settlers.entries()) settle(result.batched?.[at] ?? result);
       },

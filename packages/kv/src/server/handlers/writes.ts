@@ -71,13 +71,14 @@ const refusalWeight = 1_024;
 export class WriteRequests {
   readonly #ports: WritePorts;
   readonly #options: WriteOptions;
-  readonly #batcher: WriteBatcher = new WriteBatcher((data) => this.#propose(data));
+  readonly #batcher: WriteBatcher;
   readonly #machines: MachineGate;
   #bumping: Promise<unknown> | undefined;
 
   constructor(ports: WritePorts, options: WriteOptions) {
     this.#ports = ports;
     this.#options = options;
+    this.#batcher = new WriteBatcher(ports.clock, (data) => this.#propose(data));
     this.#machines = new MachineGate(ports);
   }
 
