@@ -19,11 +19,12 @@ describe("a list of leases", () => {
     const { lease } = await singleNode();
     const names = Array.from({ length: 300 }, (_, n) => `shard/${String(n).padStart(3, "0")}`);
     const data = new Uint8Array(65_000);
-    await Promise.all(names.map((name) => lease.acquire(name, { data })));
+    const held = await Promise.all(names.map((name) => lease.acquire(name, { data })));
     const found = await lease.list({ prefix: "shard/" });
     expect(found.map(({ name }) => name)).toEqual(names);
     const some = await lease.list({ prefix: "shard/", limit: 200 });
     expect(some.map(({ name }) => name)).toEqual(names.slice(0, 200));
+    await Promise.all(held.map((each) => each.release()));
   });
 });
 
