@@ -50,7 +50,7 @@ describe("quorate sim", () => {
   it("runs ten seeds by default, and says how to search longer", async () => {
     const lines = await linesOf(["--layer", "raft", "--nodes", "3", "--time", "100ms"]);
     expect(lines.at(-3)).toMatch(/^10 seeds, .*: no violation$/);
-    expect(lines.at(-1)).toBe("To search longer, add --seed 1..1000.");
+    expect(lines.at(-1)).toBe("To search longer, add a larger range, such as --seed 1..100.");
   });
 
   it("replays a schedule as a story or a trace, with the same trace hash", async () => {

@@ -650,7 +650,7 @@ export const commandTable: readonly CommandSpec[] = [
       "json",
       "list",
     ],
-    example: "--partition n1,n2 --at 2s --heal 5s\n--seed 7 --profile partitions\n--seed 1..1000",
+    example: "--partition n1,n2 --at 2s --heal 5s\n--seed 7 --profile partitions\n--seed 1..100",
     notes:
       "To search longer, give --seed a larger range. A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
     optionDescriptions: {

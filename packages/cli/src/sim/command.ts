@@ -24,7 +24,7 @@ export async function runSim(options: ParsedOptions): Promise<number> {
       : await runRange(sim, tasks, settings, tally);
   print(settings.json ? [JSON.stringify(tally.summary(settings.probes))] : tally.lines(settings.probes));
   if (isPassed && more.length > 0 && options.seed === undefined && !settings.json)
-    print(["To search longer, add --seed 1..1000."]);
+    print(["To search longer, add a larger range, such as --seed 1..100."]);
   return isPassed ? exitCodes.done : exitCodes.failed;
 }
 
