@@ -19,25 +19,38 @@ const longestTtlMs = Math.max(...ttlsMs);
 const replicas = ["n1", "n2", "n3"];
 const clients = 200;
 
-type Fault = (world: VirtualWorld, leader: string) => unknown;
+/** Returns the live replicas that the fault affects. */
+type Fault = (world: VirtualWorld, leader: string) => string[];
+
+const killLeader: Fault = (world, leader) => {
+  world.crash(leader);
+  return replicas.filter((name) => name !== leader);
+};
 
 function killLeaderOnSlowDisks(meanLatencyMs: number): Fault {
   return (world, leader) => {
     for (const node of replicas) world.inject({ kind: "slowDisk", node, meanLatencyMs, forMs: 6_000 });
-    world.crash(leader);
+    return killLeader(world, leader);
   };
 }
 
 function freezeFollower(forMs: number): Fault {
-  return (world, leader) => world.pause(replicas.find((name) => name !== leader) as string, forMs);
+  return (world, leader) => {
+    const follower = replicas.find((name) => name !== leader) as string;
+    world.pause(follower, forMs);
+    return [follower];
+  };
 }
 
 function cutAllLinks(forMs: number): Fault {
-  return (world) => world.inject({ kind: "partition", groups: replicas.map((name) => [name]), forMs });
+  return (world) => {
+    world.inject({ kind: "partition", groups: replicas.map((name) => [name]), forMs });
+    return replicas;
+  };
 }
 
 const faults: Record<string, Fault> = {
-  "The Raft leader is killed": (world, leader) => world.crash(leader),
+  "The Raft leader is killed": killLeader,
   "The same, while syncs take about 500 ms": killLeaderOnSlowDisks(500),
   "One replica is frozen for 3 s": freezeFollower(3_000),
   "One replica is frozen for 5 s": freezeFollower(5_000),
@@ -47,7 +60,7 @@ const faults: Record<string, Fault> = {
   "No quorum for 9 s": cutAllLinks(9_000),
 };
 
-/** Each replica holds one lease with each TTL. Returns, for each live replica, which of them it has lost. */
+/** Each replica holds one lease with each TTL. Returns, for each affected replica, which of them it has lost. */
 async function lossesOf(fault: Fault, seed: number): Promise<boolean[][]> {
   const { value } = await virtualCluster({ nodes: replicas.length, seed }, async (world) => {
     const acquire = (name: string) =>
@@ -55,10 +68,10 @@ async function lossesOf(fault: Fault, seed: number): Promise<boolean[][]> {
     const holders = await Promise.all(replicas.map(async (name) => ({ name, leases: await acquire(name) })));
     // The seeds spread the start of the fault over the time between two renewals.
     await world.sleep(1_000 + Math.round((seed / seeds) * (longestTtlMs / 4)));
-    fault(world, world.leader as string);
+    const affected = fault(world, world.leader as string);
     await world.sleep(longestTtlMs);
     return holders
-      .filter(({ name }) => world.stateOf(name) !== "down")
+      .filter(({ name }) => affected.includes(name))
       .map(({ leases }) => leases.map(({ status }) => status === "lost"));
   });
   return value;
