@@ -76,6 +76,25 @@ it("wakes a waiting worker while the send is replicated", () =>
     expect(waitsMs.at(-1)).toBeLessThan(70);
   }));
 
+it("wakes no worker for a send to a full queue", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const cluster = world.connect("app");
+    const queue = cluster.queue("q", { maxMessages: 1 });
+    await queue.send(0, { delayMs: 3_600_000 });
+    world
+      .connect("worker")
+      .queue("q")
+      .process(() => {});
+    await world.sleep(1_200);
+    const before = await commitIndexOf(cluster);
+    for (let count = 0; count < 20; count += 1) {
+      await expect(queue.send(1)).rejects.toMatchObject({ code: "QUOTA_EXCEEDED" });
+      await world.sleep(10);
+    }
+    // The key clock can add a reading.
+    expect((await commitIndexOf(cluster)) - before).toBeLessThan(23);
+  }));
+
 it("wakes no worker for a send that cannot be received yet", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
     const cluster = world.connect("app");

@@ -13,6 +13,7 @@ import {
   type OrderedMap,
   receivableCount,
   type StoreState,
+  sizeOf,
 } from "../../machine/index.ts";
 import type { QueueMonitor } from "../queueMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
@@ -115,12 +116,14 @@ export class QueueLines {
    * Wakes a waiter while a send is still being replicated, if the message will be receivable at once. The waiter's
    * receive follows the send in the log. If the send fails, the waiter finds nothing, and keeps its place.
    */
-  proposed({ name, delayMs, atMs, orderingKey, deduplication }: CommandOf<"sendMessage">): void {
+  proposed({ name, delayMs, atMs, orderingKey, deduplication, maxMessages }: CommandOf<"sendMessage">): void {
     const line = this.#lines.get(name);
     const waiter = line?.waiters.minKey();
     if (line === undefined || waiter === undefined || line.offered > 0) return;
-    const mayWait = (delayMs ?? atMs ?? orderingKey ?? deduplication) !== undefined;
-    if (!mayWait && !this.#store.queues.byName.get(name)?.isPaused) this.#offer(line, waiter, 1);
+    if ((delayMs ?? atMs ?? orderingKey ?? deduplication) !== undefined) return;
+    const queue = this.#store.queues.byName.get(name);
+    if (queue !== undefined && (queue.isPaused || sizeOf(queue) >= maxMessages)) return;
+    this.#offer(line, waiter, 1);
   }
 
   applied({ queues, proposal }: Applied): void {
