@@ -3,5 +3,4 @@
 export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
 export { type AutopilotOptions, resolveAutopilot } from "./autopilot/options.ts";
 export { loadMachines, MachineRunner } from "./hosting/runner.ts";
-export type { MachineGuards } from "./hosting/supervisor.ts";
 export { bootstrapFromStore, type Predecessor, replayStore } from "./restore/newCluster.ts";

@@ -34,7 +34,7 @@ import { importDefault } from "./machineModule.ts";
 import { changeRefusal, QueryGuard } from "./queryGuard.ts";
 import { isChangedCopy, ReducerError, reducerRemedy } from "./reducerCheck.ts";
 import { hashMachineState, loadState, saveState } from "./savedState.ts";
-import { type MachineGuards, MachineSupervisor } from "./supervisor.ts";
+import { MachineSupervisor } from "./supervisor.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
@@ -99,7 +99,6 @@ export async function loadMachines(
   logger: Logger,
   clock: Pick<Clock, "nowMs">,
   longPauseMs: number = Number.POSITIVE_INFINITY,
-  guards?: MachineGuards,
 ): Promise<ReadonlyMap<string, MachineCode>> {
   if (!Array.isArray(sources)) throw invalidArgument("machines must be an array.");
   if (sources.length > maxFeatures)
@@ -111,7 +110,7 @@ export async function loadMachines(
       if (typeof source === "string" && !URL.canParse(source))
         throw new Error(`"${source}" is not a URL. Convert a path with pathToFileURL() from node:url.`);
       const definition = resolveMachine(isModule ? await importDefault(new URL(String(source))) : source);
-      const supervisor = new MachineSupervisor(definition, logger, clock, longPauseMs, guards);
+      const supervisor = new MachineSupervisor(definition, logger, clock, longPauseMs);
       // An initial state that cannot be saved fails the start.
       finish(saveState(supervisor.run(() => definition.initial())));
       const { name, version, minVersion } = definition;

@@ -21,12 +21,6 @@ const checkBurstMs = 100;
 const determinismRemedy =
   "Put times, random values and new ids in the command, and keep all data in the state.";
 
-/** The guards around a machine's code. They use real time and the real process, so a simulation may replace them. */
-export interface MachineGuards {
-  readonly runWithin: typeof runWithin;
-  readonly withStrayErrors: typeof withStrayErrors;
-}
-
 export class MachineSupervisor {
   readonly definition: ResolvedMachine;
   readonly logger: Logger;
@@ -38,7 +32,6 @@ export class MachineSupervisor {
   /** By query name. */
   readonly #refusedUntilMs = new Map<string, number>();
   readonly #longPauseMs: number;
-  readonly #guards: MachineGuards;
   #pause: { readonly warning: string; readonly untilMs: number } | undefined;
   readonly #uncheckedQueries = new Set<string>();
   /** The time at which past checks no longer count. */
@@ -51,14 +44,7 @@ export class MachineSupervisor {
   #strayErrors = 0;
   #strayWarning: string | undefined;
 
-  constructor(
-    definition: ResolvedMachine,
-    logger: Logger,
-    clock: Pick<Clock, "nowMs">,
-    longPauseMs: number,
-    guards: MachineGuards = { runWithin, withStrayErrors },
-  ) {
-    this.#guards = guards;
+  constructor(definition: ResolvedMachine, logger: Logger, clock: Pick<Clock, "nowMs">, longPauseMs: number) {
     this.#longPauseMs = longPauseMs;
     this.definition = definition;
     this.logger = logger;
@@ -80,11 +66,11 @@ export class MachineSupervisor {
 
   /** Calls the machine's code. */
   run<T>(fn: () => T): T {
-    return this.#guards.withStrayErrors((error) => this.#reportStray(error), fn);
+    return withStrayErrors((error) => this.#reportStray(error), fn);
   }
 
   runLimited<T>(activity: string, timeoutMs: number, fn: () => T): T {
-    return this.#time(activity, () => this.run(() => this.#guards.runWithin(timeoutMs, fn)));
+    return this.#time(activity, () => this.run(() => runWithin(timeoutMs, fn)));
   }
 
   *timeSteps<T>(activity: string, steps: Steps<T>): Steps<T> {

@@ -1,6 +1,6 @@
 import type { AnyMachineDefinition } from "@quorate/client";
 import type { ResolvedClientOptions } from "@quorate/client/internal";
-import type { AssembledNode, AutopilotOptions, MachineGuards } from "@quorate/node/internal";
+import type { AssembledNode, AutopilotOptions } from "@quorate/node/internal";
 import type { LogStore, MemberId, NodeId, RaftNode, RaftOptions, TransportHandlers } from "@quorate/raft";
 import { SimulatedDirectory } from "../environment/disk/directory.ts";
 import { MachineStorage } from "../environment/disk/machineStorage.ts";
@@ -85,8 +85,6 @@ export class SimulatedHost {
   mayBootstrap = true;
   /** The application-defined machines of the host's key-value node. Takes effect when the node next starts. */
   machines: readonly AnyMachineDefinition[] = [];
-  /** Replaces the production guards around the code of `machines`. */
-  machineGuards: MachineGuards | undefined;
   /** The options of the embedded client. Takes effect when the node next starts. */
   clientOptions: Omit<ResolvedClientOptions, "endpoints"> = {
     requestTimeoutMs: 2_000,

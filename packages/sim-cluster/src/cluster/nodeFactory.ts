@@ -201,13 +201,7 @@ export function storeNodeFactory(
           clock: process.clock,
           lifeline: () => lifelines.open(process, [host.name]),
           lifelines: lifelines.portOf(process, host.name),
-          machines: await loadMachines(
-            host.machines,
-            opened.logger,
-            process.clock,
-            undefined,
-            host.machineGuards,
-          ),
+          machines: await loadMachines(host.machines, opened.logger, process.clock),
           archive: async () => checkedPorts(cluster, host, await archiveDirectory(cluster, host, process)),
         },
         {

@@ -4,7 +4,7 @@ import { silentLogger } from "@quorate/base";
 import type { MachineDefinition } from "@quorate/client";
 import { createMachineHost } from "@quorate/kv";
 import { viewOf, writeContent } from "@quorate/kv/machine";
-import { loadMachines, type MachineGuards } from "@quorate/node/internal";
+import { loadMachines } from "@quorate/node/internal";
 import { decodeUtf8 } from "@quorate/protocol";
 import type { SimulatedClient } from "../../cluster/client.ts";
 import { hashNumber } from "../../environment/hash.ts";
@@ -16,19 +16,12 @@ import type { Feature, FeatureContext } from "./feature.ts";
 const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: { hash: number }): number }> =
   {
     name: "chain",
+    // The limit is in real time, and must not make a run depend on the load of the computer.
+    timeoutMs: 60_000,
     initial: () => ({ hash: 0 }),
     apply: (state, command) => (state.hash = hashNumber(state.hash, command)),
     queries: { hash: ({ hash }) => hash },
   };
-
-/**
- * `chain` neither hangs nor starts asynchronous work. A time limit would start a thread for each command, and make a
- * run depend on the load of the computer.
- */
-const noGuards: MachineGuards = {
-  runWithin: (_timeoutMs, fn) => fn(),
-  withStrayErrors: (_report, fn) => fn(),
-};
 
 export class Machines implements Feature<"machines"> {
   readonly expectedErrors: readonly string[] = [];
@@ -40,10 +33,7 @@ export class Machines implements Feature<"machines"> {
 
   constructor(context: FeatureContext) {
     this.context = context;
-    for (const [at, host] of context.cluster.hosts.entries()) {
-      host.machines = at === 2 ? [] : [chain];
-      host.machineGuards = noGuards;
-    }
+    for (const [at, host] of context.cluster.hosts.entries()) host.machines = at === 2 ? [] : [chain];
   }
 
   async propose(client: SimulatedClient): Promise<void> {
@@ -81,7 +71,7 @@ export class Machines implements Feature<"machines"> {
   /** Every node must arrive at the right state from what it would write to a snapshot, even if it lacks the code. */
   async finish({ processClock: clock }: SimulatedClient): Promise<void> {
     const { cluster, assert, store } = this.context;
-    const code = await loadMachines([chain], silentLogger, clock, undefined, noGuards);
+    const code = await loadMachines([chain], silentLogger, clock);
     for (const { name, running } of cluster.hosts) {
       const own = running?.store?.host.store;
       if (!own || own.machines.get(chain.name)?.offset !== store.machines.get(chain.name)?.offset) continue;
