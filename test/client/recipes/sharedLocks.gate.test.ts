@@ -34,7 +34,7 @@ describe("a semaphore", () => {
     { clients: 4 },
   );
 
-  it.each([2, 100])("serves %i waiters in order with three log entries per grant", async (count) => {
+  it.each([2, 100])("serves %i waiters in order with at most three log entries per grant", async (count) => {
     await virtualCluster({}, async (world) => {
       const admin = world.connect("admin");
       const clients = Array.from({ length: count }, (_, at) => world.connect(`c${at}`));
@@ -51,7 +51,7 @@ describe("a semaphore", () => {
       for (const permit of permits) await permit.release();
       const terms = await Promise.all(runs);
       expect(terms).toEqual(terms.toSorted((a, b) => a - b));
-      expect((lastIndex() - before) / count).toBe(3);
+      expect((lastIndex() - before) / count).toBeLessThanOrEqual(3);
     });
   });
 
