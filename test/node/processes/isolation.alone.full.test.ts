@@ -70,7 +70,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     await cluster.kv.put("large", value);
     const { appliedIndex } = cluster.node.status();
     await cluster.kv.put("small", 1);
-    expect(cluster.node.status().appliedIndex).toBeGreaterThan(appliedIndex);
+    await until("the status is refreshed", () => cluster.node.status().appliedIndex > appliedIndex);
     const reads = await Promise.all(Array.from({ length: 40 }, () => cluster.kv.get("large")));
     expect(reads.every((read) => read?.value === value)).toBe(true);
     for (const options of [{ target: "b" }, { signal: AbortSignal.abort() }, { unknown: 1 } as never]) {
