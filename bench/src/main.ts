@@ -7,7 +7,7 @@ import { Command, InvalidArgumentError } from "commander";
 import { peerSpecs } from "./compare/peers.ts";
 import { Child, root, script } from "./compare/processes.ts";
 import { cell, writeOverview, writeReport, writeTables } from "./compare/report.ts";
-import type { Result, Results } from "./compare/results.ts";
+import { emptyResult, type Result, type Results } from "./compare/results.ts";
 import { Runner } from "./compare/runner.ts";
 import { type Sizes, scenarios } from "./compare/scenarios.ts";
 
@@ -106,15 +106,7 @@ for (const [index, scenario] of chosen.entries()) {
   process.stderr.write(
     `[${index + 1}/${chosen.length}, ${Math.round(process.uptime())} s] ${title} (${unit}) `,
   );
-  const result: Result = {
-    group,
-    title,
-    unit,
-    conditions: [machine, method],
-    samples: {},
-    warmUpSeconds: {},
-    problems: {},
-  };
+  const result = emptyResult({ group, title, unit, conditions: [machine, method] });
   await runner.run(scenario, result, results);
   results[id] = result;
   save();
@@ -144,12 +136,7 @@ for (const name of standalone.filter((each) => isChosen(each))) {
   const problems = status === 0 ? {} : { [name]: `failed: exit status ${status}` };
   if (status !== 0) process.exitCode = 1;
   results[name] = {
-    group: name,
-    title: name,
-    unit: "",
-    conditions: [machine],
-    samples: {},
-    warmUpSeconds: {},
+    ...emptyResult({ group: name, title: name, unit: "", conditions: [machine] }),
     problems,
     output,
   };

@@ -26,6 +26,10 @@ export interface Result {
   output?: string;
 }
 
+export function emptyResult(labels: Pick<Result, "group" | "title" | "unit" | "conditions">): Result {
+  return { ...labels, samples: {}, warmUpSeconds: {}, problems: {} };
+}
+
 /** Results by scenario ID. */
 export type Results = Record<string, Result>;
 

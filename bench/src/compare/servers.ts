@@ -104,11 +104,16 @@ export class Servers {
     return this.pids.reduce((sum, pid) => sum + memoryOf(pid).residentBytes, 0) / this.pids.length;
   }
 
+  async #metrics(index: number): Promise<string> {
+    const signal = AbortSignal.timeout(60_000);
+    return (await fetch(`http://${this.endpoint(index)}/metrics`, { signal })).text();
+  }
+
   /** Returns the mean number of synced log writes of a Quorate node since its start. */
   async logWrites(): Promise<number> {
     let sum = 0;
     for (const index of this.indexes) {
-      const page = await (await fetch(`http://${this.endpoint(index)}/metrics`)).text();
+      const page = await this.#metrics(index);
       const [, count] = /^quorate_disk_write_duration_seconds_count\S* (\d+)/m.exec(page) ?? [];
       if (count === undefined) throw new Error(`The metrics of n${index} have no count of log writes.`);
       sum += Number(count);
@@ -192,8 +197,7 @@ export class Servers {
     const endpoints = this.indexes.map((index) => this.endpoint(index));
     await until("a leader", async () => {
       if (this.#kind === "etcd") {
-        const signal = AbortSignal.timeout(60_000);
-        const pages = endpoints.map(async (at) => (await fetch(`http://${at}/metrics`, { signal })).text());
+        const pages = this.indexes.map((index) => this.#metrics(index));
         this.leader = (await Promise.all(pages)).findIndex((page) => page.includes("server_is_leader 1"));
       } else if (this.#kind === "embedded") {
         const roles = this.nodes.map((node) => node.ask("A replica", { op: "role" }));

@@ -90,7 +90,7 @@ it("collects writes while two entries are being committed, until one has its res
   expect(entrySizes()).toEqual([1, 1, 3]);
 });
 
-it("lets a write wait for at most 1 ms, however slow the commits are", async () => {
+it("lets a write wait only for the timer of its batch, however slow the commits are", async () => {
   await putDuringCommits("a", "b", "c", "d");
   await fixture.clock.pass(1);
   expect(entrySizes()).toEqual([1, 1, 2]);

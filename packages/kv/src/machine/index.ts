@@ -39,7 +39,7 @@ export { pairOf } from "./mvcc/pairRecord.ts";
 export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";
 export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
 export { nextMessage, peekMessages, receivableCount, reportOf, selectMessage } from "./queue/reads.ts";
-export { firstDeliveredTo, sizeOf } from "./queueState.ts";
+export { firstDeliveredTo, isFull, sizeOf } from "./queueState.ts";
 export {
   type RangeRead,
   type RangeResult,

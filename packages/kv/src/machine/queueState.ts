@@ -164,6 +164,10 @@ export function sizeOf({ messages: { ready, heldBack, delayed, inFlight, dead } 
   return ready.size + heldBack.size + delayed.size + inFlight.size + dead.size;
 }
 
+export function isFull(queue: QueueState | undefined, maxMessages: number): queue is QueueState {
+  return queue !== undefined && sizeOf(queue) >= maxMessages;
+}
+
 export function findMessage(
   { queues }: Pick<Store, "queues">,
   name: ByteString,

@@ -18,9 +18,7 @@ export function assertFits(first: Slot, { length }: Uint8Array): void {
 
 /** Splits `content` into `count` views. If a file was truncated, its last slots are short or have no bytes. */
 export function slotsOf(content: Uint8Array, count: number = slotCount): SlotContents {
-  const slots: Uint8Array[] = [];
-  for (let at = 0; at < count; at += 1) slots.push(content.subarray(at * slotBytes, (at + 1) * slotBytes));
-  return slots;
+  return Array.from({ length: count }, (_, at) => content.subarray(at * slotBytes, (at + 1) * slotBytes));
 }
 
 /** Returns the slots of a new file. */

@@ -24,6 +24,7 @@ import {
   firstDeliveredTo,
   firstOfKey,
   hashOfContent,
+  isFull,
   type Message,
   queueOverheadBytes,
   replaceMessage,
@@ -146,9 +147,9 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
   if (owner !== undefined && !command.replace)
     return { kind: "messageSent", id: owner, duplicate: true, ...(earlier && scheduleOf(earlier)) };
   const queue = state.queues.byName.get(name);
-  const messages = queue === undefined ? 0 : sizeOf(queue);
   // A replaced message in flight is as good as deleted. In a full queue, no handler could otherwise send its successor.
-  if (earlier === undefined && messages >= command.maxMessages) return { kind: "queueFull", messages };
+  if (earlier === undefined && isFull(queue, command.maxMessages))
+    return { kind: "queueFull", messages: sizeOf(queue) };
   const message = newMessage(context, queue?.name ?? name, command);
   const claim = marker && claimOf(marker, message.id);
   const freedBytes = earlier === undefined || earlier.state === "inFlight" ? 0 : bytesOfMessage(earlier);

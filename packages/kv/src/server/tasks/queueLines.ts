@@ -9,11 +9,11 @@ import {
 import {
   type Applied,
   createOrderedMap,
+  isFull,
   nextMessage,
   type OrderedMap,
   receivableCount,
   type StoreState,
-  sizeOf,
 } from "../../machine/index.ts";
 import type { QueueMonitor } from "../queueMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
@@ -122,7 +122,7 @@ export class QueueLines {
     if (line === undefined || waiter === undefined || line.offered > 0) return;
     if ((delayMs ?? atMs ?? orderingKey ?? deduplication) !== undefined) return;
     const queue = this.#store.queues.byName.get(name);
-    if (queue !== undefined && (queue.isPaused || sizeOf(queue) >= maxMessages)) return;
+    if (queue?.isPaused || isFull(queue, maxMessages)) return;
     this.#offer(line, waiter, 1);
   }
 

@@ -269,11 +269,10 @@ export class ChannelEnd implements Channel {
       this.take(packet);
       return;
     }
-    if (packet.place !== this.expected) {
-      this.early.set(packet.place, packet);
-      return;
-    }
-    for (let next: Packet | undefined = packet; next !== undefined; next = this.early.get(this.expected)) {
+    this.early.set(packet.place, packet);
+    for (;;) {
+      const next = this.early.get(this.expected);
+      if (next === undefined) return;
       this.early.delete(this.expected);
       this.expected += 1;
       this.take(next);
@@ -325,8 +324,7 @@ export class ChannelEnd implements Channel {
   /** Returns a copy of the frame. Returns undefined if the production checksum detects that the frame is corrupt. */
   private verifiedCopy(frame: Uint8Array): Uint8Array | undefined {
     const damaged = this.wire.paths.damaged(() => addChecksum(new Uint8Array(frame)));
-    // A buffer from the pool, as in production. The decoder would have to move a small `Uint8Array` off V8's heap.
-    if (damaged === undefined) return Buffer.from(frame);
+    if (damaged === undefined) return new Uint8Array(frame);
     const found = verifyChecksum(Buffer.from(damaged));
     return found === undefined ? undefined : new Uint8Array(found);
   }
