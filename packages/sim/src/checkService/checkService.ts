@@ -30,6 +30,7 @@ import {
   maxUncaughtErrors,
   messageOf,
   type ServiceReport,
+  showProgress,
   type UncaughtErrorReport,
   warnOfSerialRequests,
   warnOfSkippedSites,
@@ -68,6 +69,7 @@ export async function checkService<State = undefined>(
   const resolved = await resolveServiceOptions(options);
   const { replay, service } = resolved;
   const search = new Search(resolved);
+  const endProgress = replay === undefined ? await showProgress(search) : undefined;
   let report: ServiceReport;
   try {
     const found = await (replay === undefined ? search.find() : search.replay(replay));
@@ -78,6 +80,8 @@ export async function checkService<State = undefined>(
     // If the server is gone, the first error says more.
     await Promise.allSettled([retireDatabases(false)]);
     throw service?.withHints(error) ?? error;
+  } finally {
+    endProgress?.();
   }
   await retireDatabases(true);
   if (replay === undefined && service?.unusedModules) throw invalidArgument(service.unusedModules);
@@ -114,6 +118,7 @@ function failsLate({ stage }: ServiceRun): boolean {
 class Search {
   /** Whether two requests from the test have overlapped. It is undefined until a run has had two. */
   hasOverlap: boolean | undefined;
+  progress = "first runs, without faults";
   readonly #totals = { runs: 0, faults: 0, virtualMs: 0 };
   /** For each distinct uncaught error, the scenario with the fewest faults that leads to it. */
   readonly #deaths = new Map<string, { message: string; count: number; scenario: Scenario }>();
@@ -195,6 +200,7 @@ class Search {
 
   /** Most of a run that fails `eventually` is the wait, so shrinking tries a shorter one and checks the result. */
   async shrink(found: ServiceRun): Promise<ServiceRun> {
+    this.progress += ", shrinking a failure";
     if (!failsLate(found) || this.#options.withinMs <= shrinkWithinMs) return this.#shrinkFaults(found);
     const quick = new Search({ ...this.#options, withinMs: shrinkWithinMs });
     let result = await quick.#run(found.effective);
@@ -299,6 +305,7 @@ class Search {
     this.#totals.runs += 1;
     this.#totals.faults += result.injected.size;
     this.#totals.virtualMs += result.stage.world.scheduler.nowMs;
+    this.progress = `${this.#totals.runs} of ${this.#options.runs} runs, ${counted(this.#totals.faults, "fault")}`;
     return result;
   }
 

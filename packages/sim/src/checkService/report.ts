@@ -1,7 +1,9 @@
-/** What a search that passes has seen, and what it has skipped. */
+/** What a search tells besides a failure: how far it is, what it has seen, and what it has skipped. */
+import { writeFile } from "node:fs/promises";
+import { type Cancel, monotonicMs, timers } from "@quorate/base";
 import { emitterOf } from "../nodejs/privateNames.ts";
 import type { UncaughtError } from "../nodejs/runtime/run.ts";
-import { brief, counted } from "../story/story.ts";
+import { brief, counted, duration } from "../story/story.ts";
 
 /** The result of a check that passes. */
 export interface ServiceReport {
@@ -75,4 +77,22 @@ export function warnOfSerialRequests(): void {
       "Run several loops with Promise.all, or do not await each request.",
     { code: "QUORATE_SERIAL_REQUESTS" },
   );
+}
+
+/** Must be called outside a run, so that its timer is real. Returns the function that ends the display. */
+export async function showProgress(search: { readonly progress: string }): Promise<Cancel | undefined> {
+  const { env, stderr } = process;
+  const isInRunner = Boolean(env.VITEST ?? env.JEST_WORKER_ID ?? env.NODE_TEST_CONTEXT);
+  // A test runner's worker writes to a pipe, but can open the terminal if the runner has one.
+  const [terminal] = isInRunner ? await Promise.allSettled([writeFile("/dev/tty", "", { flag: "r+" })]) : [];
+  if (env.CI || !(stderr.isTTY || terminal?.status === "fulfilled")) return undefined;
+  // A test runner redraws the last lines of the terminal itself, and prints whole lines above them.
+  const [everyMs, erase, end] = isInRunner ? [10_000, "", "\n"] : [2_000, "\x1b[K", "\r"];
+  const startMs = monotonicMs();
+  const text = (): string => `checkService: ${search.progress}, ${duration(monotonicMs() - startMs)}`;
+  const timer = timers.setInterval(() => stderr.write(erase + text() + end), everyMs).unref();
+  return () => {
+    timers.clearInterval(timer);
+    if (monotonicMs() - startMs >= everyMs) stderr.write(erase);
+  };
 }
