@@ -53,6 +53,44 @@ export function itQueries(create: () => Postgres): void {
       expect(await codeOf(create().query("TABLE t"))).toBe("42P01");
     }));
 
+  it.each(["shop", "postgres", "template1"])(
+    "lists the service's database for a connection to %s",
+    (database) =>
+      inWorld(async (world) => {
+        world.host("db", create());
+        const client = await connect({ database });
+        const find = async (name: string) =>
+          (await client.query("SELECT datname FROM pg_catalog.pg_database WHERE datname = $1", [name])).rows;
+        expect([await find("shop"), await find("other")]).toEqual([[{ datname: "shop" }], []]);
+        expect(await column(client, "SELECT datname FROM pg_database")).toContain("shop");
+        expect(await codeOf(client.query("create database Shop"))).toBe("42P04");
+      }),
+  );
+
+  it("lets the first client create the service's database", () =>
+    inWorld(async (world) => {
+      world.host("db", create());
+      const client = await connect({ database: "postgres" });
+      const text = `CREATE DATABASE "Café's" ENCODING 'UTF8'`;
+      expect([await codeOf(client.query(text)), await codeOf(client.query(text))]).toEqual(["ok", "42P04"]);
+      expect(await column(await connect({ database: "Café's" }), "SELECT current_database()")).toEqual([
+        "Café's",
+      ]);
+    }));
+
+  it("uses one name for the database in all catalogs, beside a schema of that name", () =>
+    inDatabase(create(), async ({ a }) => {
+      await a.query("CREATE SCHEMA shop CREATE TABLE u ()");
+      const text = `SELECT table_catalog FROM information_schema.tables
+        WHERE table_catalog = current_database() AND table_catalog = 'shop' AND table_schema = 'shop'`;
+      expect(await column(a, text)).toEqual(["shop"]);
+    }));
+
+  it("names the line that creates a second database", () =>
+    expect(inDatabase(create(), ({ a }) => codeOf(a.query("CREATE DATABASE other")))).rejects.toThrow(
+      /CREATE DATABASE other through pg\/\S+:\d+ at engineCases\.ts:\d+\. .*"shop".*its own postgres\(\)/,
+    ));
+
   it("starts each run empty, and takes random values from the seed", async () => {
     const db = create();
     const script = async ({ a }: Scene) => {

@@ -185,6 +185,6 @@ describe("a service whose calls fail without a fault", () => {
         }),
       ),
     ).rejects.toThrow(
-      /keeps calling eval\(\) through "@jobs\/queue" at a\.cjs:2\..*No Lua.*replace the library/,
+      /keeps calling eval\(\) through @jobs\/queue\/\S+:\d+ at a\.cjs:2\..*No Lua.*replace the library/,
     ));
 });

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { traced } from "../nodejs/net/asyncSites.ts";
 import { networks } from "../nodejs/net/virtualNetwork.ts";
 import { retireDatabases } from "../postgres/database.ts";
-import { counted, duration, formatSteps, repeatable } from "../story/story.ts";
+import { counted, duration } from "../story/story.ts";
 import { withStory } from "../virtualCluster/failure.ts";
 import { failureOf } from "../virtualCluster/virtualCluster.ts";
 import {
@@ -50,7 +50,8 @@ const causes =
   "The code keeps something from one run to the next, such as a module-level variable or the data of a fake, or " +
   'it saved a clock or a random function before "@quorate/sim" was imported. A replica function shares all ' +
   "modules between replicas and runs, including packages such as nanoid. An entry file shares only those in modules. " +
-  "A native addon has its own random numbers, so give it the salt of a hash, or replace it through modules.";
+  "A native addon has its own random numbers, so give it the salt of a hash, or replace it through modules. " +
+  "An id of a server, such as a transaction id, may differ only if the service passes it on unchanged.";
 
 /**
  * Runs replicas of a service in a virtual cluster, and searches for faults that violate a condition. A replica that
@@ -311,16 +312,10 @@ class Search {
 
   /** Throws if a second run differs, because shrinking and replays would then be unreliable. */
   async #requireRepeatable(first: ServiceRun): Promise<void> {
-    const linesOf = ({ run, stage }: ServiceRun): readonly string[] => [
-      ...run.story.told().flatMap((step) => formatSteps([{ ...step, text: repeatable(step.text) }])),
-      `the trace ${stage.world.trace.hashText()}, although all calls look the same`,
-    ];
-    const [one, other] = [linesOf(first), linesOf(await this.#run(first.scenario))];
-    const at = one.findIndex((line, index) => line !== other[index]);
-    if (at < 0) return;
-    throw invalidArgument(
-      `Seed ${first.scenario.seed} gave two different runs. The first difference is:\n\n  ${one[at]?.trim()}\n  ${other[at]?.trim()}\n\n${causes}`,
-    );
+    const lines = first.run.story.differenceFrom((await this.#run(first.scenario)).run.story);
+    if (lines === undefined) return;
+    const problem = `Seed ${first.scenario.seed} gave two different runs. The first difference is:`;
+    throw invalidArgument(`${problem}\n\n  ${lines.join("\n  ")}\n\n${causes}`);
   }
 }
 

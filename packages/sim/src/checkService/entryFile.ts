@@ -11,8 +11,10 @@ import { Registry } from "../nodejs/modules/registry.ts";
 import { cached, Sources } from "../nodejs/modules/sources.ts";
 import { realGlobal } from "../nodejs/real.ts";
 import { contexts, currentContext, inRealTime } from "../nodejs/runtime/context.ts";
+import { afterRuns } from "../nodejs/runtime/globals.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import type { Runtime } from "../nodejs/runtime/runtime.ts";
+import { entryPackages, packageOf } from "../story/callSites.ts";
 import { withStory } from "../virtualCluster/failure.ts";
 import type { ProcessContext, Program } from "../virtualCluster/processes.ts";
 import type { VirtualWorld } from "../virtualCluster/virtualWorld.ts";
@@ -100,6 +102,8 @@ export class EntryFile {
   program(current: EntryRun): Program {
     const { run, state, world } = current;
     this.#sources.mapStacks([Error, realGlobal.Error]);
+    entryPackages.add(packageOf(this.#path));
+    afterRuns(() => entryPackages.clear());
     const failedStarts = new Map<string, number>();
     let pid = firstPid;
     return ({ name, remote }) => {

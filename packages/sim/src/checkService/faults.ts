@@ -73,9 +73,9 @@ export function describeSite(point: Point): string {
   const { kind, site } = point;
   if (kind === "inbound") return `the route ${point.name}`;
   const call = kind === "outbound" && site.path !== "" ? abridged(site.path, 80) : nameOf(point);
-  const place = kind === "outbound" ? site.place : site.path;
+  const place = kind === "outbound" ? site.place : site.path || site.place;
   if (place !== "") return `${call} at ${place}`;
-  return site.library === undefined ? call : `${call} in "${site.library}"`;
+  return site.library === undefined ? call : `${call} in ${site.library}`;
 }
 
 export function formatScenario({ durationMs, faults, hasCluster, ignoredErrors, seed }: Scenario): string {

@@ -313,7 +313,7 @@ export class ServiceRun {
     const isOwn = !["outage", "leaderCrash", "clusterCrash"].includes(kind) || point !== undefined;
     const when = point?.kind === "timer" ? "during" : point?.phase;
     const where = point === undefined ? "" : ` ${kind.startsWith("l") ? "at" : when} ${nameOf(point)}`;
-    const site = point?.kind === "timer" ? point.site.path : point?.site.place;
+    const site = (point?.kind === "timer" && point.site.path) || point?.site.place;
     const isSpan = ["partition", "lateRequest", "outage"].includes(kind);
     this.injected.set(fault, replayed);
     this.run.story.fault(isOwn ? name : "", `${text}${where}`, inject, site, isSpan ? forMs : 0);

@@ -1,8 +1,8 @@
 /** The database of one run. It works in events of its own, during which virtual time stops. */
-import { invalidArgument } from "@quorate/base";
 import type { Endpoint } from "../nodejs/net/endpoint.ts";
 import { inRealTime } from "../nodejs/runtime/context.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
+import { DatabaseName } from "./databaseName.ts";
 import type { Engine } from "./engine.ts";
 import { PgliteEngine } from "./pgliteEngine.ts";
 import { ServerEngine } from "./serverEngine.ts";
@@ -36,6 +36,7 @@ export class Database {
   readonly #sessions = new Map<number, Session>();
   /** In the order in which they get their turns. */
   readonly #busy = new Set<Session>();
+  readonly #name = new DatabaseName();
   #lastId = 0;
   #engine: Engine | undefined;
   #isScheduled = false;
@@ -51,7 +52,7 @@ export class Database {
   accept(client: Endpoint, isService: boolean): Endpoint {
     const run = this.#run;
     const wake = (): void => this.#wake(session);
-    const session = new Session({ id: ++this.#lastId, run, isService, client, wake });
+    const session = new Session({ id: ++this.#lastId, run, isService, client, wake, name: this.#name });
     const decoder = new RequestDecoder();
     let isFirst = true;
     const end = (): void => {
@@ -61,11 +62,7 @@ export class Database {
     const write = (bytes: Buffer): void => {
       // The first message of the protocol begins with its length, whose high byte is zero.
       if (isFirst && bytes[0] !== 0)
-        run.fail(
-          invalidArgument(
-            'A client of another protocol has connected to postgres(). Name each host with its port, as in "db:5432".',
-          ),
-        );
+        session.refuse("postgres() got another protocol", 'Name each host with its port, as in "db:5432".');
       isFirst = false;
       for (const task of decoder.push(bytes)) {
         // A cancellation arrives on a connection of its own, which the server then closes.

@@ -26,6 +26,8 @@ export interface Peer {
   /** Takes the reply to the current work. `error` replaces the error in it. */
   finish(reply: readonly Buffer[], error?: Buffer): void;
   notify(notification: Buffer): void;
+  /** Fails the run, and names the line that has sent the last request. */
+  refuse(what: string, remedy: string): Error;
 }
 
 /** Serves one run at a time, and one call at a time. A call ends when all work has finished or waits for a lock. */

@@ -54,6 +54,8 @@ const sharedState: readonly (readonly [RegExp, string])[] = [
   [/^set session authorization\b/, "the session's user"],
 ];
 
+/** Gives the database a name like that on a server. `ALTER DATABASE` cannot rename the current one. */
+const rename = "UPDATE pg_database SET datname = 'quorate_sim_0' WHERE datname = current_database()";
 const dropRoles = `DO $$ DECLARE name text; BEGIN
   FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384
   LOOP EXECUTE format('DROP OWNED BY %1$I; DROP ROLE %1$I', name); END LOOP;
@@ -91,7 +93,7 @@ export class PgliteEngine implements Engine {
 
   static async start(): Promise<Engine> {
     const engine = new PgliteEngine(await startPglite());
-    engine.version = String(await engine.#query(`${createSubstitutes}; SHOW server_version`));
+    engine.version = String(await engine.#query(`${rename}; ${createSubstitutes}; SHOW server_version`));
     return engine;
   }
 
@@ -115,10 +117,10 @@ export class PgliteEngine implements Engine {
     this.#hasPreventedOverlap ||= peer.isService;
     turn.stopWatching ??= run.world.scheduler.schedule(maxIdleMs, undefined, () => {
       const problem = `PGlite runs one transaction at a time, and one has kept the others waiting for ${duration(maxIdleMs)}`;
-      const cause = `after ${brief(turn.statements.at(-1)?.text, 100)}. It may need one of them, or never end.`;
+      const cause = `after ${brief(turn.statements.at(-1)?.text, 100)}`;
       // A fault, such as a pause, can explain the wait.
       if (run.story.faults > 0) run.story.note("", `${problem}, unlike with postgres(url)`);
-      else run.fail(invalidArgument(`${problem} ${cause} ${remedy}`));
+      else turn.peer.refuse(`${problem} ${cause}`, `It may need one of them, or never end. ${remedy}`);
     });
     return false;
   }

@@ -5,6 +5,7 @@ import type { Pool } from "pg";
 import { acceptors } from "../nodejs/net/endpoint.ts";
 import { currentContext, follow, inRealTime } from "../nodejs/runtime/context.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
+import { type CallSite, currentSite } from "../story/callSites.ts";
 import { formatCall } from "../story/story.ts";
 import { Database } from "./database.ts";
 import { requirePg } from "./engine.ts";
@@ -40,7 +41,7 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
         '"postgres://user:password@localhost:5432/postgres", or no argument to use PGlite.',
     );
   // One object serves all runs of a search, and each run has its own database.
-  const opened = new WeakMap<Run, { readonly database: Database; pool?: Pool }>();
+  const opened = new WeakMap<Run, { readonly database: Database; pool?: Pool; site?: CallSite }>();
   const open = (run: Run) => {
     const found = opened.get(run) ?? { database: new Database(url, run) };
     opened.set(run, found);
@@ -56,8 +57,9 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
             "virtualCluster, and not in teardown or world.outside().",
         );
       const own = open(run);
+      own.site = currentSite();
       const answered = inRealTime(() => {
-        own.pool ??= poolOf(own.database, run);
+        own.pool ??= poolOf(own.database, run, () => own.site);
         return own.pool.query(text, values as unknown[]);
       });
       const results = await follow(run, "world", formatCall("query", [text]), answered);
@@ -77,16 +79,15 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
 const inTransaction = message("Z", Buffer.from("T"));
 
 /** The pool starts no timers, and its connections have no latency. */
-function poolOf(database: Database, run: Run): Pool {
+function poolOf(database: Database, run: Run, lastSite: () => CallSite | undefined): Pool {
   const connect = (): Duplex => {
     const push = (bytes: Buffer | null): void => {
       if (bytes?.subarray(-inTransaction.length).equals(inTransaction))
-        run.fail(
-          invalidArgument("query() has left a transaction open. Send BEGIN and COMMIT in the same call."),
-        );
+        run.refuse("query() has left a transaction open", "Send BEGIN and COMMIT in one call.", lastSite());
       run.world.scheduler.schedule(0, undefined, () => stream.push(bytes));
     };
-    const server = database.accept({ write: push, end: () => push(null), reset: () => push(null) }, false);
+    const end = (): void => push(null);
+    const server = database.accept({ write: push, end, reset: end, lastSite }, false);
     const stream = new Duplex({
       read() {},
       write(bytes, _encoding, done) {

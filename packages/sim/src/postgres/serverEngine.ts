@@ -4,7 +4,6 @@
  * If several statements waited for one transaction, they would race in real time when it ends. So only the first waits
  * in the server. The others are withdrawn and sent again later, as if the network had delayed them.
  */
-import { invalidArgument } from "@quorate/base";
 import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
 import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed, wallMsOf } from "./engine.ts";
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
@@ -42,8 +41,7 @@ interface Attempt {
 }
 
 const deadlock = errorMessage("40P01", "deadlock detected");
-const nowAsText =
-  "Cannot simulate the string 'now()' as text, because it is replaced with the virtual time. Use another string in the test.";
+const nowRemedy = "It is replaced with the virtual time. Use another string in the test.";
 const undoSavepoint = "ROLLBACK TO quorate; RELEASE quorate";
 /** These statements cannot be undone, or behave differently after a savepoint. */
 const irreversible =
@@ -107,7 +105,7 @@ export class ServerEngine implements Engine {
         code,
       )
     )
-      return "It would change the server outside the database of the run. Leave it out in the test.";
+      return "It would change the server outside the database of the run. Turn it off through env, or replace its module.";
     if (hasRealDate(text) || /\b(timeofday|age) ?\(([^,()]|\([^()]*\))*\)/.test(code))
       return "It reads the real clock of the server. Compute the value from now().";
     return undefined;
@@ -262,7 +260,8 @@ export class ServerEngine implements Engine {
         await session.backend.query("", [message("Q", undoSavepoint)], abort);
         await this.#untilQuiet();
       } else if (undo === undoSavepoint) await session.backend.query("RELEASE quorate");
-      if (reply.messages.some(hasTimeAsText)) session.peer.run.fail(invalidArgument(nowAsText));
+      if (reply.messages.some(hasTimeAsText))
+        session.peer.refuse("Cannot simulate the string 'now()' as text", nowRemedy);
       session.peer.finish(reply.messages, error);
       this.#wakeBehind(session);
     }

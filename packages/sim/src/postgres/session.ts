@@ -1,9 +1,10 @@
 /** The server's end of one virtual connection. */
-import { type Cancel, invalidArgument, unreachable } from "@quorate/base";
+import { type Cancel, unreachable } from "@quorate/base";
 import type { Endpoint } from "../nodejs/net/endpoint.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { brief } from "../story/story.ts";
 import { commit, outsideBlock, type Uncommitted, withoutCommit } from "./commits.ts";
+import type { DatabaseName } from "./databaseName.ts";
 import { type Engine, type EngineRequest, failing, type Peer } from "./engine.ts";
 import type { Statement } from "./sql.ts";
 import { hideSubstitutes, substituteChance } from "./substitutes.ts";
@@ -23,6 +24,7 @@ export type Task = Exclude<Incoming, { readonly kind: "cancel" }>;
 
 export interface SessionSetup extends Pick<Peer, "id" | "run" | "isService"> {
   readonly client: Endpoint;
+  readonly name: DatabaseName;
   /** Asks for a call of `advance`. */
   wake(): void;
 }
@@ -48,17 +50,15 @@ const rolledBack = message("C", "ROLLBACK");
 /** The one form of `pg_sleep` that the session can turn into a wait in virtual time. */
 const sleep =
   /^select (?:pg_catalog\.)?pg_sleep ?\( ?([\d.]+)(?:::\w+)? ?\)(?!.*\b(?:from|where|pg_sleep)\b)/i;
+const beyond =
+  /(^|[;$']|\b(begin|then|else|loop)) ?(create|alter|drop) (database|tablespace|system|subscription) /;
 
 /** Returns why no engine can run a statement, and the remedy. */
 function refusal({ code, text }: Statement): string | undefined {
   if (/\bpg_sleep\w* ?\(/.test(code) && !sleep.test(text))
     return "Virtual time cannot pass inside a statement. Send SELECT pg_sleep(seconds) by itself.";
-  if (
-    /(^|[;$']|\b(begin|then|else|loop)) ?(create|alter|drop) (database|tablespace|system|subscription) /.test(
-      code,
-    )
-  )
-    return "It reaches beyond the database of the run. Leave it out in the test.";
+  if (beyond.test(code))
+    return "It reaches beyond the database of the run. Turn it off through env, or replace its module.";
   if (/\bpg_(cancel|terminate)_backend ?\(/.test(code))
     return "Signals arrive in real time. Use statement_timeout, or close the connection.";
   if (/^set (\w+ )?transaction_timeout\b.*[1-9]/i.test(text))
@@ -75,10 +75,6 @@ function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap<string
   for (const [name, value] of parameters) settings.set(name.toLowerCase(), value);
   for (const name of ["user", "database", "options", "client_encoding"]) settings.delete(name);
   return settings;
-}
-
-function substitute(bytes: Buffer): Buffer {
-  return withSql(bytes, (text) => substituteTimeouts(substituteChance(text)));
 }
 
 export class Session implements Peer {
@@ -135,7 +131,8 @@ export class Session implements Peer {
 
   finish(answered: readonly Buffer[], error: Buffer | undefined = this.#current?.error): void {
     const { complete, hidesReady, uncommitted } = this.#current ?? {};
-    const own = answered.map((each) => (typeOf(each) === "E" && error) || hideSubstitutes(each));
+    const name = this.#setup.name.value ?? "postgres";
+    const own = answered.map((each) => (typeOf(each) === "E" && error) || hideSubstitutes(each, name));
     const last = own.at(-1);
     this.status =
       typeOf(last) === "Z" ? statuses[typeOf(last?.subarray(5)) as keyof typeof statuses] : "partial";
@@ -149,6 +146,10 @@ export class Session implements Peer {
 
   notify(notification: Buffer): void {
     this.#setup.client.write(notification);
+  }
+
+  refuse(what: string, remedy: string): Error {
+    return this.run.refuse(what, remedy, this.#setup.client.lastSite?.());
   }
 
   /** Holds the reply back until the commit. */
@@ -175,13 +176,14 @@ export class Session implements Peer {
   }
 
   #begin(engine: Engine, task: Task): Promise<void> | void {
-    const { client } = this.#setup;
+    const { client, name } = this.#setup;
     this.#limit();
     switch (task.kind) {
       case "tls":
         // The client's TLS is virtual too, so the bytes that follow are not encrypted.
         return client.write(Buffer.from("S"));
       case "startup":
+        if (this.isService) name.use(task.parameters.get("database") ?? task.parameters.get("user"));
         return this.#greet(engine, settingsOf(task.parameters));
       case "request":
         return this.#prepare(engine, task);
@@ -209,11 +211,14 @@ export class Session implements Peer {
 
   #prepare(engine: Engine, { messages, prepared, statements }: Request): void {
     if (isFlushed(messages) && (this.#isSkipping || messages.length === 1)) return;
+    const translate = this.#setup.name.follow(statements, this);
+    const substitute = (bytes: Buffer): Buffer =>
+      withSql(bytes, (text) => substituteTimeouts(substituteChance(translate(text))));
     let sleepMs = 0;
     for (const statement of statements) {
+      if (statements.length === 1 && statement.code.startsWith("create database ")) break;
       const reason = refusal(statement) ?? engine.refusal(statement, this);
-      if (reason !== undefined)
-        throw invalidArgument(`Cannot simulate ${brief(statement.text, 100)}. ${reason}`);
+      if (reason !== undefined) throw this.refuse(`Cannot simulate ${brief(statement.text, 100)}`, reason);
       this.#timeouts.follow(statement);
       sleepMs += 1_000 * Number(sleep.exec(statement.text)?.[1] ?? 0);
     }

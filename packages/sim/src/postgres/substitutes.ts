@@ -144,17 +144,17 @@ export function substituteNow(bytes: Buffer, now: string): Buffer {
 }
 
 const substituted = new RegExp(
-  String.raw`\bquorate\.(?:(${[namesOf({ ...volatile, ...clocks }), ...locks].join("|")})(?=\()|"(${namesOf(keywords)})"(?:\(\))?)`,
+  String.raw`\bquorate\.(?:(${[namesOf({ ...volatile, ...clocks }), ...locks].join("|")})(?=\()|"(${namesOf(keywords)})"(?:\(\))?)|\bquorate_sim_[\da-f]+\b`,
   "g",
 );
 
-/** Restores the original names in a row, because an ORM changes a column if its default seems to be wrong. */
-export function hideSubstitutes(bytes: Buffer): Buffer {
-  if (typeOf(bytes) !== "D" || !bytes.includes("quorate.")) return bytes;
-  const values = new Fields(bytes)
-    .values("latin1")
-    .map((value) => value?.replace(substituted, (_, name, keyword) => name ?? keyword.toUpperCase()) ?? null);
-  return message("D", ...fieldsOf(values));
+/** Restores the names of functions and of the database, because an ORM changes a column whose default seems wrong. */
+export function hideSubstitutes(bytes: Buffer, database: string): Buffer {
+  if (typeOf(bytes) !== "D" || !bytes.includes("quorate")) return bytes;
+  const restore = (_: string, name?: string, keyword?: string): string =>
+    name ?? keyword?.toUpperCase() ?? Buffer.from(database).toString("latin1");
+  const values = new Fields(bytes).values("latin1");
+  return message("D", ...fieldsOf(values.map((value) => value?.replace(substituted, restore) ?? null)));
 }
 
 function definitions(functions: Functions, volatility: string): string[] {

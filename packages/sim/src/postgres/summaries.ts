@@ -21,6 +21,7 @@ const maxLength = 90;
 const cutLength = 170;
 const maxReadLength = 10_000;
 const maxOffendingRows = 3;
+const tableNames = /\b(?:from|into|update|table(?: if(?: not)? exists)?) (?:\w+\.)?(\w+)/g;
 /** Libraries number their savepoints with a counter that outlasts a run. */
 const savepointName = /(?<=^(?:savepoint|(?:release|rollback to)(?: savepoint)?)) \S+$/i;
 
@@ -58,38 +59,40 @@ function shapeOf({ code }: Statement): string {
     .replace(/(\([^()]*\))( ?, ?\1)+/g, "$1");
 }
 
-function tableOf({ code }: Statement): string | undefined {
-  return /\b(?:from|into|update|table(?: if(?: not)? exists)?) (?:\w+\.)?(\w+)/.exec(code)?.[1];
+function tablesIn(code: string): readonly string[] {
+  return [...code.matchAll(tableNames)].map(([, name = ""]) => name);
 }
 
 function nameOf(statement: Statement): string {
   const [verb = "SQL"] = /[a-z]+/.exec(statement.code) ?? [];
-  const subject = tableOf(statement) ?? /^select (\w+)\(/.exec(statement.code)?.[1] ?? "";
+  const subject = tablesIn(statement.code)[0] ?? /^select (\w+)\(/.exec(statement.code)?.[1] ?? "";
   return `${verb.toUpperCase()} ${subject}`.trim();
 }
 
 /** Describes a query of a condition. If it has found few rows, they are probably those that break the condition. */
 export function accessesOf(sql: string, values: unknown, rows: readonly object[]): readonly Access[] {
-  const found = [values ?? [], rows.length <= maxOffendingRows ? rows.flatMap(Object.values) : []].flat();
-  const shown = found.map((value) => brief(value)).join();
-  return statementsOf(sql).flatMap((statement) => {
-    const table = tableOf(statement);
-    return table === undefined ? [] : { table, text: `${statement.text.replace(/\$\d+/g, "")} ${shown}` };
+  // A sum or a count identifies no row.
+  const hasKeys = rows.length <= maxOffendingRows && !/^(?!.*group by).*\b(sum|count|avg) ?\(/is.test(sql);
+  const shown = [values ?? [], hasKeys ? rows.flatMap(Object.values) : []].flat().map((each) => brief(each));
+  return statementsOf(sql).flatMap(({ code, text: sent }) => {
+    const text = `${sent.replace(/\$\d+/g, "")} ${shown}`;
+    return tablesIn(code.replaceAll(" join ", " from ")).map((table) => ({ table, text }));
   });
 }
 
+const changed = /^(INSERT 0|UPDATE|DELETE|MERGE) [1-9]/;
 /** These are the OIDs of `pg_type`. */
 const booleanType = 16;
 const numberTypes = [20, 21, 23, 700, 701, 1700];
 /** The server's own identifiers differ from run to run. */
 const identifierTypes = [26, 28, 3220, 5069];
-const identifierNames = /^(pid|pg_backend_pid|txid_current|current_database|\w+_catalog)$/;
+const identifierNames = /^(pid|pg_backend_pid|txid_current)$/;
+/** Finds the statements and the columns that may have such identifiers, also as ordinary numbers or texts. */
+const identifierWords = /xid|xact|xm(in|ax)|snapshot|lsn|regclass|transaction_?id|(\b|_)([op]id|txn?)(\b|_)/i;
 /** The server updates its statistics in real time. */
 const statistics = /\bpg_(stat(io)?_\w+|\w+_size ?\()/;
 
-function rowsText(rows: readonly (string | null)[][], description: Buffer): string {
-  const fields = new Fields(description);
-  const columns = fields.list(() => ({ name: fields.string(), type: fields.take(18).readInt32BE(6) }));
+function rowsText(rows: readonly (string | null)[][], columns: { name: string; type: number }[]): string {
   const rowText = (row: readonly (string | null)[], room: number): string => {
     const text = briefList([...columns.entries()], room, ([at, { name, type }], left) => {
       const value = row[at] ?? null;
@@ -115,12 +118,17 @@ function resultOf(
     return { text: "rolls back", isFailure: true };
   const rows = rowsIn(messages.slice(messages.findLastIndex((each) => typeOf(each) === "T") + 1));
   const isChange = /^(insert|update|delete|merge)$/.test(verb);
-  const count = Number(counts.at(-1));
+  const fields = description && new Fields(description);
+  const columns = fields?.list(() => ({ name: fields.string(), type: fields.take(18).readInt32BE(6) })) ?? [];
+  const hasIds =
+    statements.some(({ code }) => identifierWords.test(code)) ||
+    columns.some(({ name, type }) => identifierTypes.includes(type) || identifierWords.test(name));
   let text = verb === "select" ? "returns no rows" : "";
   if (statements.some(({ code }) => statistics.test(code))) text = "";
-  else if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, description)}`;
-  else if (isChange) text = `${verb}s ${counted(count, "row")}`;
-  return { text, isFailure: false, isWrite: isChange && count > 0 };
+  else if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, columns)}`;
+  else if (isChange) text = `${verb}s ${counted(Number(counts.at(-1)), "row")}`;
+  const isWrite = messages.some((each) => typeOf(each) === "C" && changed.test(new Fields(each).string()));
+  return { text, isFailure: false, isWrite, ids: hasIds ? rows.join() : "" };
 }
 
 export class StatementReader implements ProtocolReader {
@@ -144,7 +152,8 @@ export class StatementReader implements ProtocolReader {
     const shape = /^(commit|end|rollback)\b/.test(own) ? `${this.#previousShape}; ${own}` : own;
     this.#previousShape = own;
     this.#shown = requests.findLast((each) => each.statements.length > 0);
-    return { name: nameOf(main), shape, table: tableOf(main), text: textOf(statements) };
+    const { code } = statements.find((each) => /^(insert|update|delete|merge) /.test(each.code)) ?? main;
+    return { name: nameOf(main), shape, table: tablesIn(code)[0], text: textOf(statements) };
   }
 
   response(bytes: Buffer): ResponseSummary | undefined {

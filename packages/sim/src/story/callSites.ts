@@ -5,9 +5,9 @@ import { fileURLToPath } from "node:url";
 export interface CallSite {
   /** The application's file and line, such as `billing.ts:14`, or "" if only libraries are on the stack. */
   readonly place: string;
-  /** `place` and its callers, which distinguish the uses of a shared function. */
+  /** `place` and its callers, which distinguish the uses of a shared function. It omits installed files. */
   readonly path: string;
-  /** The package that the application has called, if the call has come through one. */
+  /** The line in the package that the application has called, such as `pg/lib/client.js:9`, if there is one. */
   readonly library?: string | undefined;
 }
 
@@ -23,6 +23,8 @@ const packagesDir = normalized(new URL("../../../", import.meta.url).href);
 const ownFiles = /\/node_modules\/(quorate|@quorate\/(base|client|node|sim|sim-cluster))\/(src|dist)\//;
 const sites = new Map<string, CallSite>();
 const origins = new Map<string, Origin>();
+/** The packages of the entry files in use. If an entry file is installed, its package is the application. */
+export const entryPackages: Set<string | undefined> = new Set();
 
 /** Integrations, such as `@quorate/nestjs`, use the client as any other library does. */
 type Origin = "application" | "library" | "quorate" | "node";
@@ -41,6 +43,14 @@ export function originOf(file: string): Origin {
   else origin = path.includes("/node_modules/") ? "library" : "application";
   origins.set(file, origin);
   return origin;
+}
+
+export function packageOf(file: string): string | undefined {
+  return /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(normalized(file))?.[1];
+}
+
+function isApplication(file: string): boolean {
+  return originOf(file) === "library" ? entryPackages.has(packageOf(file)) : originOf(file) === "application";
 }
 
 const unformatted = (_error: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames;
@@ -76,19 +86,20 @@ export function callerFiles(callee: Callee, count: number = maxFrames): readonly
 
 /** Returns the site of the current call. Source maps apply only to formatted stacks, so each site is formatted once. */
 export function callSite(limit: number = maxFrames): CallSite {
-  let [key, libraryFile] = ["", ""];
+  let [key, called, libraryKey] = ["", "", ""];
   for (const frame of framesAbove(callSite, limit)) {
     const file = frame.getFileName() ?? "";
-    const origin = originOf(file);
-    if (origin === "application") key += `${file}:${frame.getPosition()} `;
-    else if (origin === "library" && key === "") libraryFile = file;
+    if (isApplication(file)) key += `${file}:${frame.getPosition()} `;
+    else if (key === "" && originOf(file) === "library" && packageOf(file) !== called)
+      [called, libraryKey] = [String(packageOf(file)), `${file}@${frame.getPosition()}`];
   }
-  key += libraryFile;
+  key += libraryKey;
   let site = sites.get(key);
   if (site !== undefined) return site;
-  const places = placesIn(stackAbove(callSite, limit, Error.prepareStackTrace));
-  const [, library] = /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(normalized(libraryFile)) ?? [];
-  site = { place: places[0] ?? "", path: [...new Set(places)].slice(0, framesInPath).join(" < "), library };
+  const stack = stackAbove(callSite, limit, Error.prepareStackTrace);
+  const own = new Set(placesIn(stack, (file) => originOf(file) === "application"));
+  const [library] = placesIn(stack, (file) => packageOf(file) === called);
+  site = { place: placeOf({ stack }), path: [...own].slice(0, framesInPath).join(" < "), library };
   sites.set(key, site);
   return site;
 }
@@ -102,14 +113,14 @@ export function currentSite(limit: number = maxDeepFrames): CallSite {
   return site.place === "" ? (asyncSites.get(executionAsyncResource()) ?? site) : site;
 }
 
-/** Returns the application's places in a formatted stack, the innermost first. */
-function placesIn(stack: unknown): readonly string[] {
+/** Returns places in a formatted stack, the innermost first. An installed file has its package and its folders. */
+function placesIn(stack: unknown, isWanted: (file: string) => boolean): readonly string[] {
   return [...String(stack).matchAll(/^\s*at (?:async )?(?:[^/\\\n]*? \()?(.+):(\d+):\d+\)?$/gm)]
-    .filter(([, file = ""]) => originOf(file) === "application")
-    .map(([, file = "", line]) => `${normalized(file).split("/").at(-1)}:${line}`);
+    .filter(([, file = ""]) => isWanted(file))
+    .map(([, file = "", line]) => `${normalized(file).replace(/^(.*\/node_modules|.*)\//, "")}:${line}`);
 }
 
 /** Returns the application's file and line in the stack of `error`, or "". */
 export function placeOf(error: unknown): string {
-  return placesIn(Object(error).stack)[0] ?? "";
+  return placesIn(Object(error).stack, isApplication)[0] ?? "";
 }

@@ -26,6 +26,8 @@ export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } 
   subkind?: Subkind;
   /** The table of an SQL statement. */
   table?: string;
+  /** See `ResponseSummary.ids`. */
+  ids?: string;
 };
 
 /** Calls of one process that follow each other closely, such as those of one request or of one round of a loop. */
@@ -238,7 +240,7 @@ class Relevance {
     const interrupted = recent.flatMap((fault) => this.#interruptedBy(fault));
     const latest = isSudden ? this.#atEnd(faults.length === 0) : this.#atBoundaries(boundariesMs);
     const activities = [...latest, ...interrupted];
-    yield examined.flatMap((access) => writesTo(access, this.#writes)).slice(-maxRowWrites);
+    yield* this.#causes(examined, isSudden);
     yield this.#writesAround(isSudden ? latest.slice(0, 2) : interrupted.slice(0, 3));
     const stepsOf = ({ calls, first }: Activity): readonly Step[] => [...this.#leaseBefore(first), ...calls];
     yield* activities.map(stepsOf);
@@ -253,6 +255,25 @@ class Relevance {
       .filter(({ site }) => site !== "")
       .slice(0, 3);
     yield told.filter(({ kind, order }) => kind === "lease" && order > (recent[0]?.order ?? 0)).slice(0, 1);
+  }
+
+  /** Yields the writes to what the condition has read, and the last rejected call with those that it has met. */
+  *#causes(examined: readonly Access[], isSudden: boolean): Generator<readonly Step[]> {
+    const told = this.#told;
+    // The condition has read through the service if an answer directly precedes the verdict.
+    const answer = !isSudden && told.at(-2)?.subkind === "inbound" ? told.at(-2) : undefined;
+    const asked = told.filter((step) => step.process === answer?.process && step.startMs >= answer.startMs);
+    const reads = examined.concat(asked.flatMap(({ table, text }) => (table ? { table, text } : [])));
+    yield reads.flatMap((access) => writesTo(access, this.#writes, true)).slice(-maxRowWrites);
+    const failed = told.findLast((step) => step.outcome === "failed" && / throws (?!ECONN)/.test(step.text));
+    const same = told.filter(({ call, order }) => failed && call === failed.call && order < failed.order);
+    const winner = same.findLast(({ outcome }) => outcome === "ok");
+    if (failed && winner && winner.process !== failed.process) yield [winner, failed];
+    // A write that has run only a few times, such as that of a migration, says more than the routine ones.
+    const writes = this.#writes.filter(({ table }) =>
+      [...reads, failed].some((each) => each?.table === table),
+    );
+    yield* [...grouped(writes, lineOf).values()].filter((all) => all.length <= maxRepeats).slice(0, 2);
   }
 
   /** Returns the nearest writes of other work to the rows that the activities have used. */

@@ -26,12 +26,14 @@ export function sharingKey<T>(text: string, items: readonly T[], textOf: (item: 
   return [...(found.sort((one, other) => one.size - other.size)[0] ?? [])];
 }
 
-/** Returns those of `all` writes that have probably changed the rows of `access`. */
+/** Returns the writes that have probably changed the rows of `access`. `orAll` settles for those of its table. */
 export function writesTo<Write extends Partial<Access>>(
   access: Access,
   all: readonly Write[],
+  orAll: boolean = false,
 ): readonly Write[] {
   const writes = all.filter(({ table }) => table === access.table);
-  if (keysOf(access.text).length === 0) return writes.length <= maxWrites ? writes : [];
-  return sharingKey(access.text, writes, ({ text = "" }) => text);
+  const found = sharingKey(access.text, writes, ({ text = "" }) => text);
+  const isSmall = keysOf(access.text).length === 0 && writes.length <= maxWrites;
+  return found.length === 0 && (orAll || isSmall) ? writes : found;
 }

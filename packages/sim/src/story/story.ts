@@ -11,6 +11,8 @@ import type { Access } from "./rows.ts";
 export type { Step };
 
 const maxSteps = 20_000;
+/** Includes the positions in PostgreSQL's log. */
+const numbers = /\b[\dA-F]+\/[\dA-F]{6,8}\b|\d+/g;
 
 export class Story {
   /** Ordered by `startMs`. Beyond `maxSteps`, the older half is dropped, except for faults. */
@@ -94,6 +96,30 @@ export class Story {
   relevant(isSudden: boolean): readonly Step[] {
     const { boundariesMs, examined = [] } = this;
     return relevantSteps(this.told(), { boundariesMs, examined, isSudden });
+  }
+
+  /** Returns the first line that differs in more than the ids that a server has chosen for equal requests. */
+  differenceFrom(other: Story): readonly string[] | undefined {
+    const [steps, twins] = [this.told(), other.told()];
+    const ids = new Set<string | undefined>();
+    const masked = (text = ""): string => {
+      const result = repeatable(text).replace(numbers, (each) => (ids.has(each) ? "<id>" : each));
+      // An id with one more digit moves the place at which a long text is cut.
+      return result.includes("<id>") ? result.replace(/….*/, "…") : result;
+    };
+    for (const [at, step] of steps.entries()) {
+      const twin = twins[at] ?? { ...step, text: "(nothing)" };
+      const others = masked(step.call) === masked(twin.call) ? twin.ids?.match(numbers) : undefined;
+      const own = step.ids?.match(numbers) ?? [];
+      for (const [index, id] of others?.entries() ?? []) if (id !== own[index]) ids.add(id).add(own[index]);
+      const lines = [step, twin].flatMap((each) => formatSteps([{ ...each, text: masked(each.text) }]));
+      if (lines[0] !== lines[1]) return lines.map((line) => line.trim());
+    }
+    const hashes = [this, other].map((story) => story.#world.trace.hashText());
+    // The trace has the steps with their ids.
+    if (hashes[0] === hashes[1] || steps.some(({ text }) => masked(text) !== repeatable(text)))
+      return undefined;
+    return hashes.map((hash) => `the trace ${hash}, although all calls look the same`);
   }
 
   summary(chosen: readonly Step[] = this.relevant(true)): readonly string[] {

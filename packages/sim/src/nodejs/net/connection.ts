@@ -166,6 +166,7 @@ export class Connection {
         this.#down.end(() => this.#client.end());
       },
       reset: () => this.#reset(),
+      lastSite: () => this.#client.site,
     };
   }
 
@@ -253,12 +254,13 @@ export class Connection {
   }
 
   /** Completes the step of the open request, and returns that request. */
-  #answer({ isFailure, isWrite, text }: ResponseSummary): Exchange | undefined {
+  #answer({ ids, isFailure, isWrite, text }: ResponseSummary): Exchange | undefined {
     const exchange = this.#open;
     const told = this.#isInbound ? text.replace(/^returns/, "with") : text;
     if (this.#isInbound && exchange?.step && this.#server instanceof VirtualSocket)
       exchange.step.site = this.#server.site.place;
     if (isWrite && exchange?.step) exchange.step.subkind = "write";
+    if (ids && exchange?.step) exchange.step.ids = ids;
     if (this.#losesResponse) this.#finish("unknown", `${told || "takes effect"}, but the response is lost`);
     else this.#finish(isFailure ? "failed" : "ok", told);
     return exchange;

@@ -1,4 +1,5 @@
 /** The interface between a virtual connection and the code at its ends. */
+import type { CallSite } from "../../story/callSites.ts";
 import type { Context } from "../runtime/context.ts";
 
 /** Takes what one end of a connection sends. */
@@ -8,6 +9,8 @@ export interface Endpoint {
   end(): void;
   /** The connection is gone, as after an RST segment. */
   reset(): void;
+  /** Of a client: the line of its last write, which a refusal names. */
+  lastSite?(): CallSite | undefined;
 }
 
 export interface RequestSummary {
@@ -29,6 +32,8 @@ export interface ResponseSummary {
   readonly isFailure: boolean;
   /** True if the request has changed a row. */
   readonly isWrite?: boolean;
+  /** The values of a response that may have ids of the server, which differ from run to run. */
+  readonly ids?: string;
 }
 
 /** Reads along on one connection. Each call gets all bytes that one end has written in one event. */

@@ -6,6 +6,7 @@ import type { Context } from "../runtime/context.ts";
 import { ExternalCall } from "../runtime/externalCall.ts";
 import { otherProtocolRemedy } from "./endpoint.ts";
 import { headersOf } from "./fetch.ts";
+import type { VirtualSocket } from "./virtualSocket.ts";
 
 /**
  * Answers the HTTP requests to one host. It may use timers and real I/O. `Response.error()` resets the connection, and
@@ -19,13 +20,13 @@ export function hostContextName(name: string): string {
 }
 
 /** Returns a server that never listens. The virtual network hands it a connection through its `connection` event. */
-export function createHostServer(test: Context, name: string, host: HttpHost, isSecure: boolean): Server {
+export function createHostServer(test: Context, name: string, host: HttpHost, client: VirtualSocket): Server {
   const { run } = test;
   const subject = hostContextName(name);
   const serve = async (incoming: IncomingMessage, body: Buffer, outgoing: ServerResponse): Promise<void> => {
     const { method = "GET", url = "/" } = incoming;
     const origin = url.startsWith("/")
-      ? `${isSecure ? "https" : "http"}://${incoming.headers.host ?? name}`
+      ? `${"encrypted" in client.socket ? "https" : "http"}://${incoming.headers.host ?? name}`
       : "";
     const hasBody = body.length > 0 && method !== "GET" && method !== "HEAD";
     const headers = headersOf(incoming);
@@ -54,6 +55,7 @@ export function createHostServer(test: Context, name: string, host: HttpHost, is
       run.refuse(
         `${subject} got a request that is not HTTP`,
         `For PostgreSQL, make the host postgres(). ${otherProtocolRemedy}`,
+        client.site,
       );
     socket.destroy();
   });

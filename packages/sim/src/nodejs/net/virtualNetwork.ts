@@ -201,16 +201,16 @@ export class VirtualNetwork {
   }
 
   /** `addresses` are those of the server's end. */
-  #route({ owner, socket }: VirtualSocket, name: string, addresses: Addresses): Destination {
+  #route(sender: VirtualSocket, name: string, addresses: Addresses): Destination {
     const test = this.#test;
     const { port } = addresses.local;
     const object = this.#hostOf(name, port);
-    if (object === undefined) return this.#routeToProcess(owner, name, addresses);
+    if (object === undefined) return this.#routeToProcess(sender.owner, name, addresses);
     const acceptor = acceptors.get(object);
     if (acceptor)
       return { object, reader: acceptor.reader(), accept: (client) => acceptor.accept(client, test) };
     const accept = (client: Endpoint): Endpoint => {
-      const server = createHostServer(test, name, object as HttpHost, "encrypted" in socket);
+      const server = createHostServer(test, name, object as HttpHost, sender);
       const accepted = this.#accept(test, client, addresses);
       server.emit("connection", accepted.socket);
       return accepted;

@@ -95,7 +95,7 @@ export class Run {
 
   /** Fails the run, because code did something that cannot be simulated. */
   refuse(what: string, remedy: string, { library, place }: CallSite = currentSite()): QuorateError {
-    const where = `${library ? ` through "${library}"` : ""}${place && ` at ${place}`}`;
+    const where = `${library ? ` through ${library}` : ""}${place && ` at ${place}`}`;
     const error = invalidArgument(`${what}${where}. ${remedy}`);
     this.fail(error);
     return error;

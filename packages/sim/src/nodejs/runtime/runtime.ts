@@ -5,7 +5,7 @@
  * which hold it back during a pause, and drop it after the process has died.
  */
 import { EventEmitter } from "node:events";
-import { type Cancel, type Clock, invalidArgument, sleep } from "@quorate/base";
+import { type Cancel, type Clock, sleep } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import type { SimulatedProcess } from "@quorate/sim-cluster";
 import { type CallSite, callSite, currentSite, placeOf } from "../../story/callSites.ts";
@@ -135,11 +135,7 @@ export class Runtime implements Context {
         return new Promise((resolve) => this.dispatch(() => resolve(undefined))).then(() => callback(value));
       // No event is running and nothing holds virtual time, so real work has settled the promise.
       if (run.world.isIdle && !run.isHeld)
-        run.fail(
-          invalidArgument(
-            `${name} waited for something outside the simulation, such as import(). ${ioRemedy}`,
-          ),
-        );
+        run.refuse(`${name} waited for something outside the simulation, such as import()`, ioRemedy);
       // A promise that never settles breaks a busy loop, which could catch an error and go on.
       return run.countStep(name) === undefined ? this.#execute(callback, value) : new Promise(() => {});
     };
