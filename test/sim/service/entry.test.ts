@@ -276,9 +276,24 @@ describe("failures", () => {
       /worker thread at a\.js:1.*pino/,
     ],
     [
-      "a write",
-      { "a.js": `require("fs").promises.mkdir(".", { recursive: true });` },
+      "a directory stream",
+      { "a.js": `require("fs").opendir("absent", () => {});` },
       /used a file at a\.js:1/,
+    ],
+    [
+      "the lines of an installed service and of the package that it calls",
+      {
+        "node_modules/@shop/api/bin/main.js": `\nrequire("logger").start();`,
+        "node_modules/logger/index.js": `\n\nexports.start = () => require("threads").start();`,
+        "node_modules/threads/index.js": `exports.start = () => new (require("worker_threads").Worker)("b.js");`,
+      },
+      /worker thread through logger\/index\.js:3 at @shop\/api\/bin\/main\.js:2\./,
+    ],
+    [
+      "the line that sends another protocol to an HTTP host",
+      { "a.js": `const socket = require("net").connect(25, "mail");\nsocket.write("EHLO a\\r\\n");` },
+      /not HTTP at a\.js:2\./,
+      { hosts: { mail: () => new Response() } },
     ],
     ["an unused replacement", { "a.js": "" }, /never imported "redis"/, { modules: () => ({ redis: {} }) }],
     ["another time zone", { "a.js": "" }, /Run the test with TZ/, { env: { TZ: "Pacific/Chatham" } }],
@@ -300,6 +315,43 @@ describe("failures", () => {
     ["fewer nodes than replicas", joining("{ env: process.env }"), /Remove nodes/, { nodes: 1 }],
   ])("reports %s", async (_title, files, message, options = {}) => {
     await expect(checkService({ ...brief, entry: project(files), ...options })).rejects.toThrow(message);
+  });
+});
+
+describe("files", () => {
+  it.each([
+    ["a stream", `await pipeline(["one"], fs.createWriteStream(path));`],
+    ["a callback", `await promisify(fs.appendFile)(path, "one");`],
+    [
+      "a descriptor",
+      `const fd = await promisify(fs.open)(path, "w"); await promisify(fs.write)(fd, "one"); fs.close(fd);`,
+    ],
+    [
+      "a handle",
+      `const file = await fs.promises.open(path, "w"); await file.write("one"); await file.close();`,
+    ],
+    [
+      "the stream of a handle",
+      `await pipeline(["one"], (await fs.promises.open(path, "w")).createWriteStream());`,
+    ],
+    [
+      "slow data",
+      `await fs.promises.writeFile(path, (async function* () { yield await sleep(100, "one"); })());`,
+    ],
+  ])("writes with %s", async (_title, code) => {
+    const main = esm(`import fs from "node:fs"; import { pipeline } from "node:stream/promises";
+      import { setTimeout as sleep } from "node:timers/promises"; import { promisify } from "node:util";
+      const path = import.meta.dirname + "/log"; ${code}
+      report(await fs.promises.readFile(path, "utf8")); await fs.promises.rm(path);`);
+    expect(await reported({ "a.mjs": main })).toEqual(["one"]);
+  });
+
+  it("closes those that a replica has left open", async () => {
+    const main = esm(`import fs from "node:fs"; const file = await fs.promises.open(import.meta.filename);
+      fs.open(import.meta.filename, (_error, fd) => report(file.fd, fd));`);
+    const descriptors = await reported({ "a.mjs": main });
+    expect(descriptors).toHaveLength(2);
+    for (const fd of descriptors) expect(() => fs.fstatSync(fd as number)).toThrow("EBADF");
   });
 });
 

@@ -85,9 +85,9 @@ export class BuiltIns {
       if (!knownGlobals.has(key) && !key.startsWith("__vi")) overlay.assign(realGlobal, { [key]: undefined });
     if (realGlobal !== globalThis) this.#bridgeRealms();
     this.#createProcess(identity);
+    awaitThreadPool(runtime, overlay);
     this.#captureOutput(identity);
     this.#limitLifetimes(runtime);
-    awaitThreadPool(runtime, overlay);
   }
 
   /**
@@ -179,14 +179,16 @@ export class BuiltIns {
       print(String(data), fd);
       return Buffer.byteLength(data);
     };
-    const { write } = fs;
     Object.assign(this.#overlay.layerOf(fs), {
       writeSync: (fd: number, data: string, ...rest: []) =>
         fd === 1 || fd === 2 ? printed(data, fd) : writeSync(fd, data, ...rest),
-      write: (fd: number, data: string, ...rest: [() => void]) =>
-        fd === 1 || fd === 2
-          ? process.nextTick(rest.at(-1) as () => void, null, printed(data, fd))
-          : write(fd, data, ...rest),
+      // A proxy keeps the names with which `promisify` returns the results.
+      write: new Proxy(fs.write, {
+        apply: (write, self, [fd, data, ...rest]) =>
+          fd === 1 || fd === 2
+            ? process.nextTick(rest.at(-1), null, printed(data, fd))
+            : Reflect.apply(write, self, [fd, data, ...rest]),
+      }),
     });
   }
 
