@@ -7,7 +7,7 @@ export type { AppliedCommand, MachineStart, MachineUnderTest } from "@quorate/si
 export { type ScheduleConstraints, schedules } from "./checkSafety/arbitraries.ts";
 export { checkSafety, type SafetyOptions, type SafetyReport } from "./checkSafety/checkSafety.ts";
 export { checkService } from "./checkService/checkService.ts";
-export type { ServiceFaultKind } from "./checkService/faults.ts";
+export { type ServiceFaultKind, serviceFaultKinds } from "./checkService/faults.ts";
 export type { LoadContext, ReplicaContext, ServiceOptions } from "./checkService/options.ts";
 export type { ServiceReport, UncaughtErrorReport } from "./checkService/report.ts";
 

@@ -157,7 +157,7 @@ class Search {
     );
     // The meaning of a draw depends on the runs before it, so the search shrinks scenarios instead of draws.
     for (const drawn of fc.sample(draws(maxFaults), { seed, numRuns: runs })) {
-      const result = this.#count(await this.#search(planner.plan(drawn)));
+      const result = this.#count(await this.#search(planner.plan(drawn, this.#totals.runs >= 0.8 * runs)));
       if (result.failure !== undefined) return result;
       planner.learn(result);
     }

@@ -9,6 +9,7 @@ import fc, { type Arbitrary } from "fast-check";
 import type { Point } from "../nodejs/runtime/run.ts";
 import { abridged } from "../story/story.ts";
 
+/** All values of the option `faults`, which is also its default. */
 export const serviceFaultKinds = [
   "crash",
   "pause",
@@ -22,9 +23,14 @@ export const serviceFaultKinds = [
   "outage",
   "leaderCrash",
   "clusterCrash",
+  "silentConnection",
+  "lostHost",
 ] as const;
 
 export type ServiceFaultKind = (typeof serviceFaultKinds)[number];
+
+/** Most services lack a timeout somewhere, so these kinds come last, where they cannot hide another bug. */
+export const silentKinds: readonly ServiceFaultKind[] = ["silentConnection", "lostHost"];
 
 export interface ServiceFault {
   readonly kind: ServiceFaultKind;
@@ -137,8 +143,9 @@ const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly V
   "after call": [...afterWaiting, "deploy short"],
   "before remote": beforeRequest,
   "after remote": afterResponse,
-  "before outbound": beforeRequest,
-  "after outbound": afterResponse,
+  // A remote object replaces a client together with its timeouts, so only sockets go silent.
+  "before outbound": [...beforeRequest, "silentConnection short"],
+  "after outbound": [...afterResponse, "silentConnection short", "lostHost short"],
   "before inbound": ["lateRequest short", "lostResponse short"],
   "after inbound": ["crash short", "deploy short"],
   "before timer": ["deploy short", "partition long"],
@@ -148,7 +155,7 @@ const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly V
 /** Half-done work, a stale holder, a race and an unknown outcome cause most bugs, so they are tried twice as often. */
 const likelyVariants: readonly Variant[] = ["crash short", "pause long", "pause short", "lostResponse short"];
 
-const timedKinds = serviceFaultKinds.filter((kind) => !/^l(ate|ost)/.test(kind));
+const timedKinds = serviceFaultKinds.filter((kind) => !/(Request|Response)$/.test(kind));
 const timedShare = 0.2;
 /** A wrong clock matters for as long as it is wrong, so it is aimed at each replica instead of each point. */
 const clockVariants: readonly Variant[] = ["clockAhead long", "clockBehind long"];
@@ -279,10 +286,21 @@ export class FaultPlanner {
     return this.#hasCluster || (kind !== "leaderCrash" && kind !== "clusterCrash");
   }
 
-  plan({ seed, faults: drawn }: Draws): Scenario {
+  /** Returns either the silent kinds, or the others. */
+  #kindsOfRun(isLate: boolean): readonly ServiceFaultKind[] {
+    const kinds = serviceFaultKinds.filter((kind) => this.#canAffect(kind));
+    const silent = kinds.filter((kind) => silentKinds.includes(kind));
+    const others = kinds.filter((kind) => !silentKinds.includes(kind));
+    const hasAim = this.#aims.some(({ kind }) => silent.includes(kind));
+    return (isLate && hasAim) || others.length === 0 ? silent : others;
+  }
+
+  /** `isLate` is true for the last fifth of the runs. */
+  plan({ seed, faults: drawn }: Draws, isLate: boolean): Scenario {
     const { durationMs, faults: kinds, maxFaults, replicas } = this.#options;
     const faults: ServiceFault[] = [];
-    const timed = timedKinds.filter((kind) => this.#canAffect(kind));
+    const allowed = this.#kindsOfRun(isLate);
+    const timed = timedKinds.filter((kind) => allowed.includes(kind));
     // A fault that recurs passes a role on until it returns to a former holder.
     const recurs = drawn.length === maxFaults && seed % 2 === 0;
     for (const draw of drawn) {
@@ -292,7 +310,7 @@ export class FaultPlanner {
         continue;
       }
       const isTimed = draw.placement < timedShare && timed.length > 0;
-      const aim = isTimed ? undefined : this.#leastTried(draw, faults.length === 0);
+      const aim = isTimed ? undefined : this.#leastTried(allowed, draw, faults.length === 0);
       if (aim === undefined) {
         const kind = pick(timed, (draw.placement / timedShare) % 1);
         const target = pick(replicas, draw.target) ?? "";
@@ -314,9 +332,9 @@ export class FaultPlanner {
     return { seed, durationMs, hasCluster: this.#hasCluster, faults };
   }
 
-  #leastTried(draw: Draw, isFirst: boolean): Aim | undefined {
+  #leastTried(allowed: readonly ServiceFaultKind[], draw: Draw, isFirst: boolean): Aim | undefined {
     let aims = this.#aims.filter(
-      ({ kind, prefix }) => this.#canAffect(kind) && (isFirst || prefix === undefined),
+      ({ kind, prefix }) => allowed.includes(kind) && (isFirst || prefix === undefined),
     );
     if (this.#onceLead > 0 && aims.some(({ site }) => site?.runsOnce === false))
       aims = aims.filter(({ site }) => !site?.runsOnce);

@@ -1,5 +1,5 @@
 /** The outside of a service: the hosts that it calls, and the load that it gets. */
-import { errorText, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
+import { errorText, invalidArgument, isRecord, showValue } from "@quorate/base";
 import { placeOf } from "../story/callSites.ts";
 import type { Host, VirtualWorld } from "../virtualCluster/virtualWorld.ts";
 import type { LoadContext, ResolvedServiceOptions } from "./options.ts";
@@ -23,7 +23,7 @@ export function untilListening(world: VirtualWorld, replicas: readonly string[])
 /** Starts the load. The returned function aborts it, and resolves when it has ended. */
 export function startLoad(
   world: VirtualWorld,
-  { load, withinMs }: ResolvedServiceOptions,
+  { load }: ResolvedServiceOptions,
   context: Pick<LoadContext<unknown>, "state" | "cluster">,
 ): () => Promise<void> {
   const { run } = world.test;
@@ -34,11 +34,8 @@ export function startLoad(
     if (!signal.aborted || (name !== "AbortError" && code !== "ABORTED")) run.fail(explained(error));
   });
   return async () => {
-    const message = `load has not ended ${withinMs} ms after its signal aborted (withinMs). Check signal.aborted in its loops.`;
-    const cancel = world.clock.after(withinMs, () => run.fail(new QuorateError("TIMED_OUT", message)));
     stopping.abort();
     await ended;
-    cancel();
   };
 }
 

@@ -1,14 +1,23 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
-import { isThenable, QuorateError, unreachable } from "@quorate/base";
+import { type Cancel, isThenable, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { holds, type RunRecorder, type Stage } from "@quorate/sim-cluster";
+import { type Connection, gatewayTimeoutMs } from "../nodejs/net/connection.ts";
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { isAssertion, type Point, Run, type UncaughtError } from "../nodejs/runtime/run.ts";
 import { duration } from "../story/story.ts";
 import { describeRemoteFault } from "../virtualCluster/remote.ts";
 import { openVirtualStage, play } from "../virtualCluster/virtualCluster.ts";
 import type { VirtualWorld } from "../virtualCluster/virtualWorld.ts";
-import { methodKey, nameOf, type Scenario, type ServiceFault, siteKey, type Visits } from "./faults.ts";
+import {
+  methodKey,
+  nameOf,
+  type Scenario,
+  type ServiceFault,
+  silentKinds,
+  siteKey,
+  type Visits,
+} from "./faults.ts";
 import { addHosts, startLoad, untilListening } from "./load.ts";
 import type { ResolvedServiceOptions } from "./options.ts";
 import { messageOf } from "./report.ts";
@@ -22,6 +31,9 @@ const maxTtlMs = 300_000;
 /** How long a wall clock stays wrong. */
 const skewedMs = 15_000;
 const testClient = "test";
+const withoutSilence =
+  'To search without such faults, import serviceFaultKinds from "@quorate/sim/property", and add the option\n' +
+  'faults: serviceFaultKinds.filter((kind) => kind !== "silentConnection" && kind !== "lostHost")';
 
 /** The `sometimes` conditions that have not held yet, and when each of them is checked. */
 export type Unmet = Map<string, "event" | "end">;
@@ -62,6 +74,7 @@ export class ServiceRun {
   #recoveredAtMs = 0;
   #deploys = 0;
   #isCalm = false;
+  #hasSilence = false;
 
   constructor(
     options: ResolvedServiceOptions,
@@ -124,6 +137,7 @@ export class ServiceRun {
         this.run.fail(new QuorateError("UNAVAILABLE", "This run has no cluster."));
       };
     await play(this.stage, this.run, (world) => this.#script(world), Infinity);
+    if (this.#hasSilence) this.run.story.remedies.add(withoutSilence);
     if (this.#created !== undefined) await this.#options.teardown?.(this.#created.state);
     return this;
   }
@@ -150,7 +164,9 @@ export class ServiceRun {
     this.#isCalm = true;
     this.run.onPoint = (point) => known.add(siteKey(point));
     if (endLoad) await this.#hook("endLoad", () => endLoad(state, cluster));
+    const cancelLimit = this.#limit("load", " Its signal has aborted. Check signal.aborted in its loops.");
     await stopLoad?.();
+    cancelLimit();
     if (endLoad || load) await world.sleep(aftermathMs);
     // A condition may wait for a job that was not due yet. A timer alone, such as that of an idle pool, is no job.
     this.run.onPoint = (point) => {
@@ -176,16 +192,20 @@ export class ServiceRun {
     return result;
   }
 
+  /** Limits how long the test's own code may wait. After a silent fault, the service is the likely cause. */
+  #limit(name: string, remedy: string = ""): Cancel {
+    // One request without a response is no failure by itself.
+    const ms = this.#options.withinMs + (this.#hasSilence ? gatewayTimeoutMs : 0);
+    const message = `${name} has not ended after ${ms} ms of virtual time (withinMs).${remedy}`;
+    return this.#world.clock.after(ms, () => {
+      if (!this.#hasSilence) return this.run.fail(new QuorateError("TIMED_OUT", message));
+      this.run.story.note("", `${name} has not returned in ${duration(ms)}`);
+      this.stage.history.fail("eventually", name.replace(/^"(.*)"$/s, "$1"));
+    });
+  }
+
   async #hook<T>(name: string, fn: () => T | Promise<T>): Promise<T> {
-    const { withinMs } = this.#options;
-    const cancel = this.#world.clock.after(withinMs, () =>
-      this.run.fail(
-        new QuorateError(
-          "TIMED_OUT",
-          `${name} has not ended after ${withinMs} ms of virtual time (withinMs).`,
-        ),
-      ),
-    );
+    const cancel = this.#limit(name);
     const isSetup = name === "state" || name === "setup";
     try {
       return await new ExternalCall(this.#world.test, name, isSetup).call(fn);
@@ -312,13 +332,15 @@ export class ServiceRun {
     const [text, inject] = action;
     const isOwn = !["outage", "leaderCrash", "clusterCrash"].includes(kind) || point !== undefined;
     const when = point?.kind === "timer" ? "during" : point?.phase;
-    const where = point === undefined ? "" : ` ${kind.startsWith("l") ? "at" : when} ${nameOf(point)}`;
+    const hitsMessage = /(Request|Response)$/.test(kind);
+    const where = point === undefined ? "" : ` ${hitsMessage ? "at" : when} ${nameOf(point)}`;
     const site = (point?.kind === "timer" && point.site.path) || point?.site.place;
     const isSpan = ["partition", "lateRequest", "outage"].includes(kind);
     this.injected.set(fault, replayed);
+    this.#hasSilence ||= silentKinds.includes(kind);
     this.run.story.fault(isOwn ? name : "", `${text}${where}`, inject, site, isSpan ? forMs : 0);
     // A process that died keeps its leases and messages until its session expires.
-    const mayKill = /crash/i.test(kind);
+    const mayKill = /crash|lostHost/i.test(kind);
     this.#extendBy(kind === "clusterCrash" ? forMs + this.ttlMs : Math.max(forMs, mayKill ? this.ttlMs : 0));
   }
 
@@ -347,6 +369,13 @@ export class ServiceRun {
       case "crash":
         this.#downForMs.set(name, forMs);
         return ["CRASHES", () => world.crash(name)];
+      case "lostHost":
+        this.#downForMs.set(name, forMs);
+        return ["LOSES ITS MACHINE", () => world.crash(name, { silent: true })];
+      case "silentConnection": {
+        const found = this.#connectionOf(name, point);
+        return found && ["CONNECTION GOES SILENT", () => found.silence()];
+      }
       case "pause":
         return [`PAUSED ${length}`, () => world.pause(name, forMs)];
       case "partition": {
@@ -386,6 +415,13 @@ export class ServiceRun {
       default:
         return unreachable(kind);
     }
+  }
+
+  /** Returns the connection of the point, or without a point a random one of the replica. */
+  #connectionOf(name: string, point?: Point): Connection | undefined {
+    const own = [...this.#world.network.connections].filter((each) => each.leaves(name));
+    if (point !== undefined) return own.find((each) => each === point.connection);
+    return own[Math.floor(this.run.random("silence").fraction() * own.length)];
   }
 
   /** Moves the wall clock of a replica, and corrects it later, as a time daemon would. */

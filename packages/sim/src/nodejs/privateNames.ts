@@ -119,6 +119,14 @@ export function setAddresses(socket: Socket, local: AddressInfo, remote: Address
   Object.assign(socket, { _peername: remote, _getsockname: () => local });
 }
 
+/** Returns the delay in whole seconds that `setKeepAlive` or an option has stored, or undefined if keep-alive is off. */
+export function keepAliveOf(socket: Socket): number | undefined {
+  const symbols = Object.getOwnPropertySymbols(socket);
+  const read = (name: string) =>
+    Reflect.get(socket, symbols.find((each) => each.description === name) ?? name);
+  return read("kSetKeepAlive") ? read("kSetKeepAliveInitialDelay") : undefined;
+}
+
 /** What a server needs of the native object that listens. */
 export interface ListeningHandle {
   readonly address: AddressInfo;
@@ -140,6 +148,7 @@ export function setListeningHandle(server: Server, { address, ...methods }: List
 export function addConnection(server: Server, socket: Socket): void {
   Reflect.set(server, "_connections", Reflect.get(server, "_connections") + 1);
   Object.assign(socket, { server, _server: server, allowHalfOpen: Reflect.get(server, "allowHalfOpen") });
+  socket.setKeepAlive(Reflect.get(server, "keepAlive"), 1_000 * Reflect.get(server, "keepAliveInitialDelay"));
 }
 
 // node:http

@@ -10,6 +10,8 @@ import { Session } from "./session.ts";
 import { errorMessage, RequestDecoder } from "./wire.ts";
 
 const cancelled = errorMessage("57014", "canceling statement due to user request");
+/** In PGlite, the transaction of a lost client would block all others, and not only those that need its locks. */
+const atOnce = { keepAliveMs: 0, unacknowledgedMs: 0 };
 
 /** The engines that no run uses, each with its URL. There are never more than were once in use together. */
 const idle = new Map<Engine, string | undefined>();
@@ -72,7 +74,8 @@ export class Database {
       wake();
     };
     this.#sessions.set(session.id, session);
-    return { write, end, reset: end };
+    const tcpTimeouts = () => (this.#url === undefined ? atOnce : session.tcpTimeouts);
+    return { write, end, reset: end, tcpTimeouts, locks: () => session.locks };
   }
 
   /** Schedules one event in which all sessions advance as far as they can. */

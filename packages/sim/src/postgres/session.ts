@@ -1,6 +1,6 @@
 /** The server's end of one virtual connection. */
 import { type Cancel, unreachable } from "@quorate/base";
-import type { Endpoint } from "../nodejs/net/endpoint.ts";
+import type { Endpoint, TcpTimeouts } from "../nodejs/net/endpoint.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { brief } from "../story/story.ts";
 import { commit, outsideBlock, type Uncommitted, withoutCommit } from "./commits.ts";
@@ -93,6 +93,7 @@ export class Session implements Peer {
   #current: Current | undefined;
   /** After an error, PostgreSQL ignores all messages until Sync. */
   #isSkipping = false;
+  #usesAdvisoryLocks = false;
 
   constructor(setup: SessionSetup) {
     this.#setup = setup;
@@ -103,6 +104,17 @@ export class Session implements Peer {
 
   get isBusy(): boolean {
     return !this.isClosed && (this.#current !== undefined || this.tasks.length > 0);
+  }
+
+  get tcpTimeouts(): TcpTimeouts {
+    return this.#timeouts.tcp;
+  }
+
+  /** See `Endpoint.locks`. */
+  get locks(): string | undefined {
+    if (this.isClosed) return undefined;
+    if (this.status === "transaction" || this.status === "partial") return "its transaction";
+    return this.#usesAdvisoryLocks ? "any advisory locks" : undefined;
   }
 
   canAdvance(engine: Engine): boolean {
@@ -220,6 +232,7 @@ export class Session implements Peer {
       const reason = refusal(statement) ?? engine.refusal(statement, this);
       if (reason !== undefined) throw this.refuse(`Cannot simulate ${brief(statement.text, 100)}`, reason);
       this.#timeouts.follow(statement);
+      this.#usesAdvisoryLocks ||= /\bpg_(try_)?advisory_lock/.test(statement.code);
       sleepMs += 1_000 * Number(sleep.exec(statement.text)?.[1] ?? 0);
     }
     const isWhole = this.status !== "partial";

@@ -1,4 +1,5 @@
 /** Follows the timeouts of a session, which apply in virtual time. The engine stores them under other names. */
+import { linuxTcp, type TcpTimeouts } from "../nodejs/net/endpoint.ts";
 import { assignmentsOf, type Rewrite, rewriting, type Statement } from "./sql.ts";
 import { errorMessage } from "./wire.ts";
 
@@ -30,7 +31,7 @@ export function withoutTimeouts(settings: ReadonlyMap<string, string>): Readonly
   return result;
 }
 
-const unitsMs: Readonly<Record<string, number>> = { us: 0.001, s: 1e3, min: 6e4, h: 3.6e6, d: 8.64e7 };
+const unitsMs: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1e3, min: 6e4, h: 3.6e6, d: 8.64e7 };
 
 export class Timeouts {
   readonly #defaults: ReadonlyMap<string, string>;
@@ -44,9 +45,19 @@ export class Timeouts {
   }
 
   /** Returns 0 if the timeout is off. */
-  ms(name: Timeout): number {
+  ms(name: Timeout | `tcp_${string}`, defaultUnitMs: number = 1): number {
     const value = this.#current[name] ?? this.#defaults.get(name) ?? "0";
-    return Number.parseFloat(value) * (unitsMs[value.replace(/[^a-z]/g, "")] ?? 1);
+    return Number.parseFloat(value) * (unitsMs[value.replace(/[^a-z]/g, "")] ?? defaultUnitMs);
+  }
+
+  /** PostgreSQL always turns on keep-alive. `tcp_user_timeout` takes the place of the number of probes (tcp(7)). */
+  get tcp(): TcpTimeouts {
+    const idleMs = this.ms("tcp_keepalives_idle", 1_000) || linuxTcp.idleMs;
+    const intervalMs = this.ms("tcp_keepalives_interval", 1_000) || linuxTcp.intervalMs;
+    const probes = this.ms("tcp_keepalives_count") || linuxTcp.probes;
+    const userMs = this.ms("tcp_user_timeout");
+    if (userMs > 0) return { keepAliveMs: Math.max(userMs, idleMs + intervalMs), unacknowledgedMs: userMs };
+    return { keepAliveMs: idleMs + probes * intervalMs, unacknowledgedMs: linuxTcp.retriesMs };
   }
 
   follow(statement: Statement): void {

@@ -13,8 +13,9 @@ import { type Access, dates, sharingKey, writesTo } from "./rows.ts";
  * - `sigterm` asks the process to stop.
  * - `exit` ends the process with code 0, or by a signal that it does not handle.
  * - `failure` ends the process with an uncaught error, or with another code.
+ * - `stuck` tells what a silent connection still blocks when the run fails.
  */
-export type Subkind = "inbound" | "write" | "sigterm" | "exit" | "failure";
+export type Subkind = "inbound" | "write" | "sigterm" | "exit" | "failure" | "stuck";
 
 export type Step = { -readonly [Key in keyof RecordedStep]: RecordedStep[Key] } & {
   /** When the step took effect, as far as that is known. */
@@ -229,10 +230,12 @@ class Relevance {
   *groups({ boundariesMs, examined, isSudden }: Clues): Generator<readonly Step[]> {
     const told = this.#told;
     const faults = told.filter(({ kind }) => kind === "fault").slice(-10);
-    const notes = told.filter(({ kind }) => kind === "note");
+    const notes = told.filter(({ kind, subkind }) => kind === "note" && subkind !== "stuck");
     const recent = faults.slice(-3);
     yield faults;
     yield notes.slice(-1);
+    const stuckNotes = told.filter(({ subkind }) => subkind === "stuck");
+    yield* firstOfEach(stuckNotes, shapeOf).map((step) => [step]);
     for (const fault of recent) {
       const end = notes.filter(({ order, process }) => process === fault.process && order > fault.order);
       yield [...this.#leaseBefore(fault), ...end.slice(0, 1)];

@@ -21,6 +21,8 @@ export class Story {
   readonly boundariesMs: number[] = [];
   /** The queries of the test since it began to check the last condition. */
   examined: Access[] | undefined;
+  /** The advice that follows the steps in the message of a failure. */
+  readonly remedies: Set<string> = new Set();
   faults = 0;
   /** A process whose steps are not recorded. */
   hidden: string | undefined;

@@ -37,6 +37,7 @@ export function reportFailure(run: Run, report: FailureReport): string {
   return [
     `${report.subject} fails ${faults} (${report.origin}).`,
     ...(lines.length > 0 ? ["", ...lines] : []),
+    ...[...story.remedies].flatMap((remedy) => ["", remedy]),
     "",
     `Replay: ${report.replay}`,
     ...(timeline === false ? [] : [`Timeline: ${writeTimeline(timeline, report.recorder)}`]),

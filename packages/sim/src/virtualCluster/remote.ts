@@ -195,10 +195,10 @@ export class Remotes {
       try {
         return await inRealTime(() => this.#exchange({ ...request, given }, step, site));
       } finally {
-        runtime?.reach("remote", "after", name, site, service.object);
+        runtime?.reach("remote", "after", name, site, { service: service.object });
       }
     };
-    runtime?.reach("remote", "before", name, site, service.object);
+    runtime?.reach("remote", "before", name, site, { service: service.object });
     const result = runtime?.isRunning === false ? Promise.resolve().then(exchange) : exchange();
     return follow(run, runtime?.name ?? "world", call, result);
   }

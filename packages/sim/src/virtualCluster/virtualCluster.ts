@@ -186,6 +186,7 @@ export function play<T>(
     } catch (error) {
       run.fail(error);
     } finally {
+      for (const each of virtual.network.connections) each.tellSilence(virtual.network.connections);
       run.isOver = true;
       virtual.processes.end();
       // The ended processes may still have promise callbacks, which must not get the real functions.

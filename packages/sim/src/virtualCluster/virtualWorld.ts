@@ -313,6 +313,7 @@ export class VirtualWorld {
     const process = this.#process(name);
     const fault = { kind: "crash", node: name, silent, forMs: Infinity } as const;
     this.#tellFault(name, silent ? "LOSES POWER" : "CRASHES", () => {
+      if (silent) for (const each of this.network.connections) if (each.leaves(name)) each.silence();
       if (this.#hostNames.includes(name)) return this.#injectManual(fault);
       this.#noteFault(fault);
       this.processes.kill(process, silent);

@@ -17,7 +17,17 @@ import { systemError, VirtualSocket } from "./virtualSocket.ts";
 /** The minimum retransmission timeout of Linux. */
 const retransmitMs = 200;
 /** How long the test waits for the response of a process. It is the default of nginx and of most cloud balancers. */
-const gatewayTimeoutMs = 60_000;
+export const gatewayTimeoutMs = 60_000;
+/** A request that has taken this long probably waits for a lock. */
+const blockedMs = 1_000;
+
+const timeoutRemedy =
+  "A silent connection gives neither a response nor an error. Give each call a timeout that also closes the\n" +
+  "connection, such as AbortSignal.timeout() for HTTP, query_timeout for pg.Pool, or socketTimeout for Redis.\n" +
+  "A connection that only listens needs keep-alive or a heartbeat.";
+const lockRemedy =
+  "PostgreSQL can keep the locks of a lost client for two hours. Set idle_in_transaction_session_timeout for the\n" +
+  "connection, or idle_session_timeout if it holds an advisory lock outside a transaction.";
 
 /** The server of a connection. */
 export interface Destination {
@@ -44,6 +54,8 @@ class Direction {
   readonly #isBlocked: () => boolean;
   readonly #segments: { readonly dueMs: number; readonly arrive: () => void }[] = [];
   #hasEnded = false;
+  /** Called for each segment that is lost. Set if the connection is silent. */
+  onLoss: (() => void) | undefined;
 
   constructor(client: Context, isBlocked: () => boolean) {
     this.#client = client;
@@ -62,11 +74,26 @@ class Direction {
     this.#hasEnded = true;
   }
 
+  /** Loses all segments from now on. The kernel of `sender` probes with keep-alive only until it has lost one. */
+  silence(sender: Endpoint | undefined): void {
+    const { scheduler } = this.#client.run.world;
+    const { keepAliveMs = Infinity, unacknowledgedMs = Infinity } = sender?.tcpTimeouts?.() ?? {};
+    const giveUpAfter = (ms: number): Cancel | undefined =>
+      ms < Infinity ? scheduler.schedule(ms, undefined, () => sender?.reset("ETIMEDOUT")) : undefined;
+    const stopProbing = giveUpAfter(keepAliveMs);
+    this.onLoss = () => {
+      this.onLoss = () => {};
+      stopProbing?.();
+      giveUpAfter(unacknowledgedMs);
+    };
+  }
+
   #deliverAfter(delayMs: number): void {
     const { scheduler } = this.#client.run.world;
     scheduler.schedule(delayMs, undefined, () => {
       if (this.#isBlocked()) return this.#deliverAfter(retransmitMs);
-      this.#segments[0]?.arrive();
+      if (this.onLoss === undefined) this.#segments[0]?.arrive();
+      else this.onLoss();
       this.#segments.shift();
       const [next] = this.#segments;
       if (next !== undefined) this.#deliverAfter(next.dueMs - scheduler.nowMs);
@@ -75,6 +102,8 @@ class Direction {
 }
 
 export class Connection {
+  /** True if the connection carries nothing more in either direction. Neither end is told. */
+  isSilent = false;
   readonly #run: Run;
   readonly #client: VirtualSocket;
   readonly #destination: Destination;
@@ -89,6 +118,9 @@ export class Connection {
   #server: Endpoint | undefined;
   /** The request that has arrived, and has no response yet. */
   #open: Exchange | undefined;
+  #lastArrived: Exchange | undefined;
+  /** The request whose response the client waits for. On a silent connection, it is the first of them. */
+  #awaited: Exchange | undefined;
   /** What the client sends when its pause ends. Set if it was paused just before a request. */
   #unsent: (() => void)[] | undefined;
   /** A fault lets the request take effect, and resets the connection in place of the response. */
@@ -129,6 +161,52 @@ export class Connection {
         client.attach(this.#toServer());
       });
     });
+  }
+
+  /** True if this is a working connection between the process `name` and another machine. */
+  leaves(name: string): boolean {
+    const { isClosed, owner, socket } = this.#client;
+    if (isClosed || socket.connecting || this.isSilent) return false;
+    return (owner.name === name) !== (this.#destination.process?.name === name);
+  }
+
+  silence(): void {
+    this.isSilent = true;
+    this.#up.silence(this.#client);
+    this.#down.silence(this.#server);
+    const step = this.#awaited?.step;
+    if (step !== undefined && step.outcome !== "open") step.text += ", but the response is lost";
+    if (this.#isInbound) this.#run.world.scheduler.schedule(gatewayTimeoutMs, undefined, () => this.#reset());
+  }
+
+  /** Adds to the story of a failed run what this connection still blocks, if it is silent. */
+  tellSilence(all: Iterable<Connection>): void {
+    if (!this.isSilent || this.#isInbound) return;
+    const { story } = this.#run;
+    const { isClosed, owner } = this.#client;
+    const { request, site } = this.#lastArrived ?? {};
+    const tell = (text: string): void =>
+      story.note(owner.name, request ? `${text}, after ${request.text}` : text, site?.place, "stuck");
+    if (!isClosed) {
+      if (this.#awaited) this.#tellWait(0);
+      else tell("has not noticed that its connection is silent");
+      story.remedies.add(timeoutRemedy);
+    }
+    const locks = this.#server?.locks?.();
+    if (locks === undefined) return;
+    tell(`its lost session still holds ${locks}`);
+    story.remedies.add(lockRemedy);
+    for (const other of all)
+      if (!other.isSilent && other.#service === this.#service) other.#tellWait(blockedMs);
+  }
+
+  #tellWait(minMs: number): void {
+    const { story, world } = this.#run;
+    const step = this.#awaited?.step;
+    if (step === undefined || this.#client.isClosed) return;
+    const ms = world.scheduler.nowMs - step.startMs;
+    if (ms >= minMs)
+      story.note(step.process, `has waited ${duration(ms)} for ${step.call}`, step.site, "stuck");
   }
 
   readonly #onOutage = (): void => this.#reset();
@@ -191,10 +269,13 @@ export class Connection {
     const fault = this.#service?.faults.shift();
     return () => {
       const exchange = this.#begin(request, site);
+      if (!request.isOneWay && !(this.isSilent && this.#awaited)) this.#awaited = exchange;
+      if (this.isSilent && exchange.step) exchange.step.text += " never arrives";
       const arrive = (): void => {
         // Only the last of several pipelined requests gets its response in the story.
         this.#finish("ok", "");
         this.#open = exchange;
+        this.#lastArrived = exchange;
         this.#losesResponse ||= fault?.kind === "lostResponse";
         if (exchange.step) {
           exchange.step.text += subject?.staleness;
@@ -249,6 +330,8 @@ export class Connection {
     }
     this.#down.send(() => {
       if (answered) this.#reach("after", answered.request, answered.site);
+      if (this.isSilent) return this.#down.onLoss?.();
+      if (answered === this.#awaited) this.#awaited = undefined;
       this.#client.write(bytes);
     });
   }
@@ -261,7 +344,8 @@ export class Connection {
       exchange.step.site = this.#server.site.place;
     if (isWrite && exchange?.step) exchange.step.subkind = "write";
     if (ids && exchange?.step) exchange.step.ids = ids;
-    if (this.#losesResponse) this.#finish("unknown", `${told || "takes effect"}, but the response is lost`);
+    if (this.#losesResponse || this.isSilent)
+      this.#finish("unknown", `${told || "takes effect"}, but the response is lost`);
     else this.#finish(isFailure ? "failed" : "ok", told);
     return exchange;
   }
@@ -288,17 +372,14 @@ export class Connection {
     if (this.#isReset) return;
     this.#isReset = true;
     this.#service?.onOutage.delete(this.#onOutage);
+    // An outage still ends the server's side of a silent connection, and the balancer still answers the test.
+    if (this.isSilent) (this.#isInbound ? this.#client : this.#server)?.reset();
     this.#up.send(() => this.#server?.reset());
     this.#down.send(() => this.#client.reset());
   }
 
   #reach(phase: Point["phase"], { name }: RequestSummary, site: CallSite): void {
-    this.#subject?.reach(
-      this.#isInbound ? "inbound" : "outbound",
-      phase,
-      name,
-      site,
-      this.#destination.object,
-    );
+    const target = { service: this.#destination.object, connection: this };
+    this.#subject?.reach(this.#isInbound ? "inbound" : "outbound", phase, name, site, target);
   }
 }

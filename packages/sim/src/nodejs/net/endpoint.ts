@@ -2,13 +2,27 @@
 import type { CallSite } from "../../story/callSites.ts";
 import type { Context } from "../runtime/context.ts";
 
+/** How long the kernel at one end bears a silent connection. */
+export interface TcpTimeouts {
+  /** Applies while the other end has acknowledged all data. It is Infinity without keep-alive. */
+  readonly keepAliveMs: number;
+  readonly unacknowledgedMs: number;
+}
+
+/** The defaults of Linux. `retriesMs` results from `tcp_retries2`. See tcp(7). */
+export const linuxTcp = { idleMs: 7_200_000, intervalMs: 75_000, probes: 9, retriesMs: 924_600 } as const;
+
 /** Takes what one end of a connection sends. */
 export interface Endpoint {
   write(bytes: Buffer): void;
   /** The sender will write no more, as after a FIN segment. */
   end(): void;
-  /** The connection is gone, as after an RST segment. */
-  reset(): void;
+  /** The connection is gone, as after an RST segment, or because one of `tcpTimeouts` has passed. */
+  reset(code?: "ETIMEDOUT"): void;
+  /** Called when the connection goes silent. By default, this end waits for ever. */
+  tcpTimeouts?(): TcpTimeouts;
+  /** Names what a server holds for this connection that can block others, such as "its transaction". */
+  locks?(): string | undefined;
   /** Of a client: the line of its last write, which a refusal names. */
   lastSite?(): CallSite | undefined;
 }

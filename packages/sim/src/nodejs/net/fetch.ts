@@ -11,6 +11,8 @@ import { onAbort } from "@quorate/base";
 
 /** The `headersTimeout` and `bodyTimeout` of the built-in function. */
 const idleTimeoutMs = 300_000;
+/** The built-in function turns on TCP keep-alive with this delay. */
+const keepAliveDelayMs = 60_000;
 /** Fetch Standard §4.4. */
 const maxRedirects = 20;
 const redirectStatuses = [301, 302, 303, 307, 308];
@@ -92,6 +94,7 @@ function send({ body, headers, method, url }: Attempt, signal: AbortSignal): Pro
     const timedOut = () =>
       Object.assign(new Error("Headers Timeout Error"), { code: "UND_ERR_HEADERS_TIMEOUT" });
     outgoing.on("response", resolve).on("error", reject);
+    outgoing.on("socket", (socket) => socket.setKeepAlive(true, keepAliveDelayMs));
     outgoing.on("timeout", () => outgoing.destroy(timedOut()));
     outgoing.on(
       "close",

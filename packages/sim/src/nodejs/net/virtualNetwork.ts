@@ -55,6 +55,8 @@ export class VirtualNetwork {
   hasLoad = false;
   /** The port to which the balancer sends the requests for each process that has ever listened. */
   readonly mainPorts: Map<string, number> = new Map();
+  /** The connections that are open or silent. */
+  readonly connections: Set<Connection> = new Set();
   readonly #test: Context;
   readonly #services: ReadonlyMap<object, Service>;
   readonly #processNames: () => readonly string[];
@@ -157,7 +159,10 @@ export class VirtualNetwork {
       return;
     }
     const destination = this.#route(client, name, { local: remote, remote: local });
-    new Connection(client, destination, this.#services).open(`${name}:${port}`);
+    const connection = new Connection(client, destination, this.#services);
+    this.connections.add(connection);
+    socket.once("close", () => connection.isSilent || this.connections.delete(connection));
+    connection.open(`${name}:${port}`);
   }
 
   /** Frees the HTTP parsers of the open sockets. Each would keep its process in memory for ever. */

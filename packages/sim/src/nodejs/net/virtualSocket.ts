@@ -5,16 +5,18 @@ import type { AddressInfo, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { Cancel } from "@quorate/base";
 import { asyncSites, type CallSite, currentSite } from "../../story/callSites.ts";
-import { setAddresses } from "../privateNames.ts";
+import { keepAliveOf, setAddresses } from "../privateNames.ts";
 import { type Context, currentContext } from "../runtime/context.ts";
 import { Runtime } from "../runtime/runtime.ts";
-import type { Endpoint } from "./endpoint.ts";
+import { type Endpoint, linuxTcp, type TcpTimeouts } from "./endpoint.ts";
 
 /** A writer that has written this much in one event must wait, so that an endless stream lets time pass. */
 const sendBufferBytes = 1 << 20;
 const drainMs = 10;
 /** libuv reads at most this much at once. */
 const maxReadBytes = 65_536;
+/** libuv sends 10 keep-alive probes, 1 s apart. */
+const probingMs = 10_000;
 
 const sharingRemedy =
   "Create the client, pool or agent inside the replica. Create the test's own inside state(), or use db.query().";
@@ -40,6 +42,7 @@ export class VirtualSocket implements Endpoint {
   readonly owner: Context;
   /** The application's line that last connected or wrote. */
   site: CallSite;
+  isClosed = false;
   readonly #runtime: Runtime | undefined;
   /** Carries the application's own `AsyncLocalStorage` to the events of the socket. */
   readonly #scope = new AsyncResource("VirtualSocket");
@@ -53,7 +56,6 @@ export class VirtualSocket implements Endpoint {
   /** What follows the bytes of the outbox. */
   #farewell: "end" | "reset" | undefined;
   #isFlushDue = false;
-  #isClosed = false;
   #endWait: Cancel | undefined;
   #cancelTimeout: Cancel | undefined;
 
@@ -83,7 +85,7 @@ export class VirtualSocket implements Endpoint {
 
   write(bytes: Buffer): void {
     // A kernel answers data for a closed socket with a reset.
-    if (this.#isClosed) this.#peer?.reset();
+    if (this.isClosed) this.#peer?.reset();
     else
       for (let at = 0; at < bytes.length; at += maxReadBytes)
         this.deliver(() => this.socket.push(bytes.subarray(at, at + maxReadBytes)));
@@ -97,8 +99,14 @@ export class VirtualSocket implements Endpoint {
     });
   }
 
-  reset(): void {
-    this.deliver(() => this.socket.destroy(systemError("read", "ECONNRESET")));
+  reset(code: string = "ECONNRESET"): void {
+    this.deliver(() => this.socket.destroy(systemError("read", code)));
+  }
+
+  tcpTimeouts(): TcpTimeouts {
+    const seconds = keepAliveOf(this.socket) ?? Infinity;
+    const idleMs = 1_000 * seconds || linuxTcp.idleMs;
+    return { keepAliveMs: idleMs + probingMs, unacknowledgedMs: linuxTcp.retriesMs };
   }
 
   /** Runs `event` in the owner's event loop, after the earlier events of this socket. */
@@ -116,7 +124,7 @@ export class VirtualSocket implements Endpoint {
   restartTimeout(): void {
     const { owner, socket } = this;
     this.#cancelTimeout?.();
-    if (socket.timeout && !this.#isClosed)
+    if (socket.timeout && !this.isClosed)
       this.#cancelTimeout = owner.clock.after(socket.timeout, () =>
         this.#dispatch(() => socket.emit("timeout")),
       );
@@ -125,7 +133,7 @@ export class VirtualSocket implements Endpoint {
   #dispatch(event: () => void): void {
     // A driver sends its first query when the answer to its handshake arrives.
     asyncSites.set(this.#scope, this.site);
-    this.owner.dispatch(() => this.#isClosed || this.#scope.runInAsyncScope(event));
+    this.owner.dispatch(() => this.isClosed || this.#scope.runInAsyncScope(event));
   }
 
   /** Returns the methods that would use the native handle. Those with an underscore are the API of `node:stream`. */
@@ -170,7 +178,7 @@ export class VirtualSocket implements Endpoint {
   }
 
   #send(bytes: Buffer, done: () => void): void {
-    if (this.#isClosed) return;
+    if (this.isClosed) return;
     if (bytes.length > 0) {
       if (this.#outbox.length === 0 && this.#runtime) this.site = currentSite();
       this.#outbox.push(bytes);
@@ -198,13 +206,13 @@ export class VirtualSocket implements Endpoint {
 
   #setRef(hasRef: boolean): Socket {
     this.#endWait?.();
-    this.#endWait = hasRef && !this.#isClosed ? this.owner.wait() : undefined;
+    this.#endWait = hasRef && !this.isClosed ? this.owner.wait() : undefined;
     return this.socket;
   }
 
   /** Called when the socket is destroyed, and when its process ends. The kernel then closes the connection. */
   readonly #close = (): void => {
-    this.#isClosed = true;
+    this.isClosed = true;
     this.#farewell ??= "end";
     if (this.#peer === undefined) this.#outbox.length = 0;
     this.#runtime?.onEnd.delete(this.#close);

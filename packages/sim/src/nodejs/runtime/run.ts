@@ -18,7 +18,11 @@ export interface Point {
   readonly name: string;
   /** The object that a remote call goes to. */
   readonly service?: object;
+  /** The connection that carries a request. */
+  readonly connection?: object;
 }
+
+export type PointTarget = Pick<Point, "service" | "connection">;
 
 /** A call that has not finished. If a run times out, the error message lists these calls. */
 export interface Waiting {

@@ -12,7 +12,7 @@ import { type CallSite, callSite, currentSite, placeOf } from "../../story/callS
 import { brief, duration, type Step } from "../../story/story.ts";
 import type { ResourceKind } from "../privateNames.ts";
 import { type Context, contexts, inRealTime, ioRemedy, refuseResource } from "./context.ts";
-import type { Point, Run, UncaughtError } from "./run.ts";
+import type { Point, PointTarget, Run, UncaughtError } from "./run.ts";
 
 /** How a simulated process ended. */
 export interface ProcessExit {
@@ -189,10 +189,16 @@ export class Runtime implements Context {
   }
 
   /** Lets the search inject a fault. The process may be paused or dead afterwards. */
-  reach(kind: Point["kind"], phase: Point["phase"], name: string, site: CallSite, service?: object): void {
+  reach(
+    kind: Point["kind"],
+    phase: Point["phase"],
+    name: string,
+    site: CallSite,
+    target?: PointTarget,
+  ): void {
     const { onPoint } = this.run;
     if (onPoint !== undefined && this.isRunning)
-      inRealTime(() => onPoint({ process: this.name, kind, phase, name, site, ...(service && { service }) }));
+      inRealTime(() => onPoint({ process: this.name, kind, phase, name, site, ...target }));
   }
 
   /** Emits the events that Node.js would, in its order, and ends the process unless a listener takes the error. */
