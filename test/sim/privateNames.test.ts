@@ -51,6 +51,19 @@ const hash = ["password", "salt", 1, 8, "sha256"] as const;
 const address = { address: "198.18.0.1", family: "IPv4", port: 80 };
 
 describe(`Node.js ${process.version} still fits packages/sim/src/nodejs/privateNames.ts:`, () => {
+  it("keepAliveOf reads what an option, setKeepAlive or a server has set", () => {
+    const options = { keepAlive: true, keepAliveInitialDelay: 2_500 };
+    const accepted = new net.Socket();
+    names.addConnection(net.createServer(options), accepted);
+    const sockets = [
+      new net.Socket(),
+      new net.Socket(options as object),
+      new net.Socket().setKeepAlive(true),
+      accepted,
+    ];
+    expect(sockets.map(names.keepAliveOf)).toEqual([undefined, 2, 0, 2]);
+  });
+
   it("emitterOf names the emitter whose error event had no listener", () => {
     class Pool extends EventEmitter {}
     const error = new Error("Lost");

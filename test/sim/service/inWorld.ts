@@ -22,3 +22,9 @@ export function inProcess<T>(
     seed,
   );
 }
+
+/** Like `inWorld`, for a script that takes hours of virtual time. */
+export async function inLongWorld<T>(script: (world: VirtualWorld) => Promise<T>): Promise<T> {
+  return (await virtualCluster({ nodes: 1, timeline: false, withinMs: 1e8, heartbeatMs: 1_000 }, script))
+    .value;
+}

@@ -114,7 +114,7 @@ export interface ServiceOptions<State>
   readonly runs?: number;
   /** The seed that determines all runs. Default: 1. */
   readonly seed?: number;
-  /** The fault kinds to inject. Default: all. */
+  /** The fault kinds to inject. Default: `serviceFaultKinds`. The last fifth of the runs has the silent ones. */
   readonly faults?: readonly ServiceFaultKind[];
   /** The maximum number of faults per run. Default: 3. */
   readonly maxFaults?: number;

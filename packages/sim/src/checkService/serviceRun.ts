@@ -74,7 +74,6 @@ export class ServiceRun {
   #recoveredAtMs = 0;
   #deploys = 0;
   #isCalm = false;
-  #hasSilence = false;
 
   constructor(
     options: ResolvedServiceOptions,
@@ -137,7 +136,7 @@ export class ServiceRun {
         this.run.fail(new QuorateError("UNAVAILABLE", "This run has no cluster."));
       };
     await play(this.stage, this.run, (world) => this.#script(world), Infinity);
-    if (this.#hasSilence) this.run.story.remedies.add(withoutSilence);
+    if (this.run.hasSilence) this.run.story.remedies.add(withoutSilence);
     if (this.#created !== undefined) await this.#options.teardown?.(this.#created.state);
     return this;
   }
@@ -195,10 +194,10 @@ export class ServiceRun {
   /** Limits how long the test's own code may wait. After a silent fault, the service is the likely cause. */
   #limit(name: string, remedy: string = ""): Cancel {
     // One request without a response is no failure by itself.
-    const ms = this.#options.withinMs + (this.#hasSilence ? gatewayTimeoutMs : 0);
+    const ms = this.#options.withinMs + (this.run.hasSilence ? gatewayTimeoutMs : 0);
     const message = `${name} has not ended after ${ms} ms of virtual time (withinMs).${remedy}`;
     return this.#world.clock.after(ms, () => {
-      if (!this.#hasSilence) return this.run.fail(new QuorateError("TIMED_OUT", message));
+      if (!this.run.hasSilence) return this.run.fail(new QuorateError("TIMED_OUT", message));
       this.run.story.note("", `${name} has not returned in ${duration(ms)}`);
       this.stage.history.fail("eventually", name.replace(/^"(.*)"$/s, "$1"));
     });
@@ -337,7 +336,7 @@ export class ServiceRun {
     const site = (point?.kind === "timer" && point.site.path) || point?.site.place;
     const isSpan = ["partition", "lateRequest", "outage"].includes(kind);
     this.injected.set(fault, replayed);
-    this.#hasSilence ||= silentKinds.includes(kind);
+    this.run.hasSilence ||= silentKinds.includes(kind);
     this.run.story.fault(isOwn ? name : "", `${text}${where}`, inject, site, isSpan ? forMs : 0);
     // A process that died keeps its leases and messages until its session expires.
     const mayKill = /crash|lostHost/i.test(kind);

@@ -119,7 +119,7 @@ export function setAddresses(socket: Socket, local: AddressInfo, remote: Address
   Object.assign(socket, { _peername: remote, _getsockname: () => local });
 }
 
-/** Returns the delay in whole seconds that `setKeepAlive` or an option has stored, or undefined if keep-alive is off. */
+/** Returns the delay in whole seconds that `setKeepAlive` or an option has stored, if keep-alive is on. */
 export function keepAliveOf(socket: Socket): number | undefined {
   const symbols = Object.getOwnPropertySymbols(socket);
   const read = (name: string) =>

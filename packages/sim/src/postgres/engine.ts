@@ -28,6 +28,7 @@ export interface Peer {
   notify(notification: Buffer): void;
   /** Fails the run, and names the line that has sent the last request. */
   refuse(what: string, remedy: string): Error;
+  expire(error: Buffer): void;
 }
 
 /** Serves one run at a time, and one call at a time. A call ends when all work has finished or waits for a lock. */

@@ -13,6 +13,7 @@ import {
 import { type Exchange, startPglite } from "./pgliteInstance.ts";
 import { assignmentsOf, quoted, type Statement, unquoted } from "./sql.ts";
 import { createSubstitutes } from "./substitutes.ts";
+import { timeoutErrors } from "./timeouts.ts";
 import { errorIn, Fields, message, rowsIn, typeOf } from "./wire.ts";
 
 /** What a connection would have in a session of its own. */
@@ -121,6 +122,8 @@ export class PgliteEngine implements Engine {
       // A fault, such as a pause, can explain the wait.
       if (run.story.faults > 0) run.story.note("", `${problem}, unlike with postgres(url)`);
       else turn.peer.refuse(`${problem} ${cause}`, `It may need one of them, or never end. ${remedy}`);
+      // Its client may wait for ever on another connection, which would not stop all others on a server.
+      if (run.hasSilence) turn.peer.expire(timeoutErrors.idle_in_transaction_session_timeout);
     });
     return false;
   }

@@ -110,11 +110,10 @@ export class Session implements Peer {
     return this.#timeouts.tcp;
   }
 
-  /** See `Endpoint.locks`. */
   get locks(): string | undefined {
     if (this.isClosed) return undefined;
     if (this.status === "transaction" || this.status === "partial") return "its transaction";
-    return this.#usesAdvisoryLocks ? "any advisory locks" : undefined;
+    return this.#usesAdvisoryLocks ? "the advisory locks that it took" : undefined;
   }
 
   canAdvance(engine: Engine): boolean {
@@ -268,7 +267,7 @@ export class Session implements Peer {
     for (const cancel of this.#timers.splice(0)) cancel();
     for (const name of names) {
       const ms = this.#timeouts.ms(name);
-      if (ms > 0) this.#after(ms, () => this.#expire(timeoutErrors[name]));
+      if (ms > 0) this.#after(ms, () => this.expire(timeoutErrors[name]));
     }
   }
 
@@ -277,7 +276,7 @@ export class Session implements Peer {
   }
 
   /** An idle session that times out is closed. Otherwise, only its statement fails. */
-  #expire(error: Buffer): void {
+  expire(error: Buffer): void {
     if (this.#current === undefined) {
       this.#setup.client.write(error);
       this.tasks.unshift({ kind: "terminate" });

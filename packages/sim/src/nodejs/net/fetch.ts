@@ -9,9 +9,8 @@ import { pipeline } from "node:stream/promises";
 import { createBrotliDecompress, createUnzip } from "node:zlib";
 import { onAbort } from "@quorate/base";
 
-/** The `headersTimeout` and `bodyTimeout` of the built-in function. */
+/** The `headersTimeout` and `bodyTimeout` of the built-in function, and its delay of TCP keep-alive. */
 const idleTimeoutMs = 300_000;
-/** The built-in function turns on TCP keep-alive with this delay. */
 const keepAliveDelayMs = 60_000;
 /** Fetch Standard §4.4. */
 const maxRedirects = 20;

@@ -67,6 +67,8 @@ export class Run {
   isOver = false;
   /** True once a replica has connected to another replica. */
   hasPeerTraffic = false;
+  /** True once a search has injected a silent connection or a lost host. */
+  hasSilence = false;
   /** The real timers of remote objects and hooks. Their deadlines are virtual dates, so they end with the run. */
   readonly realTimers: NodeJS.Timeout[] = [];
   /** Called and awaited in real time when the run is over. */
