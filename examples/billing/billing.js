@@ -7,10 +7,17 @@ import { sqlFence } from "quorate/fencing/sql";
 const fence = sqlFence("postgresql");
 const cluster = connect({ env: process.env });
 // If the connection is lost, the process exits and is restarted.
-const db = new pg.Client(process.env.DATABASE_URL);
+const db = new pg.Client({
+  connectionString: process.env.DATABASE_URL,
+  connectionTimeoutMillis: 10_000,
+  query_timeout: 10_000,
+});
 await db.connect();
 
-await cluster.election("billing").lead(async (lease) => {
+// After a timeout, the connection is useless, so an error must end the process.
+await cluster.election("billing").lead(bill, { maxAttempts: 1 });
+
+async function bill(lease) {
   const operation = { resource: "billing", term: lease.term };
   while (!lease.signal.aborted) {
     await (process.env.FENCED === "true"
@@ -18,7 +25,7 @@ await cluster.election("billing").lead(async (lease) => {
       : chargeNext(lease));
     await sleep(2_000);
   }
-});
+}
 
 async function chargeNext(lease) {
   const { rows } = await db.query(
