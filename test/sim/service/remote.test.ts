@@ -116,60 +116,9 @@ it("fails the run after an unhandled rejection in a fake", () =>
     inProcess(({ remote }) => remote(() => void Promise.reject(new Error("In the fake.")))()),
   ).rejects.toThrow("In the fake."));
 
-it("sends the awaited calls of a remote class's instance, and runs the others at once", () =>
-  inProcess(async ({ remote }, world) => {
-    const stored: number[] = [];
-    class Client extends EventEmitter {
-      constructor() {
-        super();
-        process.nextTick(() => this.emit("ready"));
-      }
-      batch() {
-        const values: number[] = [];
-        const batch = {
-          add(value: number) {
-            values.push(value);
-            return batch;
-          },
-          exec: () => Promise.resolve(stored.push(...values)),
-        };
-        return batch;
-      }
-    }
-    const client = new (remote(Client))().on("ready", () => stored.push(0));
-    world.failRemote(Client, "lostRequest");
-    await expect(async () => client.batch().add(1).exec()).rejects.toThrow("The connection was lost.");
-    const batch = client.batch();
-    batch.add(2);
-    expect(await batch.add(3).exec()).toBe(3);
-    expect(stored).toEqual([0, 2, 3]);
-  }));
-
-it("gives the real results of an emitter's methods, and the class of a result that is not awaited", () =>
-  inProcess(({ remote }) => {
-    class Client extends EventEmitter {
-      duplicate = () => new Client();
-    }
-    const client = new (remote(Client))();
-    expect([client.getMaxListeners(), client.emit("nothing")]).toEqual([10, false]);
-    expect([client.duplicate() instanceof Client, "emit" in client.duplicate()]).toEqual([true, true]);
-  }));
-
-it.for([false, 0, "", null, [], { a: 1 }])("refuses to return a placeholder for %j", (value) => {
-  class Client {
-    status = () => value;
-  }
-  return expect(inProcess(({ remote }) => sleep(1, void new (remote(Client))().status()))).rejects.toThrow(
-    /^a did not await status\(\), which returns .* at remote\.test\.ts:\d+/,
+it("refuses a class, whose instances no fault could affect", () => {
+  class Client {}
+  return expect(inProcess(({ remote }) => Reflect.construct(Object(remote(Client)), []))).rejects.toThrow(
+    /^remote\(\) got the class Client, which was called with new at remote\.test\.ts:\d+\. Pass an instance/,
   );
-});
-
-it("disconnects the instances of a remote class when their process ends", async () => {
-  let disconnects = 0;
-  class Client {
-    disconnect = () => ++disconnects;
-    duplicate = () => new Client();
-  }
-  await inProcess(({ remote }) => sleep(1, void new (remote(Client))().duplicate()));
-  expect(disconnects).toBe(2);
 });

@@ -175,16 +175,4 @@ describe("a service whose calls fail without a fault", () => {
     expect(check(options({ "a.cjs": retry }))).rejects.toThrow(
       /^(?!.*Add load).*needs no fault: \w eval\(\) throws Error: No Lua at a\.cjs:1/s,
     ));
-
-  it("is told which library the fake does not support", () =>
-    expect(
-      check(
-        options({
-          "a.cjs": `\nrequire("@jobs/queue")();`,
-          "node_modules/@jobs/queue/index.js": `module.exports = () => { ${retry} };`,
-        }),
-      ),
-    ).rejects.toThrow(
-      /keeps calling eval\(\) through @jobs\/queue\/\S+:\d+ at a\.cjs:2\..*No Lua.*replace the library/,
-    ));
 });

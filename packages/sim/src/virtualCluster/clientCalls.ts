@@ -107,7 +107,7 @@ export class ClientCalls {
     };
     const wasRunning = runtime.isRunning;
     // A search aims only at calls that it has seen to be asynchronous.
-    runtime.reach("call", "before", name, site);
+    runtime.reach({ kind: "call", phase: "before", name, site });
     // The search may just have paused or killed the process. A promise callback then waits with it.
     const result = wasRunning && !runtime.isRunning ? Promise.resolve().then(invoke) : invoke();
     if (!types.isPromise(result)) return this.observe(result, subject);
@@ -132,12 +132,12 @@ export class ClientCalls {
         );
         // A method that runs a callback returns the application's own value.
         if (given.every((each) => typeof each !== "function")) this.#received(value, subject, site);
-        runtime.reach("call", "after", name, site);
+        runtime.reach({ kind: "call", phase: "after", name, site });
         return value;
       },
       (error: unknown) => {
         end(outcomeOf(error), ` throws ${brief(error)}`);
-        runtime.reach("call", "after", name, site);
+        runtime.reach({ kind: "call", phase: "after", name, site });
         throw error;
       },
     );

@@ -6,17 +6,12 @@ import { type Context, contexts, currentContext, follow, inRealTime } from "../n
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { exited, Runtime } from "../nodejs/runtime/runtime.ts";
 import { defaultLatencyMs, type RemoteFault, type Service, travelMs } from "../nodejs/runtime/service.ts";
-import { type CallSite, currentSite, maxFrames } from "../story/callSites.ts";
+import { currentSite, maxFrames } from "../story/callSites.ts";
 import { brief, duration, formatCall, repeatable, type Step } from "../story/story.ts";
 import { isOrdinaryObject, methodsOf } from "./clientCalls.ts";
-import { closeClient, RemoteClient } from "./remoteClient.ts";
 
 /** `T`, with methods that return promises. */
-export type Remote<T> = T extends
-  | ((...given: never[]) => Promise<unknown>)
-  | (new (
-      ...given: never[]
-    ) => object)
+export type Remote<T> = T extends (...given: never[]) => Promise<unknown>
   ? T
   : T extends (...given: infer Given) => infer Result
     ? (...given: Given) => Promise<Awaited<Result>>
@@ -50,13 +45,6 @@ interface Request extends Link {
   readonly name: string;
   readonly given: readonly unknown[];
 }
-
-interface Failure {
-  readonly error: unknown;
-}
-
-/** A method that throws this often, and has never returned, will not work later either. */
-const maxFailures = 20;
 
 function connectionError(code: "ECONNRESET" | "ECONNREFUSED"): Error {
   const message = code === "ECONNRESET" ? "The connection was lost." : "The service is down.";
@@ -99,8 +87,6 @@ export class Remotes {
   readonly #served = new WeakSet<object>();
   /** A process must be able to remove a listener, so each function has one wrapper. */
   readonly #callbacks = new WeakMap<Context, WeakMap<Method, Method>>();
-  /** How often each method has thrown, or -Infinity once it has returned. */
-  readonly #failures = new Map<string, number>();
   /** The callbacks of the request whose method is in its synchronous part. */
   #inline: readonly Method[] = [];
 
@@ -148,10 +134,13 @@ export class Remotes {
     const base = typeof target === "function" || Object.isExtensible(target) ? target : Object.create(target);
     const proxy: object = new Proxy(base, {
       apply: (_base, _self, given) => send(target as Method, path, given),
-      construct: (_base, given, type) =>
-        this.#construct(link, path === Object(target).name ? "" : path, () =>
-          Reflect.construct(target as Method, given, type),
-        ),
+      // The instance would be local, so no fault could affect it.
+      construct: () => {
+        throw this.#test.run.refuse(
+          `remote() got the class ${path}, which was called with new`,
+          "Pass an instance to remote(). For Redis, add redis() to the hosts, and keep the real client.",
+        );
+      },
       set: (_base, key, value) => Reflect.set(target, key, value),
       get: (_base, key) => {
         const value: unknown = Reflect.get(target, key);
@@ -179,7 +168,8 @@ export class Remotes {
     });
   }
 
-  #send(request: Request, site: CallSite = currentSite(maxFrames)): Promise<unknown> {
+  #send(request: Request): Promise<unknown> {
+    const site = currentSite(maxFrames);
     const { caller, name, service } = request;
     const { run } = this.#test;
     const runtime = caller instanceof Runtime ? caller : undefined;
@@ -193,18 +183,18 @@ export class Remotes {
       });
       step.outcome = "open";
       try {
-        return await inRealTime(() => this.#exchange({ ...request, given }, step, site));
+        return await inRealTime(() => this.#exchange({ ...request, given }, step));
       } finally {
-        runtime?.reach("remote", "after", name, site, { service: service.object });
+        runtime?.reach({ kind: "remote", phase: "after", name, site, service: service.object });
       }
     };
-    runtime?.reach("remote", "before", name, site, { service: service.object });
+    runtime?.reach({ kind: "remote", phase: "before", name, site, service: service.object });
     const result = runtime?.isRunning === false ? Promise.resolve().then(exchange) : exchange();
     return follow(run, runtime?.name ?? "world", call, result);
   }
 
   /** Continues whatever happens to the caller, as a request in the network does. */
-  async #exchange(request: Request, step: Step, site: CallSite): Promise<unknown> {
+  async #exchange(request: Request, step: Step): Promise<unknown> {
     const { caller, service } = request;
     const { run } = this.#test;
     const { scheduler, trace } = run.world;
@@ -213,7 +203,7 @@ export class Remotes {
         scheduler.schedule(extraMs + travelMs(caller, request.latencyMs), undefined, resolve),
       );
     const fault = service.faults.shift();
-    let failure: Failure | undefined;
+    let failure: { readonly error: unknown } | undefined;
     const disconnect = (code: "ECONNRESET" | "ECONNREFUSED"): void => {
       failure = { error: connectionError(code) };
     };
@@ -227,7 +217,6 @@ export class Remotes {
         run.failIfBug(error);
         failure = { error: error === exited ? connectionError("ECONNRESET") : error };
       });
-    this.#requireSupport(request, site, failure);
     step.outcome = failure ? "failed" : "ok";
     if (failure) step.text += ` throws ${brief(failure.error)}`;
     else if (fault?.kind === "lostResponse") {
@@ -241,20 +230,6 @@ export class Remotes {
     run.story.end(step);
     if (failure) throw failure.error;
     return result;
-  }
-
-  /** Fails a search in which a library keeps retrying a call that the fake cannot serve, such as a Lua script. */
-  #requireSupport({ caller, name }: Request, site: CallSite, failure: Failure | undefined): void {
-    const { run } = this.#test;
-    const count = failure ? (this.#failures.get(name) ?? 0) + 1 : -Infinity;
-    this.#failures.set(name, count);
-    if (count < maxFailures || !site.library || !run.isSearch || run.story.faults > 0) return;
-    run.refuse(
-      `${caller.name} keeps calling ${name}()`,
-      `Without any fault, it always throws ${brief(failure?.error, 150)}. If the fake does not support the library, ` +
-        "replace the library itself through the option modules.",
-      site,
-    );
   }
 
   async #invoke(request: Request): Promise<unknown> {
@@ -280,40 +255,6 @@ export class Remotes {
     } finally {
       this.#inline = [];
     }
-  }
-
-  /** The instance lives in the test, so its data and its timers survive the process. */
-  #construct(link: Link, path: string, create: () => object): object {
-    const test = this.#test;
-    const owner = currentContext();
-    const adopt = (created: object): void => {
-      if (owner instanceof Runtime) owner.onEnd.add(() => contexts.run(test, closeClient, created));
-    };
-    const client = new RemoteClient((target, key, given) => {
-      const caller = currentContext() ?? test;
-      const name = `${path}${path && "."}${key}`;
-      const request = { ...link, caller, target, method: Reflect.get(target, key), name, given };
-      const runLocally = (): unknown => {
-        let result: unknown;
-        test.dispatch(() => {
-          result = contexts.run(test, () => this.#apply(request));
-        });
-        if (result !== target && result instanceof instance.constructor) adopt(result as object);
-        return result;
-      };
-      const site = currentSite(maxFrames);
-      const refuse = (result: unknown): void =>
-        void test.run.refuse(
-          `${caller.name} did not await ${name}(), which returns ${brief(result)}, on an instance of remote(Class)`,
-          "Such a call cannot return data at once. Await it. If a library makes the call, replace that library " +
-            "with a fake through the option modules.",
-          site,
-        );
-      return { send: () => this.#send(request, site), runLocally, refuse };
-    });
-    const instance = contexts.run(test, create);
-    adopt(instance);
-    return client.viewOf(instance);
   }
 
   /** Wraps a listener, or the body of a transaction, so that it runs in the caller's process. */

@@ -244,7 +244,7 @@ export class Connection {
         this.#down.end(() => this.#client.end());
       },
       reset: () => this.#reset(),
-      lastSite: () => this.#client.site,
+      lastSite: () => (!this.#isInbound && this.#lastArrived?.site) || this.#client.site,
     };
   }
 
@@ -379,7 +379,7 @@ export class Connection {
   }
 
   #reach(phase: Point["phase"], { name }: RequestSummary, site: CallSite): void {
-    const target = { service: this.#destination.object, connection: this };
-    this.#subject?.reach(this.#isInbound ? "inbound" : "outbound", phase, name, site, target);
+    const kind = this.#isInbound ? "inbound" : "outbound";
+    this.#subject?.reach({ kind, phase, name, site, service: this.#destination.object, connection: this });
   }
 }

@@ -22,8 +22,6 @@ export interface Point {
   readonly connection?: object;
 }
 
-export type PointTarget = Pick<Point, "service" | "connection">;
-
 /** A call that has not finished. If a run times out, the error message lists these calls. */
 export interface Waiting {
   readonly who: string;
@@ -91,6 +89,11 @@ export class Run {
     this.isSearch = isSearch;
     this.world = world;
     this.story = new Story(world);
+  }
+
+  /** The clock of a database, which faults do not affect. */
+  get wallMs(): number {
+    return Math.floor(this.world.epochMs + this.world.scheduler.nowMs);
   }
 
   /** Keeps the first error. The event loop stops after the current event. */

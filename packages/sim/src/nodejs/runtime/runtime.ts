@@ -8,11 +8,11 @@ import { EventEmitter } from "node:events";
 import { type Cancel, type Clock, sleep } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import type { SimulatedProcess } from "@quorate/sim-cluster";
-import { type CallSite, callSite, currentSite, placeOf } from "../../story/callSites.ts";
+import { callSite, currentSite, placeOf } from "../../story/callSites.ts";
 import { brief, duration, type Step } from "../../story/story.ts";
 import type { ResourceKind } from "../privateNames.ts";
 import { type Context, contexts, inRealTime, ioRemedy, refuseResource } from "./context.ts";
-import type { Point, PointTarget, Run, UncaughtError } from "./run.ts";
+import type { Point, Run, UncaughtError } from "./run.ts";
 
 /** How a simulated process ended. */
 export interface ProcessExit {
@@ -189,16 +189,9 @@ export class Runtime implements Context {
   }
 
   /** Lets the search inject a fault. The process may be paused or dead afterwards. */
-  reach(
-    kind: Point["kind"],
-    phase: Point["phase"],
-    name: string,
-    site: CallSite,
-    target?: PointTarget,
-  ): void {
+  reach(point: Omit<Point, "process">): void {
     const { onPoint } = this.run;
-    if (onPoint !== undefined && this.isRunning)
-      inRealTime(() => onPoint({ process: this.name, kind, phase, name, site, ...target }));
+    if (onPoint !== undefined && this.isRunning) inRealTime(() => onPoint({ process: this.name, ...point }));
   }
 
   /** Emits the events that Node.js would, in its order, and ends the process unless a listener takes the error. */
