@@ -103,6 +103,7 @@ const withMachine = {
 
 covers("@quorate/sim", () => sim, {
   postgres: ["postgres://localhost/postgres"],
+  redis: [],
   virtualCluster: [{ nodes: 1, link: o, profile: o }, work],
   simulate: {
     each: [[{ ...world, durationMs: 0, checksLiveness: false, profile: o }], [{ schedule }], [withMachine]],

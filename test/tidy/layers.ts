@@ -101,7 +101,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
   "raft/src/node": "snapshot standing",
-  "sim/src": "story nodejs postgres virtualCluster checkSafety checkService",
+  "sim/src": "story nodejs postgres redis virtualCluster checkSafety checkService",
   "sim/src/nodejs": "runtime net modules",
   "sim-cluster/src":
     "linearizability viewer environment invariants cluster workloads faults schedule phases minimize",

@@ -48,6 +48,8 @@ export type { HttpHost } from "./nodejs/net/httpHost.ts";
 export type { ProcessExit } from "./nodejs/runtime/runtime.ts";
 export type { RemoteFault } from "./nodejs/runtime/service.ts";
 export { type Postgres, postgres } from "./postgres/postgres.ts";
+export { type Redis, redis } from "./redis/redis.ts";
+export type { RedisReply } from "./redis/resp.ts";
 export type { ProcessContext } from "./virtualCluster/processes.ts";
 export type { Remote, RemoteOptions } from "./virtualCluster/remote.ts";
 export {

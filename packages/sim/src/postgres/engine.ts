@@ -62,11 +62,6 @@ export function failing({ messages }: EngineRequest): EngineRequest {
   };
 }
 
-/** The clock of the database, which faults do not affect. */
-export function wallMsOf({ world }: Run): number {
-  return Math.floor(world.epochMs + world.scheduler.nowMs);
-}
-
 export function setSeed({ run }: Peer): string {
   return `SET seed = ${run.random("postgres").fraction()}`;
 }

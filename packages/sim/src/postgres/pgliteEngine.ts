@@ -1,15 +1,7 @@
 /** Shares the one session of PGlite. Connections take turns by transaction. */
 import { type Cancel, invalidArgument } from "@quorate/base";
 import { brief, duration } from "../story/story.ts";
-import {
-  abort,
-  dropEverything,
-  type Engine,
-  type EngineRequest,
-  type Peer,
-  setSeed,
-  wallMsOf,
-} from "./engine.ts";
+import { abort, dropEverything, type Engine, type EngineRequest, type Peer, setSeed } from "./engine.ts";
 import { type Exchange, startPglite } from "./pgliteInstance.ts";
 import { assignmentsOf, quoted, type Statement, unquoted } from "./sql.ts";
 import { createSubstitutes } from "./substitutes.ts";
@@ -136,7 +128,7 @@ export class PgliteEngine implements Engine {
   }
 
   async send(peer: Peer, { messages, preparations, statements }: EngineRequest): Promise<void> {
-    this.#wallMs = wallMsOf(peer.run);
+    this.#wallMs = peer.run.wallMs;
     const session = this.#sessions.get(peer) ?? (await this.#open(peer));
     await this.#apply(session);
     const earlier = this.#endTurn();

@@ -2,8 +2,8 @@ import { Duplex } from "node:stream";
 import { invalidArgument } from "@quorate/base";
 import { parseValue, text as textSchema } from "@quorate/base/options";
 import type { Pool } from "pg";
-import { acceptors } from "../nodejs/net/endpoint.ts";
-import { currentContext, follow, inRealTime } from "../nodejs/runtime/context.ts";
+import { acceptors, oncePerRun, requireRun } from "../nodejs/net/endpoint.ts";
+import { follow, inRealTime } from "../nodejs/runtime/context.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { type CallSite, currentSite } from "../story/callSites.ts";
 import { formatCall } from "../story/story.ts";
@@ -40,22 +40,13 @@ export function postgres(...given: readonly (string | undefined)[]): Postgres {
       `The URL of postgres(url) is ${url ? "invalid" : "missing"}. Pass a string such as ` +
         '"postgres://user:password@localhost:5432/postgres", or no argument to use PGlite.',
     );
-  // One object serves all runs of a search, and each run has its own database.
-  const opened = new WeakMap<Run, { readonly database: Database; pool?: Pool; site?: CallSite }>();
-  const open = (run: Run) => {
-    const found = opened.get(run) ?? { database: new Database(url, run) };
-    opened.set(run, found);
-    return found;
-  };
+  const open = oncePerRun<{ readonly database: Database; pool?: Pool; site?: CallSite }>((run) => ({
+    database: new Database(url, run),
+  }));
   const handle: Postgres = {
     async query(text, values) {
       parseValue(textSchema, text, "The text of a query");
-      const run = currentContext()?.run;
-      if (run === undefined)
-        throw invalidArgument(
-          "The database exists only during a run. Call query() in setup, load, a condition or the callback of " +
-            "virtualCluster, and not in teardown or world.outside().",
-        );
+      const run = requireRun("query()");
       const own = open(run);
       own.site = currentSite();
       const answered = inRealTime(() => {

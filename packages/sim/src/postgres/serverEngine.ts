@@ -5,7 +5,7 @@
  * in the server. The others are withdrawn and sent again later, as if the network had delayed them.
  */
 import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
-import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed, wallMsOf } from "./engine.ts";
+import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed } from "./engine.ts";
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
 import type { Statement } from "./sql.ts";
 import {
@@ -121,7 +121,7 @@ export class ServerEngine implements Engine {
 
   async send(peer: Peer, given: EngineRequest): Promise<void> {
     const session = this.#sessions.get(peer) ?? (await this.#open(peer));
-    const arrivalMs = wallMsOf(peer.run);
+    const arrivalMs = peer.run.wallMs;
     if (peer.status === "idle") session.transactionMs = arrivalMs;
     session.isListening ||= given.statements.some(({ code }) => /\blisten\b/.test(code));
     session.hasCreatedTable ||= given.statements.some(({ code }) =>

@@ -54,13 +54,14 @@ import type { Run } from "../nodejs/runtime/run.ts";
 import type { ProcessExit } from "../nodejs/runtime/runtime.ts";
 import { type RemoteFault, remoteFaults } from "../nodejs/runtime/service.ts";
 import type { Postgres } from "../postgres/postgres.ts";
+import type { Redis } from "../redis/redis.ts";
 import { callSite } from "../story/callSites.ts";
 import { duration } from "../story/story.ts";
 import { type ProcessContext, Processes } from "./processes.ts";
 import { type Remote, type RemoteOptions, Remotes } from "./remote.ts";
 
 /** A server outside the simulated processes. */
-export type Host = HttpHost | Postgres;
+export type Host = HttpHost | Postgres | Redis;
 
 /**
  * The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. If

@@ -1,6 +1,8 @@
 /** The interface between a virtual connection and the code at its ends. */
+import { invalidArgument } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
-import type { Context } from "../runtime/context.ts";
+import { type Context, currentContext } from "../runtime/context.ts";
+import type { Run } from "../runtime/run.ts";
 
 /** How long the kernel at one end bears a silent connection. */
 export interface TcpTimeouts {
@@ -23,7 +25,7 @@ export interface Endpoint {
   tcpTimeouts?(): TcpTimeouts;
   /** Names what a server holds for this connection that can block others, such as "its transaction". */
   locks?(): string | undefined;
-  /** Of a client: the line of its last write, which a refusal names. */
+  /** Of a client: the line of its last request, which a refusal names. */
   lastSite?(): CallSite | undefined;
 }
 
@@ -61,7 +63,7 @@ export interface ProtocolReader {
 /** A server outside the simulated processes. */
 export interface Acceptor {
   /** Called once for each connection. */
-  reader(): ProtocolReader;
+  reader(run: Run): ProtocolReader;
   /**
    * Returns the server's end of a new connection, whose methods are called in events of the simulator, outside any
    * context. The server may call `client` in an event, or while it holds virtual time. `test` is the test's context.
@@ -72,6 +74,20 @@ export interface Acceptor {
 /** The acceptor of each public object that a test can use as a host, other than a function. */
 export const acceptors: WeakMap<object, Acceptor> = new WeakMap();
 
+/** One such object serves all runs of a search, and each run has its own server. */
+export function oncePerRun<T>(create: (run: Run) => T): (run: Run) => T {
+  const created = new WeakMap<Run, T>();
+  return (run) => created.get(run) ?? (created.set(run, create(run)).get(run) as T);
+}
+
+export function requireRun(method: string): Run {
+  const run = currentContext()?.run;
+  if (run !== undefined) return run;
+  throw invalidArgument(
+    `The database exists only during a run. Call ${method} in setup, load, a condition or the callback of ` +
+      "virtualCluster, and not in teardown or world.outside().",
+  );
+}
+
 export const otherProtocolRemedy: string =
-  "If the protocol is neither HTTP nor PostgreSQL's, as with Redis or SMTP, replace its client with a fake through " +
-  "the option modules.";
+  "For another protocol, such as SMTP, replace its client with a fake through the option modules.";

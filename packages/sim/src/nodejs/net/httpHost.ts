@@ -54,7 +54,7 @@ export function createHostServer(test: Context, name: string, host: HttpHost, cl
     if (errorCode(error) === "HPE_INVALID_METHOD")
       run.refuse(
         `${subject} got a request that is not HTTP`,
-        `For PostgreSQL, make the host postgres(). ${otherProtocolRemedy}`,
+        `For a database, make the host postgres() or redis(). ${otherProtocolRemedy}`,
         client.site,
       );
     socket.destroy();

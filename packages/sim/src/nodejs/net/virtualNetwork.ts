@@ -84,7 +84,7 @@ export class VirtualNetwork {
       throw invalidArgument(`A host must be named like "db" or "db:5432", but is named ${showValue(key)}.`);
     if (typeof host !== "function" && !acceptors.has(host))
       throw invalidArgument(
-        `The host "${key}" must be a function from Request to Response, or postgres(), but is ${showValue(host)}.`,
+        `The host "${key}" must be a function from Request to Response, postgres() or redis(), but is ${showValue(host)}.`,
       );
     this.#hosts.set(normalized(name) + port, host);
   }
@@ -154,7 +154,7 @@ export class VirtualNetwork {
     Object.assign(socket, { connecting: true });
     if (!this.#isKnown(context, name, port)) {
       const key = name === "localhost" ? `${name}:${port}` : name;
-      const remedy = `Add "${key}" to the hosts, as a function from Request to Response or as postgres(). ${otherProtocolRemedy}`;
+      const remedy = `Add "${key}" to the hosts, as a function from Request to Response, postgres() or redis(). ${otherProtocolRemedy}`;
       context.run.refuse(`${context.name} connected to the unknown host ${name}:${port}`, remedy, site);
       return;
     }
@@ -213,7 +213,7 @@ export class VirtualNetwork {
     if (object === undefined) return this.#routeToProcess(sender.owner, name, addresses);
     const acceptor = acceptors.get(object);
     if (acceptor)
-      return { object, reader: acceptor.reader(), accept: (client) => acceptor.accept(client, test) };
+      return { object, reader: acceptor.reader(test.run), accept: (client) => acceptor.accept(client, test) };
     const accept = (client: Endpoint): Endpoint => {
       const server = createHostServer(test, name, object as HttpHost, sender);
       const accepted = this.#accept(test, client, addresses);
