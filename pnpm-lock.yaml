@@ -197,12 +197,18 @@ importers:
       '@types/node':
         specifier: 'catalog:'
         version: 20.19.43
+      bullmq:
+        specifier: 'catalog:'
+        version: 6.9.0(ioredis@5.11.1(supports-color@8.1.1))(pg@8.23.1)
       fast-check:
         specifier: 'catalog:'
         version: 4.11.0
       fastify:
         specifier: 'catalog:'
         version: 5.12.10
+      ioredis:
+        specifier: 'catalog:'
+        version: 5.11.1(supports-color@8.1.1)
       knip:
         specifier: 'catalog:'
         version: 6.44.2
@@ -4241,6 +4247,17 @@ snapshots:
       ioredis: 5.11.1(supports-color@7.2.0)
       pg: 8.23.1
 
+  bullmq@6.9.0(ioredis@5.11.1(supports-color@8.1.1))(pg@8.23.1):
+    dependencies:
+      cron-parser: 5.10.7
+      msgpackr: 2.1.4
+      node-abort-controller: 3.1.1
+      semver: 7.8.6
+      tslib: 2.9.1
+    optionalDependencies:
+      ioredis: 5.11.1(supports-color@8.1.1)
+      pg: 8.23.1
+
   chai@6.3.0: {}
 
   chalk@4.1.2:
@@ -4487,6 +4504,12 @@ snapshots:
     optionalDependencies:
       supports-color: 7.2.0
 
+  debug@4.4.3(supports-color@8.1.1):
+    dependencies:
+      ms: 2.1.3
+    optionalDependencies:
+      supports-color: 8.1.1
+
   delaunator@5.1.0:
     dependencies:
       robust-predicates: 3.0.3
@@ -4718,6 +4741,18 @@ snapshots:
       '@ioredis/commands': 1.10.0
       cluster-key-slot: 1.1.1
       debug: 4.4.3(supports-color@7.2.0)
+      denque: 2.1.0
+      redis-errors: 1.2.0
+      redis-parser: 3.0.0
+      standard-as-callback: 2.1.0
+    transitivePeerDependencies:
+      - supports-color
+
+  ioredis@5.11.1(supports-color@8.1.1):
+    dependencies:
+      '@ioredis/commands': 1.10.0
+      cluster-key-slot: 1.1.1
+      debug: 4.4.3(supports-color@8.1.1)
       denque: 2.1.0
       redis-errors: 1.2.0
       redis-parser: 3.0.0

@@ -17,7 +17,7 @@ const parts = {
     long,
   ],
   packaged: [
-    "bun chromium deno node20 node22 node24 node26",
+    "bun chromium deno node20 node22 node24 node26 postgresql redis-server",
     `${nightlyFiles} test/docs test/packaging`,
     long,
   ],
@@ -31,7 +31,7 @@ const parts = {
   ],
   explorer: ["", `${vitest} test/explorer`, long],
   mutants: ["", "node test/mutants/mutants.js"],
-  search: ["", "node test/search/search.js 75"],
+  search: ["redis-server", "node test/search/search.js 75"],
 };
 
 function run(name) {

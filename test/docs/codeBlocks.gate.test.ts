@@ -6,6 +6,7 @@ import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { missingRequirement } from "../harness/real/requirements.ts";
 import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
 import { fullTag } from "../harness/settings.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
@@ -57,7 +58,11 @@ describe("the code in the documentation", () => {
   });
 
   for (const block of blocks.filter(({ language, run }) => ["ts", "js"].includes(language) && run))
-    it(`runs and exits: ${block.place}`, optionsOf(block), async () => {
+    it(`runs and exits: ${block.place}`, optionsOf(block), async ({ skip }) => {
+      const missing = block.text.includes("redis()")
+        ? missingRequirement(["redis-server"], false)
+        : undefined;
+      skip(missing !== undefined, missing);
       const path = join(folder, "out", fileOf(block));
       const text = block.language === "js" ? block.text : await readFile(`${path}.js`, "utf8");
       const program = `${path}.${block.language === "js" ? "mjs" : "js"}`;

@@ -2,7 +2,7 @@
 import { cpSync } from "node:fs";
 import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { startPostgresql } from "../../harness/real/databaseServers.ts";
-import { postgresqlIsMissing } from "../../harness/real/requirements.ts";
+import { missingRequirement, postgresqlIsMissing } from "../../harness/real/requirements.ts";
 import { emptyProject, env, install, run, tarball } from "../../packaging/project.ts";
 
 /** The calls that make up each bug, as its story must show them. */
@@ -15,13 +15,17 @@ const stories: readonly (readonly [string, RegExp])[] = [
     /^(?=.*kv\.update\("credential")(?=.*invalid_grant[^\n]*mjs:11.*kv\.put\("credential"[^\n]*mjs:16)/s,
   ],
   ["stale-allocator", /(invoices \{"number":\d+\}).*holds "invoices".*\1/s],
-  ["setnx-expire", /setnx[^\n]*(returns 1|takes effect).*setnx[^\n]*returns 0/s],
+  ["setnx-expire", /SETNX[^\n]*returns 1.*SETNX[^\n]*returns 0/s],
   ["wallet-read-committed", /(update "?wallets"? set "?balance"? = \d+ )[^\n]*mjs:19.*\1/s],
   [
     "lease-clock-skew",
     /^(?=.*CLOCK).* (\w) {2}UPDATE lease[^\n]*returns \{.* (?!\1)\w {2}UPDATE lease[^\n]*returns \{/s,
   ],
 ];
+const missing: Readonly<Record<string, string | undefined>> = {
+  "setnx-expire": missingRequirement(["redis-server"], false),
+  "wallet-read-committed": postgresqlIsMissing,
+};
 const project = emptyProject();
 
 beforeAll(async () => {
@@ -37,9 +41,7 @@ beforeAll(async () => {
 
 describe.for(stories)("%s", { timeout: 600_000 }, ([name, story]) => {
   const search = (...given: string[]) => run(process.execPath, ["search.js", name, ...given], project);
-  beforeEach(({ skip }) =>
-    skip(name.startsWith("wallet") && postgresqlIsMissing !== undefined, postgresqlIsMissing),
-  );
+  beforeEach(({ skip }) => skip(missing[name] !== undefined, missing[name]));
 
   it("fails with a story that shows the bug", async () => {
     expect(await search("buggy")).toMatch(story);

@@ -1,14 +1,11 @@
-import RedisMock from "ioredis-mock";
+import { redis } from "@quorate/sim";
 
-const url = "redis://cache:6379";
-const redis = new RedisMock(url);
+const cache = redis();
 
 export const options = {
-  env: { REDIS_URL: url },
-  modules: ({ remote }) => ({ ioredis: remote(RedisMock, { name: "redis" }) }),
+  env: { REDIS_URL: "redis://cache:6379" },
   state: () => ({ sent: 0, sentDuringFaults: 0 }),
-  hosts: (state) => ({ "mail.internal": () => Response.json(++state.sent) }),
-  setup: () => redis.flushall(),
+  hosts: (state) => ({ cache, "mail.internal": () => Response.json(++state.sent) }),
   endLoad: (state) => (state.sentDuringFaults = state.sent),
   eventually: {
     "digests are still sent after the faults": ({ sent, sentDuringFaults }) => sent > sentDuringFaults,
