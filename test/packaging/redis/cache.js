@@ -2,17 +2,22 @@
  * Cache-aside on node-redis. A reader stores the price that it has read, although a writer has since changed the price
  * and deleted the key. In the fixed version, the key contains the version of the row.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { createClient } from "redis";
 import { isFixed, serve } from "./serve.js";
 
 const pool = new pg.Pool({ host: "db", query_timeout: 5_000 }).on("error", () => {});
-const redis = createClient({
-  url: "redis://app:secret@cache",
-  socket: { reconnectStrategy: 500, socketTimeout: 5_000 },
-  pingInterval: 2_000,
-});
-await redis.on("error", () => {}).connect();
+const redis = createClient({ url: "redis://app:secret@cache" }).on("error", () => {});
+const answers = (call) => Promise.race([call.then(Boolean, Boolean), sleep(5_000, false)]);
+
+// No option of node-redis ends a silent connection that is in use.
+setInterval(async () => {
+  if (await answers(redis.ping())) return;
+  redis.destroy();
+  await redis.connect().catch(() => {});
+}, 10_000);
+await redis.connect();
 
 const column = async (name, id) =>
   (await pool.query(`SELECT ${name} FROM products WHERE id = $1`, [id])).rows[0][name];

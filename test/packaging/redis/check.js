@@ -64,10 +64,11 @@ const checks = {
       changed.push(id);
       await reading;
     }),
-    withinMs: 300_000,
     eventually: {
-      "each new price is served": async (changed) =>
-        (await Promise.all(changed.map((id) => get(`/${id}`)))).every((price) => price === "2"),
+      async "each new price is served"(changed) {
+        for (const id of changed) if ((await get(`/${id}`)) !== "2") return false;
+        return true;
+      },
     },
     sometimes: { "prices change": (changed) => changed.length > 3 },
   },

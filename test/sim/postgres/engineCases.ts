@@ -53,6 +53,11 @@ export function itQueries(create: () => Postgres): void {
       expect(await codeOf(create().query("TABLE t"))).toBe("42P01");
     }));
 
+  itNamesTheDatabase(create);
+  itStartsAfresh(create);
+}
+
+function itNamesTheDatabase(create: () => Postgres): void {
   it.each(["shop", "postgres", "template1"])(
     "lists the service's database for a connection to %s",
     (database) =>
@@ -86,11 +91,28 @@ export function itQueries(create: () => Postgres): void {
       expect(await column(a, text)).toEqual(["shop"]);
     }));
 
+  it("finds the database by any comparison, and accepts a grant on it", () =>
+    inDatabase(create(), async ({ a }) => {
+      const finds = async (condition: string) =>
+        (await column(a, `SELECT datname FROM pg_database d WHERE ${condition}`)).includes("shop");
+      const matching = [
+        "datname LIKE 'sh%'",
+        "d.datname = ANY('{shop}')",
+        "'shop' = datname",
+        "datname IN ('a', 'shop')",
+      ];
+      for (const condition of matching) expect(await finds(condition), condition).toBe(true);
+      expect(await finds("datname NOT IN ('shop')")).toBe(false);
+      expect(await codeOf(a.query("GRANT ALL PRIVILEGES ON DATABASE shop TO app"))).toBe("ok");
+    }));
+
   it("names the line that creates a second database", () =>
     expect(inDatabase(create(), ({ a }) => codeOf(a.query("CREATE DATABASE other")))).rejects.toThrow(
       /CREATE DATABASE other through pg\/\S+:\d+ at engineCases\.ts:\d+\. .*"shop".*its own postgres\(\)/,
     ));
+}
 
+function itStartsAfresh(create: () => Postgres): void {
   it("starts each run empty, and takes random values from the seed", async () => {
     const db = create();
     const script = async ({ a }: Scene) => {

@@ -161,6 +161,16 @@ describeServers(() => {
     ),
   );
 
+  it("passes a large value on, and refuses to scan a sorted set whose order is random", () =>
+    expect(
+      withRedis(async (cache) => {
+        await cache.call("SET", "large", "x".repeat(20_000_000));
+        expect(await new Client().ask("GET large")).toHaveLength(20_000_000);
+        await cache.call("EVAL", "for n = 1, 1001 do redis.call('ZADD', 'z', n, n) end", 0);
+        await cache.call("ZSCAN", "z", 0);
+      }),
+    ).rejects.toThrow(/^Redis got ZSCAN of a large set at host\.full\.test\.ts:\d+/));
+
   it("refuses another protocol", () =>
     expect(withRedis(() => fetch("http://cache"))).rejects.toThrow("redis() got another protocol"));
 

@@ -32,6 +32,7 @@ const templates = `
   SCAN 0 COUNT|SADD set value value|SREM set value|SMEMBERS set|SINTER set set|SUNION set set|SDIFF set set|SCARD set
   SUNIONSTORE set set set|SSCAN set 0 COUNT 1000|SPOP set 9|SPOP set -1|SPOP set x|SPOP none|SPOP none 2|SPOP set 0
   SPOP set 1 1|SPOP|SRANDMEMBER set 9|SRANDMEMBER none|SRANDMEMBER none -2|SRANDMEMBER set x|SORT set ALPHA|SORT list
+  SORT list ALPHA GET * GET #
   HSET h value value|HGETALL h|HDEL h value|HSCAN h 0|HINCRBY h value count|ZADD z count value|ZRANGE z 0 -1 WITHSCORES
   ZSCAN z 0|RPUSH list value value|LRANGE list 0 -1|LPOP list|BLPOP list list wait|BRPOPLPUSH list list wait
   BLMOVE list list LEFT RIGHT wait|BLMPOP wait 1 list LEFT|BZPOPMIN z wait|BZMPOP wait 1 z MAX COUNT count

@@ -32,6 +32,19 @@ it("hides the handshake, and gives the keys of one line one shape", () => {
   expect(reply("+OK\n")).toEqual({ text: 'returns "OK"', isFailure: false, isWrite: true });
 });
 
+it("tells a value that looks like the reply of a transaction, and aims at one command of a pipeline", () => {
+  const { reply, send } = createReader();
+  send("GET status");
+  expect(reply("$6\nQUEUED\n")?.text).toBe('returns "QUEUED"');
+  expect(send("GET a", "INCR b")?.shape).toBe(send("INCR b")?.shape);
+});
+
+it("does not blame a command for the error of a handshake that leaves with it", () => {
+  const { reply, send } = createReader();
+  send("CLIENT SETINFO lib-name x", "GET a");
+  expect([reply("-ERR unknown subcommand\n"), reply("_\n")?.text]).toEqual([undefined, "returns null"]);
+});
+
 it("tells all replies of a transaction, and its error", () => {
   const { reply, send } = createReader();
   expect(send("MULTI", "INCR a", "EXEC")).toMatchObject({ name: "INCR", text: "MULTI; INCR a; EXEC" });

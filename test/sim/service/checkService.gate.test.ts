@@ -3,8 +3,11 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { postgres } from "@quorate/sim";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import { expect, it, onTestFinished } from "vitest";
+
+const db = postgres();
 
 const billing: ServiceOptions<number[]> = {
   nodes: 1,
@@ -182,6 +185,16 @@ it.each<[string, Partial<typeof billing>, RegExp]>([
     "an always condition is async",
     { always: { late: (async () => true) as never } },
     /"late" returned a promise/,
+  ],
+  [
+    "an always condition does not await a query",
+    { always: { late: () => db.query("SELECT") !== undefined } },
+    /"late" has made an asynchronous call.*use eventually/,
+  ],
+  [
+    "a sometimes condition does not await a query",
+    { sometimes: { late: () => db.query("SELECT") === undefined } },
+    /^"late" never held/,
   ],
   [
     "the replicas cannot start",

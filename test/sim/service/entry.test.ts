@@ -346,6 +346,13 @@ describe("files", () => {
     expect(await reported({ "a.mjs": main })).toEqual(["one"]);
   });
 
+  it("stops writing a stream when its signal aborts", async () => {
+    const main = esm(`import fs from "node:fs"; import { setInterval } from "node:timers/promises";
+      const options = { signal: AbortSignal.timeout(10) };
+      await fs.promises.writeFile(import.meta.dirname + "/log", setInterval(5, "more"), options).catch(({ code }) => report(code));`);
+    expect(await reported({ "a.mjs": main })).toEqual(["ABORT_ERR"]);
+  });
+
   it("closes those that a replica has left open", async () => {
     const main = esm(`import fs from "node:fs"; const file = await fs.promises.open(import.meta.filename);
       fs.open(import.meta.filename, (_error, fd) => report(file.fd, fd));`);

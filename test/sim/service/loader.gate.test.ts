@@ -109,3 +109,14 @@ it.each(fc.sample(fc.noBias(modules), { seed: 1, numRuns: 30 }).map((graph, at) 
     return expectSameOutput({ "main.mjs": main, ...Object.fromEntries(files) });
   },
 );
+
+it("leaves fs.rm working after a replica has made Node.js load it", async () => {
+  const entry = project({ "a.cjs": `require("fs").rmSync(__dirname + "/absent", { force: true });` });
+  const program = `import { rm, writeFile } from "node:fs/promises"; import { checkService } from "@quorate/sim/property";
+    const path = ${JSON.stringify(`${entry}.log`)};
+    const remove = () => writeFile(path, "").then(() => rm(path));
+    await checkService({ entry: ${JSON.stringify(entry)}, runs: 1, maxFaults: 0, endLoad: remove, sometimes: { runs: () => true } });
+    console.log(await remove().then(() => "removed"));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program]);
+  expect(stdout).toBe("removed\n");
+});

@@ -216,17 +216,17 @@ export class ServiceRun {
 
   #checkSometimes(state: unknown, cluster: Cluster): boolean {
     for (const [name, when] of this.#unmet) {
+      const calls = this.run.waiting.size;
       let result: unknown;
       try {
         result = when === "event" && this.#options.sometimes[name]?.(state, cluster);
       } catch (error) {
         result = falseIfAssertion(error);
       }
-      if (result === false) continue;
-      if (isThenable(result)) {
+      if (isThenable(result) || this.run.waiting.size > calls) {
         this.#unmet.set(name, "end");
-        result.then(undefined, (error) => isAssertion(error) || this.run.fail(error));
-      } else if (holds(result, `The condition "${name}"`)) this.#unmet.delete(name);
+        Promise.resolve(result).catch((error) => isAssertion(error) || this.run.fail(error));
+      } else if (result !== false && holds(result, `The condition "${name}"`)) this.#unmet.delete(name);
     }
     return false;
   }

@@ -5,12 +5,16 @@ import { quoted, type Rewrite, rewriting, type Statement, unquoted } from "./sql
 /** A client connects to one of these to create its own database. */
 const maintenance = /^(postgres|template[01])$/;
 const creation = /^create database ("(?:[^"]|"")+"|\S+)/i;
-const column = String.raw`\b(?:datname|(?:table|constraint)_catalog|current_database\(\))"?\)?`;
-const comparison = String.raw`(?<left>${column}\s*(?:=|in)\s*(?:(?:lower)?\()?)(?<right>'[^']*'|\$\d+)`;
-const lookup = new RegExp(comparison, "i");
+const column = String.raw`(?:\w+\.)?"?\b(?:datname|(?:table|constraint)_catalog|current_database\(\))"?`;
+const lookup = /\bdatname"?\)?\s*(?:=|in)\s*(?:(?:lower)?\()?'([^']*)'/i;
+const compared = String.raw`(?<=(?:=|<>)\s*(?:lower\()?)${column}|${column}(?=\)?\s*(?:[=!~|]|<>|(?:not|in|i?like)\b))`;
+const withName = rewriting<[name: string]>(compared, ({ found }, _isInBody, name) => {
+  return `replace(${found}, current_database(), ${quoted(name)})`;
+});
 /** A driver may prepare the first lookup before it sends the name. Any operand then counts as the name. */
-const withRealName = rewriting<[name: string | undefined]>(comparison, ({ left, right }, _isInBody, name) => {
-  return `${left}coalesce(nullif(${right}::text, ${name ? quoted(name) : right}), current_database())`;
+const equality = String.raw`(?<left>${column}\)?\s*=\s*(?:lower\()?)(?<right>'[^']*'|\$\d+)`;
+const withAnyName = rewriting(equality, ({ left, right }) => {
+  return `${left}coalesce(nullif(${right}::text, ${right}), current_database())`;
 });
 
 export class DatabaseName {
@@ -24,9 +28,11 @@ export class DatabaseName {
   /** Notes the name in a request, and returns how to translate its SQL. */
   follow(statements: readonly Statement[], peer: Peer): Rewrite {
     for (const { code, text } of statements)
-      if (code.includes("pg_database")) this.use(lookup.exec(text)?.groups?.right?.slice(1, -1));
+      if (code.includes("pg_database")) this.use(lookup.exec(text)?.[1]);
+    if (statements.length === 1 && statements[0]?.code.match(/^grant .* on database /))
+      return () => "DO $$BEGIN END$$";
     const token = creation.exec(statements[0]?.text ?? "")?.[1];
-    if (token === undefined) return (text) => withRealName(text, this.value);
+    if (token === undefined) return (text) => (this.value ? withName(text, this.value) : withAnyName(text));
     const [name, before] = [token.startsWith('"') ? unquoted(token) : token.toLowerCase(), this.value];
     this.use(name);
     const remedy = `This host has one database, "${before}". Give ${token} its own postgres() under another host name.`;

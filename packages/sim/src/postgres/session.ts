@@ -227,7 +227,7 @@ export class Session implements Peer {
       withSql(bytes, (text) => substituteTimeouts(substituteChance(translate(text))));
     let sleepMs = 0;
     for (const statement of statements) {
-      if (statements.length === 1 && statement.code.startsWith("create database ")) break;
+      if (statements.length === 1 && /^(create|grant .* on) database /.test(statement.code)) break;
       const reason = refusal(statement) ?? engine.refusal(statement, this);
       if (reason !== undefined) throw this.refuse(`Cannot simulate ${brief(statement.text, 100)}`, reason);
       this.#timeouts.follow(statement);

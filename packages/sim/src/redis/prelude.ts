@@ -121,6 +121,9 @@ define('KEYS SMEMBERS SINTER SUNION SDIFF', function(w)
   local reply = run(unpack(w))
   return failed(reply) and reply or reply.set and setOf(listOf(reply)) or listOf(reply)
 end)
+define('ZSCAN', function(w)
+  return w[2] and run('OBJECT', 'ENCODING', w[2]) == 'skiplist' and refuse('ZSCAN of a large set') or run(unpack(w))
+end)
 define('SCAN SSCAN', function(w)
   local page = run(unpack(w))
   if failed(page) then return page end
@@ -194,8 +197,9 @@ local now = tonumber(table.remove(ARGV))
 ${substitutes}
 end)(redis);`.replace(/(\n\s*(-- .*)?)+/g, " ");
 
-/** Runs the command in `ARGV`. The server converts the reply if the client speaks RESP2. */
-export const oneCommand: string = "redis.setresp(3) return redis.pcall(unpack(ARGV))";
+/** Runs the command in `ARGV`. The server converts the reply for RESP2. In RESP3, a null would end a list of `SORT`. */
+export const oneCommand: string = `redis.setresp(ARGV[1]:upper():match('^SORT') and 2 or 3)
+return redis.pcall(unpack(ARGV))`;
 
 /** Deletes the key `ARGV[1]` wherever its deadline is `ARGV[2]`, and sends the notifications `ARGV[3]` of an expiry. */
 export const expire: string = `local key, flags = ARGV[1], ARGV[3]

@@ -42,10 +42,10 @@ export function toUtf8(bytes: string): string {
   return Buffer.from(bytes, "latin1").toString();
 }
 
-/** Returns undefined if the value at `start` is incomplete. */
-function parse(bytes: string, start: number): Value | undefined {
+/** If the value at `start` is incomplete, returns the length that `bytes` must at least have. */
+function parse(bytes: string, start: number): Value | number {
   const lineEnd = bytes.indexOf("\r\n", start);
-  if (lineEnd < 0) return undefined;
+  if (lineEnd < 0) return bytes.length + 1;
   const type = bytes.charAt(start);
   const items: Value[] = [];
   let text = bytes.slice(start + 1, lineEnd);
@@ -57,15 +57,16 @@ function parse(bytes: string, start: number): Value | undefined {
   }
   while (aggregateTypes.includes(type) && items.length < (type === "%" ? 2 * size : size)) {
     const item = parse(bytes, end);
-    if (item === undefined) return undefined;
+    if (typeof item === "number") return item;
     items.push(item);
     end += item.raw.length;
   }
-  return end > bytes.length ? undefined : { type, raw: bytes.slice(start, end), text, items };
+  return end > bytes.length ? end : { type, raw: bytes.slice(start, end), text, items };
 }
 
 export class Decoder {
   #bytes = "";
+  #needed = 1;
 
   /** False in the middle of a value. */
   get isEmpty(): boolean {
@@ -76,7 +77,10 @@ export class Decoder {
   push(bytes: Buffer): Value[] {
     const values: Value[] = [];
     this.#bytes += bytes.toString("latin1");
-    for (let next = parse(this.#bytes, 0); next; next = parse(this.#bytes, 0)) {
+    while (this.#bytes.length >= this.#needed) {
+      const next = parse(this.#bytes, 0);
+      this.#needed = typeof next === "number" ? next : 1;
+      if (typeof next === "number") break;
       values.push(next);
       this.#bytes = this.#bytes.slice(next.raw.length);
     }

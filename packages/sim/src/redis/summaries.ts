@@ -7,6 +7,7 @@ import { hashOf } from "./translator.ts";
 
 /** A client sends these by itself. */
 const hidden = /^(HELLO|AUTH|SELECT|INFO|CLIENT (SET|MAINT)\w*|SCRIPT (LOAD|EXISTS))\b/i;
+const isShown = (words: Words): boolean => !hidden.test(words.slice(0, 2).join(" "));
 const maxLength = 90;
 const binary = /[^\P{Cc}\s]|\ufffd/u;
 
@@ -40,9 +41,10 @@ export function keyOf(words: Words): string {
 
 /** The commands that a client has written in one event. */
 interface Batch {
-  missing: number;
+  /** For each command without a reply so far, whether the story shows it. */
+  readonly unanswered: boolean[];
   readonly replies: Value[];
-  readonly isShown: boolean;
+  readonly isHidden: boolean;
   readonly isWrite: boolean;
   readonly canBlock: boolean;
 }
@@ -64,13 +66,13 @@ export class CommandReader implements ProtocolReader {
   request(bytes: Buffer): RequestSummary | undefined {
     const all = this.#requests.push(bytes).map(wordsOf);
     for (const words of all) this.#learnScript(words);
-    const shown = all.filter((words) => !hidden.test(words.slice(0, 2).join(" ")));
+    const shown = all.filter(isShown);
     this.#hasSubscribed ||= shown.some((words) => verbOf(words).endsWith("SUBSCRIBE"));
     if (all.length > 0)
       this.#pending.push({
-        missing: all.length,
+        unanswered: all.map(isShown),
         replies: [],
-        isShown: shown.length > 0,
+        isHidden: shown.length === 0,
         isWrite: shown.some((words) => isWrite(verbOf(words))),
         canBlock: shown.some(timeoutOf),
       });
@@ -78,8 +80,8 @@ export class CommandReader implements ProtocolReader {
     const main =
       summaries.find(({ name }) => isWrite(name)) ?? summaries.find(({ table }) => table) ?? summaries[0];
     if (main === undefined) return undefined;
-    const shape = [...new Set(summaries.map((each) => each.shape))].join("; ");
-    return { ...main, shape, text: abridged(summaries.map(({ text }) => text).join("; "), maxLength) };
+    // Commands of unrelated lines can leave together, so only the main one identifies the request.
+    return { ...main, text: abridged(summaries.map(({ text }) => text).join("; "), maxLength) };
   }
 
   response(bytes: Buffer): ResponseSummary | undefined {
@@ -88,11 +90,11 @@ export class CommandReader implements ProtocolReader {
     const reply = this.#responses.push(bytes).findLast((each) => !isMessage(each));
     const [batch] = this.#pending;
     if (reply === undefined || batch === undefined) return undefined;
-    if (reply.text !== "QUEUED" && batch.isShown) batch.replies.push(reply);
-    if (--batch.missing > 0) return undefined;
+    if (batch.unanswered.shift() && reply.raw !== "+QUEUED\r\n") batch.replies.push(reply);
+    if (batch.unanswered.length > 0) return undefined;
     this.#pending.shift();
     this.#isBehind = (this.#isBehind || batch.canBlock) && this.#pending.length > 0;
-    if (this.#isBehind || !batch.isShown) return undefined;
+    if (this.#isBehind || batch.isHidden) return undefined;
     const error = errorIn(batch.replies);
     if (error !== undefined) return { text: `throws ${abridged(error.text, 71)}`, isFailure: true };
     const text = `returns ${briefList(batch.replies.map(replyOf), 44)}`;

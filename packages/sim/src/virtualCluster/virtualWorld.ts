@@ -71,7 +71,7 @@ export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: s
 
 const crashOptions = optionSet<{ readonly silent?: boolean }>({ silent: boolean });
 const stopOptions = optionSet<{ readonly graceMs?: number }>({ graceMs: number(0, 1e9) });
-const asyncRemedy = "It is checked after every event. Read what it needs from a variable or a fake.";
+const asyncRemedy = "It is checked after every event. Read a variable or a fake, or use eventually.";
 
 /** `resolveClientOptions` checks the values. */
 const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedCluster">>({
@@ -468,7 +468,11 @@ export class VirtualWorld {
   afterEvent(): void {
     for (const [message, condition] of this.#invariants) {
       try {
+        const calls = this.#run.waiting.size;
         const result = contexts.run(this.test, condition);
+        // Each such call would cause another event, so virtual time would never pass.
+        if (this.#run.waiting.size > calls)
+          throw invalidArgument(`"${message}" has made an asynchronous call. ${asyncRemedy}`);
         if (result !== true && !holds(result, `The condition "${message}"`, asyncRemedy))
           this.#stage.history.fail("always", message);
       } catch (error) {

@@ -6,11 +6,13 @@ import { Readable } from "node:stream";
 import { runInThisContext } from "node:vm";
 import { deferred } from "@quorate/base";
 import { nativeRequire } from "../real.ts";
+import { currentContext } from "../runtime/context.ts";
 import { runOutside } from "../runtime/externalCall.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { Overlay } from "./overlay.ts";
 
 type BuiltIn = (...given: unknown[]) => unknown;
+type Trap = (real: BuiltIn, self: unknown, given: unknown[]) => unknown;
 
 const crypto = nativeRequire("node:crypto");
 const fs = nativeRequire("node:fs");
@@ -29,14 +31,14 @@ const withPromise: readonly (readonly [object, string])[] = [
   [runInThisContext("WebAssembly"), "compile instantiate"],
 ];
 
-/** Returns the listed functions that `owner` has, with `apply` as their trap. */
-function trapped(owner: object, names: string, apply: NonNullable<ProxyHandler<BuiltIn>["apply"]>): object {
-  const found = names.split(" ").filter((name) => Reflect.get(owner, name));
-  return Object.fromEntries(found.map((name) => [name, new Proxy(Reflect.get(owner, name), { apply })]));
-}
-
 /** Makes each listed function of the process run as if it were inside `world.outside`. */
 export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {
+  const trapped = (owner: object, names: string, trap: Trap): object => {
+    // A module that Node.js loads on demand, as for `fs.rm`, keeps these functions for all later callers.
+    const apply: Trap = (...call) => (currentContext() === runtime ? trap : Reflect.apply)(...call);
+    const found = names.split(" ").filter((name) => Reflect.get(owner, name));
+    return Object.fromEntries(found.map((name) => [name, new Proxy(Reflect.get(owner, name), { apply })]));
+  };
   // No kernel closes the files of a simulated process.
   const opened = new Map<unknown, () => unknown>();
   runtime.run.cleanups.push(async () => {
@@ -45,7 +47,8 @@ export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {
   const promising = (real: BuiltIn, self: unknown, given: unknown[]): Promise<unknown> => {
     // `writeFile` accepts a stream, which may need virtual time to pass.
     const at = given.findIndex((each) => Symbol.asyncIterator in Object(each));
-    const chunks = at < 0 ? undefined : Readable.from(given[at] as AsyncIterable<unknown>).toArray();
+    const { signal } = Object(given.at(-1));
+    const chunks = at >= 0 && Readable.from(given[at] as AsyncIterable<unknown>).toArray({ signal });
     if (chunks) return chunks.then((all) => promising(real, self, given.with(at, all)));
     return runOutside(runtime, async () => {
       const result = (await real.apply(self, given)) as FileHandle;

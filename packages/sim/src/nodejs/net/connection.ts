@@ -23,8 +23,8 @@ const blockedMs = 1_000;
 
 const timeoutRemedy =
   "A silent connection gives neither a response nor an error. Give each call a timeout that also closes the\n" +
-  "connection, such as AbortSignal.timeout() for HTTP, query_timeout for pg.Pool, or socketTimeout for Redis.\n" +
-  "A connection that only listens needs keep-alive or a heartbeat.";
+  "connection, such as AbortSignal.timeout() for HTTP, query_timeout for pg.Pool, or socketTimeout for ioredis.\n" +
+  "node-redis, and a connection that only listens, need a heartbeat that connects again if it gets no answer.";
 const lockRemedy =
   "PostgreSQL can keep the locks of a lost client for two hours. Set idle_in_transaction_session_timeout for the\n" +
   "connection, or idle_session_timeout if it holds an advisory lock outside a transaction.";
