@@ -16,9 +16,9 @@ interface Session {
   readonly client: Endpoint;
   /** The commands that wait for their turn. */
   commands: Words[];
-  link: Link;
+  readonly link: Link;
   /** The server's `CLIENT ID`. */
-  id: string;
+  readonly id: string;
   hasSubscribed?: boolean;
   /** The commands since `MULTI`. They reach the server together with `EXEC`, so they read the clock only then. */
   transaction?: { readonly words: Words; readonly isQueued: boolean }[] | undefined;
@@ -141,7 +141,8 @@ export class Keyspace {
         session.blocked?.replies === replies && this.#admin.ask(["CLIENT", "UNBLOCK", session.id]);
       const cancelTimeout = timeout.ms > 0 ? this.#enqueueAfter(timeout.ms, timeOut) : undefined;
       session.blocked = { replies, cancelTimeout };
-      return;
+      // The command may be served at once and wake others, which must happen before anyone looks at them.
+      return void (await this.#isBlocked(session));
     }
     const replies = await link.ask(translated);
     // The server rejects the command itself in the same way as its substitute, but by the right name.
@@ -183,6 +184,7 @@ export class Keyspace {
     }
   }
 
+  /** Waits until the server has either answered the session or blocked it. */
   async #isBlocked({ id, link }: Session): Promise<boolean> {
     while (link.isWaiting)
       if (/ flags=\w*b/.test(`${(await this.#admin.ask(["CLIENT", "LIST", "ID", id]))[0]?.text}`))
@@ -192,15 +194,11 @@ export class Keyspace {
 
   /** The server would notify subscribers of a `del`, so the script notifies them instead. */
   async #expire(key: string, atMs: number): Promise<void> {
-    const config = (...given: Words): Words => [
-      "CONFIG",
-      given.length ? "SET" : "GET",
-      "notify-keyspace-events",
-      ...given,
-    ];
-    const [setting] = await this.#admin.ask(config(), config(""));
+    const name = "notify-keyspace-events";
+    const [setting] = await this.#admin.ask(["CONFIG", "GET", name], ["CONFIG", "SET", name, ""]);
     const flags = String(setting?.items[1]?.text);
-    await this.#admin.ask(["EVAL", expire, "0", key, String(atMs + offsetMs), flags], config(flags));
+    const deletion = ["EVAL", expire, "0", key, String(atMs + offsetMs), flags];
+    await this.#admin.ask(deletion, ["CONFIG", "SET", name, flags]);
   }
 
   #reply(session: Session, replies: readonly Value[]): void {
