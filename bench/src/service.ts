@@ -4,10 +4,10 @@
  *   pnpm bench service [seeds] [app]...
  *
  * The default is 10 search seeds. A service is named by the start of its file name. Each search runs in its own
- * process, as a single test would, and its CPU time includes loading, shrinking and writing the timeline. The service
- * that needs a PostgreSQL server runs only if POSTGRES_URL is set, and the server's time is not counted.
+ * process, as a single test would, and its CPU time includes loading, shrinking and writing the timeline. A service
+ * that needs a server runs only if POSTGRES_URL is set, or if Redis is installed. The server's time is not counted.
  */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { median } from "./compare/results.ts";
 
@@ -50,13 +50,16 @@ const files = known.filter((file) => names.length === 0 || names.some((name) => 
 if (!/^[1-9]\d*$/.test(seeds) || files.length === 0)
   throw new Error(`Expected a number of seeds, followed by any of ${known.join(", ")}.`);
 execFileSync("npm", ["install", "--no-package-lock", "--ignore-scripts", "--no-audit"], { cwd: entries });
+const requirements = [
+  ["POSTGRES_URL", Boolean(process.env.POSTGRES_URL)],
+  ["redis()", ["redis-server", "valkey-server"].some((name) => spawnSync(name, ["--version"]).status === 0)],
+] as const;
 const all: Search[] = [];
 for (const file of files) {
-  if (
-    !process.env.POSTGRES_URL &&
-    readFileSync(new URL(`checks/${file}`, entries)).includes("POSTGRES_URL")
-  ) {
-    console.log(`${file}: skipped, because POSTGRES_URL is not set`);
+  const check = readFileSync(new URL(`checks/${file}`, entries));
+  const [missing] = requirements.find(([need, isMet]) => !isMet && check.includes(need)) ?? [];
+  if (missing !== undefined) {
+    console.log(`${file}: skipped, because it needs a server for ${missing}`);
     continue;
   }
   const searches = Array.from({ length: Number(seeds) }, (_, at) => search(file, at + 1));
