@@ -154,7 +154,7 @@ export async function expectFailover(node: string, project: string): Promise<voi
   rmSync(`${data}/hang`);
   const killedMs = Date.now();
   await expect
-    .poll(() => Date.parse(ticks("end").at(-1)?.id ?? ""), patience)
+    .poll(() => Date.parse(ticks("end").at(-1)?.id.replace("tick@", "") ?? ""), patience)
     .toBeGreaterThan(killedMs + 8_000);
 
   const [first, last] = [(victim + 1) % 3, (victim + 2) % 3];
@@ -162,8 +162,8 @@ export async function expectFailover(node: string, project: string): Promise<voi
   const records = (await schedule.history()).toReversed();
   const upToLast = (event: Tick["event"]) =>
     ticks(event).filter(({ id }) => id <= (records.at(-1)?.id ?? ""));
-  const everySecond = records.map((_, at) =>
-    new Date((records[0]?.scheduledMs ?? 0) + at * 1_000).toISOString(),
+  const everySecond = records.map(
+    (_, at) => `tick@${new Date((records[0]?.scheduledMs ?? 0) + at * 1_000).toISOString()}`,
   );
   expect(records.map(({ id, status }) => [id, status])).toEqual(everySecond.map((id) => [id, "completed"]));
   expect(upToLast("end").map(({ id }) => id)).toEqual(everySecond);
