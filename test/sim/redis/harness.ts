@@ -4,7 +4,7 @@ import { connect, type NetConnectOpts, type Socket } from "node:net";
 import { delimiter } from "node:path";
 import { type Redis, redis, type VirtualWorld } from "@quorate/sim";
 import { beforeEach, describe, vi } from "vitest";
-import { Decoder, encode, type Value, type Words } from "../../../packages/sim/src/redis/resp.ts";
+import { Decoder, encode, replyOf, type Value, type Words } from "../../../packages/sim/src/redis/resp.ts";
 import { isInstalled, runtimes } from "../../harness/real/requirements.ts";
 import { inWorld } from "../service/inWorld.ts";
 
@@ -50,7 +50,7 @@ export class Client {
   }
 
   async ask(command: Words | string): Promise<unknown> {
-    return plain(await this.send(command).next());
+    return replyOf(await this.send(command).next());
   }
 
   /** Returns all that arrives before the reply to a PING. */
@@ -61,11 +61,6 @@ export class Client {
       values.push(next);
     return values;
   }
-}
-
-export function plain({ items, raw, text, type }: Value): unknown {
-  if (/^(_|[$*]-1)\r/.test(raw)) return null;
-  return "*~>%".includes(type) ? items.map(plain) : type === ":" ? Number(text) : text;
 }
 
 export function withRedis<T>(

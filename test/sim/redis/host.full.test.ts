@@ -3,7 +3,8 @@ import { once } from "node:events";
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import { Client, describeServers, plain, withRedis } from "./harness.ts";
+import { replyOf } from "../../../packages/sim/src/redis/resp.ts";
+import { Client, describeServers, withRedis } from "./harness.ts";
 
 /** Returns the process that works in `folder`. */
 function pidIn(folder: unknown): number | undefined {
@@ -73,8 +74,8 @@ describeServers(() => {
       gone.socket.destroy();
       await sleep(1_000);
       await cache.call("RPUSH", "jobs", "one");
-      expect([plain(await first.next()), plain(await first.next())]).toEqual([["jobs", "one"], "after"]);
-      expect(plain(await second.next())).toBeNull();
+      expect([replyOf(await first.next()), replyOf(await first.next())]).toEqual([["jobs", "one"], "after"]);
+      expect(replyOf(await second.next())).toBeNull();
       expect(world.nowMs - startMs).toBeGreaterThan(60_000);
       expect(world.nowMs - startMs).toBeLessThan(60_030);
     }));
@@ -86,7 +87,7 @@ describeServers(() => {
       const subscriber = new Client();
       await subscriber.ask("PSUBSCRIBE *");
       await sleep(61_000);
-      expect((await subscriber.drain()).map(plain)).toEqual([
+      expect((await subscriber.drain()).map(replyOf)).toEqual([
         ["pmessage", "*", "__keyevent@0__:expired", "a"],
       ]);
     }));
@@ -99,7 +100,7 @@ describeServers(() => {
       client.socket.write("*2\r\n$4\r\nEC");
       await sleep(100);
       client.socket.write("HO\r\n$1\r\nx\r\n");
-      expect(plain(await client.next())).toBe("x");
+      expect(replyOf(await client.next())).toBe("x");
     }));
 
   it("repeats every byte for one seed, where the server would use chance or a hash table", async () => {

@@ -75,5 +75,15 @@ export function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T
   return typeof (value as Partial<PromiseLike<T>> | null | undefined)?.then === "function";
 }
 
+/** Returns the value of `key`. If the cache has none, it first stores the result of `create`. */
+export function cached<Key, Value>(
+  cache: { has(key: Key): boolean; get(key: Key): Value | undefined; set(key: Key, value: Value): void },
+  key: Key,
+  create: () => Value,
+): Value {
+  if (!cache.has(key)) cache.set(key, create());
+  return cache.get(key) as Value;
+}
+
 /** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
 export type Steps<Result = void> = Generator<void, Result, void>;

@@ -29,6 +29,11 @@ export const serviceFaultKinds = [
 
 export type ServiceFaultKind = (typeof serviceFaultKinds)[number];
 
+/** Returns true if the fault affects one request or response, and not a process, a host or a connection. */
+export function hitsMessage(kind: ServiceFaultKind): boolean {
+  return kind.endsWith("Request") || kind.endsWith("Response");
+}
+
 /** Most services lack a timeout somewhere, so these kinds come last, where they cannot hide another bug. */
 export const silentKinds: readonly ServiceFaultKind[] = ["silentConnection", "lostHost"];
 
@@ -155,7 +160,7 @@ const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly V
 /** Half-done work, a stale holder, a race and an unknown outcome cause most bugs, so they are tried twice as often. */
 const likelyVariants: readonly Variant[] = ["crash short", "pause long", "pause short", "lostResponse short"];
 
-const timedKinds = serviceFaultKinds.filter((kind) => !/(Request|Response)$/.test(kind));
+const timedKinds = serviceFaultKinds.filter((kind) => !hitsMessage(kind));
 const timedShare = 0.2;
 /** A wrong clock matters for as long as it is wrong, so it is aimed at each replica instead of each point. */
 const clockVariants: readonly Variant[] = ["clockAhead long", "clockBehind long"];

@@ -10,6 +10,7 @@ import { describeRemoteFault } from "../virtualCluster/remote.ts";
 import { openVirtualStage, play } from "../virtualCluster/virtualCluster.ts";
 import type { VirtualWorld } from "../virtualCluster/virtualWorld.ts";
 import {
+  hitsMessage,
   methodKey,
   nameOf,
   type Scenario,
@@ -331,8 +332,7 @@ export class ServiceRun {
     const [text, inject] = action;
     const isOwn = !["outage", "leaderCrash", "clusterCrash"].includes(kind) || point !== undefined;
     const when = point?.kind === "timer" ? "during" : point?.phase;
-    const hitsMessage = /(Request|Response)$/.test(kind);
-    const where = point === undefined ? "" : ` ${hitsMessage ? "at" : when} ${nameOf(point)}`;
+    const where = point === undefined ? "" : ` ${hitsMessage(kind) ? "at" : when} ${nameOf(point)}`;
     const site = (point?.kind === "timer" && point.site.path) || point?.site.place;
     const isSpan = ["partition", "lateRequest", "outage"].includes(kind);
     this.injected.set(fault, replayed);

@@ -55,13 +55,16 @@ export function isWrite(verb: string): boolean {
 
 /** Returns the position of the timeout of a blocking command, and its value. The server rejects an invalid one. */
 export function timeoutOf(words: Words): { readonly at: number; readonly ms: number } | undefined {
+  const timeoutAt = (at: number, unitMs: number) => {
+    if (at <= 0 || !/^\S+$/.test(words[at] ?? "")) return undefined;
+    const ms = Math.ceil(Number(words[at]) * unitMs);
+    return ms >= 0 && ms <= Number.MAX_SAFE_INTEGER ? { at, ms } : undefined;
+  };
+  const followsBlock = (word: string, at: number): boolean =>
+    /^BLOCK (0|[1-9]\d*)$/i.test(`${words[at - 1]} ${word}`);
   const verb = verbOf(words);
-  const isRead = verb.startsWith("XREAD");
-  const last = /^B([LR]POP|RPOPLPUSH|LMOVE|ZPOPM(IN|AX))$/.test(verb) ? words.length - 1 : 0;
-  const afterBlock = (_: string, at: number): boolean =>
-    /^BLOCK (0|[1-9]\d*)$/i.test(`${words[at - 1]} ${words[at]}`);
-  const at = isRead ? words.findIndex(afterBlock) : /^B[LZ]MPOP$/.test(verb) ? 1 : last;
-  const ms =
-    at > 0 && /^\S+$/.test(words[at] ?? "") ? Math.ceil(Number(words[at]) * (isRead ? 1 : 1_000)) : -1;
-  return ms >= 0 && ms <= Number.MAX_SAFE_INTEGER ? { at, ms } : undefined;
+  if (verb.startsWith("XREAD")) return timeoutAt(words.findIndex(followsBlock), 1);
+  if (/^B[LZ]MPOP$/.test(verb)) return timeoutAt(1, 1_000);
+  if (/^B([LR]POP|RPOPLPUSH|LMOVE|ZPOPM(IN|AX))$/.test(verb)) return timeoutAt(words.length - 1, 1_000);
+  return undefined;
 }

@@ -29,6 +29,7 @@ interface Session {
 const ok = Buffer.from("+OK\r\n");
 const stuck = `Redis has not answered in ${duration(callLimitMs)} of real time. Look for a script that does not end.`;
 const portRemedy = 'Name each host with its port, as in "cache:6379".';
+const refusalPattern = new RegExp(`${refusalMark}([^,]*)`);
 const refusalRemedy = "redis() cannot simulate that exactly. Turn it off through env, or replace its module.";
 
 export class Keyspace {
@@ -203,7 +204,7 @@ export class Keyspace {
 
   #reply(session: Session, replies: readonly Value[]): void {
     // A read-only script cannot announce its refusal.
-    const [, refused] = new RegExp(`${refusalMark}([^,]*)`).exec(errorIn(replies)?.text ?? "") ?? [];
+    const [, refused] = refusalPattern.exec(errorIn(replies)?.text ?? "") ?? [];
     if (refused !== undefined) throw this.#refuse(session, refused);
     const bytes = (session.hasSubscribed ? inStableOrder(replies) : replies.map(({ raw }) => raw)).join("");
     if (bytes !== "") session.client.write(Buffer.from(this.#translator.restoreHashes(bytes), "latin1"));

@@ -1,4 +1,5 @@
 /** Describes commands and their replies for the story. */
+import { cached } from "@quorate/base";
 import type { ProtocolReader, RequestSummary, ResponseSummary } from "../nodejs/net/endpoint.ts";
 import { abridged, brief, briefList } from "../story/story.ts";
 import { isWrite, timeoutOf, verbOf } from "./commands.ts";
@@ -103,7 +104,7 @@ export class CommandReader implements ProtocolReader {
 
   #learnScript([verb = "", first = "", second = ""]: Words): void {
     const script = /^EVAL(_RO)?$/i.test(verb) ? first : /^SCRIPT$/i.test(verb) && second;
-    if (script) this.#scriptNames.set(hashOf(script), nameOfScript(script));
+    if (script) cached(this.#scriptNames, hashOf(script), () => nameOfScript(script));
   }
 
   #describe(words: Words): RequestSummary {

@@ -50,8 +50,10 @@ export class Translator {
   #withPrelude(script: string): string {
     // The flags of a script must stay on its first line.
     const extended = script.replace(/^(#!.*\n)?/, (flags) => flags + prelude);
-    this.#serverHashes.set(hashOf(script), hashOf(extended));
-    this.#serviceHashes.set(hashOf(extended), hashOf(script));
+    const serviceHash = hashOf(script);
+    const serverHash = hashOf(extended);
+    this.#serverHashes.set(serviceHash, serverHash);
+    this.#serviceHashes.set(serverHash, serviceHash);
     return extended;
   }
 

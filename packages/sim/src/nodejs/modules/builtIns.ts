@@ -2,13 +2,13 @@
 
 import { Console } from "node:console";
 import { Writable } from "node:stream";
+import { cached } from "@quorate/base";
 import { copyLoaderTable } from "../privateNames.ts";
 import { nativeRequire, realGlobal, realProcess } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
 import { afterRuns } from "../runtime/globals.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { Overlay } from "./overlay.ts";
-import { cached } from "./sources.ts";
 import { awaitThreadPool } from "./threadPool.ts";
 
 /** What distinguishes one start of a process from the test and from other starts. */

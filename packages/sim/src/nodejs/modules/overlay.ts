@@ -5,9 +5,10 @@
  * process get a *view*, which is a proxy that reads the layer first. All other code has the real object, on which
  * single properties are *redirected*: an accessor chooses the layer of the running process.
  */
+
+import { cached } from "@quorate/base";
 import { type Context, currentContext } from "../runtime/context.ts";
 import { afterRuns, redefine } from "../runtime/globals.ts";
-import { cached } from "./sources.ts";
 
 const overlays = new WeakMap<Context, Overlay>();
 /** For each object, the properties that depend on the current process, and their values for all other code. */

@@ -2,12 +2,13 @@
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { cached } from "@quorate/base";
 import { nativeRequire } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
 import { viewOfAddon } from "./addons.ts";
 import { isTypeScript } from "./compiler.ts";
 import { type Dependency, forward, Module, type Namespace } from "./module.ts";
-import { type Condition, cached, type Sources } from "./sources.ts";
+import type { Condition, Sources } from "./sources.ts";
 
 /** What the modules of one process get from outside. */
 export interface RegistryHost {

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import type { SourceMap, SourceMapPayload } from "node:module";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { cached } from "@quorate/base";
 import type * as Oxc from "oxc-resolver";
 import { originOf } from "../../story/callSites.ts";
 import { nativeRequire, realProcess } from "../real.ts";
@@ -15,11 +16,6 @@ const { ResolverFactory }: typeof Oxc = nativeRequire("oxc-resolver");
 const nodeModule = realProcess.getBuiltinModule("node:module");
 
 export type Condition = "import" | "require";
-
-export function cached<Key, Value>(cache: Map<Key, Value>, key: Key, create: () => Value): Value {
-  if (!cache.has(key)) cache.set(key, create());
-  return cache.get(key) as Value;
-}
 
 const pathOf = (text: string): string => (text.startsWith("file:") ? fileURLToPath(text) : text);
 

@@ -18,25 +18,37 @@ const crypto = nativeRequire("node:crypto");
 const fs = nativeRequire("node:fs");
 /** The functions with a synchronous twin whose result does not go on reading. `FileHandle` has most of them. */
 const files = Object.keys(fs).filter((name) => fs[`${name}Sync`] && !["glob", "opendir"].includes(name));
-const fileFunctions = [...files, "closeSync", "datasync", "sync"].join(" ");
+const fileFunctions = [...files, "closeSync", "datasync", "sync"];
+const subtleFunctions = [
+  "decrypt",
+  "deriveBits",
+  "deriveKey",
+  "digest",
+  "encrypt",
+  "exportKey",
+  "generateKey",
+  "importKey",
+  "sign",
+  "verify",
+];
 
 /** Each row has an object, and the names of its functions that wait for the thread pool. */
-const withCallback: readonly (readonly [object, string])[] = [
+const withCallback: readonly (readonly [object, readonly string[]])[] = [
   [fs, fileFunctions],
-  [crypto, "generateKey generateKeyPair hkdf pbkdf2 scrypt sign verify"],
+  [crypto, ["generateKey", "generateKeyPair", "hkdf", "pbkdf2", "scrypt", "sign", "verify"]],
 ];
-const withPromise: readonly (readonly [object, string])[] = [
+const withPromise: readonly (readonly [object, readonly string[]])[] = [
   [fs.promises, fileFunctions],
-  [crypto.subtle, "decrypt deriveBits deriveKey digest encrypt exportKey generateKey importKey sign verify"],
-  [runInThisContext("WebAssembly"), "compile instantiate"],
+  [crypto.subtle, subtleFunctions],
+  [runInThisContext("WebAssembly"), ["compile", "instantiate"]],
 ];
 
 /** Makes each listed function of the process run as if it were inside `world.outside`. */
 export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {
-  const trapped = (owner: object, names: string, trap: Trap): object => {
+  const trapped = (owner: object, names: readonly string[], trap: Trap): object => {
     // A module that Node.js loads on demand, as for `fs.rm`, keeps these functions for all later callers.
     const apply: Trap = (...call) => (currentContext() === runtime ? trap : Reflect.apply)(...call);
-    const found = names.split(" ").filter((name) => Reflect.get(owner, name));
+    const found = names.filter((name) => Reflect.get(owner, name));
     return Object.fromEntries(found.map((name) => [name, new Proxy(Reflect.get(owner, name), { apply })]));
   };
   // No kernel closes the files of a simulated process.

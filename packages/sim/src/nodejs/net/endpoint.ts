@@ -1,5 +1,5 @@
 /** The interface between a virtual connection and the code at its ends. */
-import { invalidArgument } from "@quorate/base";
+import { cached, invalidArgument } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
 import { type Context, currentContext } from "../runtime/context.ts";
 import type { Run } from "../runtime/run.ts";
@@ -77,7 +77,7 @@ export const acceptors: WeakMap<object, Acceptor> = new WeakMap();
 /** One such object serves all runs of a search, and each run has its own server. */
 export function oncePerRun<T>(create: (run: Run) => T): (run: Run) => T {
   const created = new WeakMap<Run, T>();
-  return (run) => created.get(run) ?? (created.set(run, create(run)).get(run) as T);
+  return (run) => cached(created, run, () => create(run));
 }
 
 export function requireRun(method: string): Run {
