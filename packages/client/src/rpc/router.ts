@@ -28,6 +28,7 @@ import {
   WarmConnections,
 } from "./discovery.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
+import { HomeRoute, LeaderRoute, type NodeStatus } from "./routes.ts";
 import { surveyClusters } from "./survey.ts";
 
 export interface RouterPorts extends PoolPorts {
@@ -52,10 +53,8 @@ export interface RouterOptions {
 export type Target = "leader" | "home";
 
 export type StatusResult =
-  | { readonly kind: "answered"; readonly connection: Connection; readonly status: ReportedStatus }
+  | ({ readonly kind: "answered" } & NodeStatus)
   | { readonly kind: "failed"; readonly endpoint: string; readonly reason: string };
-
-type NodeStatus = Extract<StatusResult, { kind: "answered" }>;
 
 /** How long to wait for an endpoint before also trying the next one. */
 const staggerMs = 50;
@@ -64,13 +63,6 @@ const staggerMs = 50;
  * slow node.
  */
 const roundMs = 200;
-/** After a read fails on the preferred node, the router sends reads to another node for this long. */
-const fallbackMs = 2_000;
-/**
- * After a read fails on a node, the router prefers other nodes for this long. A removed node can look healthy but fail
- * every read.
- */
-const penaltyMs = 60_000;
 /**
  * How long the client waits for a leader before it switches to another cluster. The wait applies only if nodes of the
  * current cluster may still be running. Without the wait, the client could switch to the cluster of a misconfigured
@@ -98,29 +90,20 @@ export class Router {
   readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
   readonly #cluster: ClusterChoice;
+  readonly #leader = new LeaderRoute();
+  readonly #home: HomeRoute;
   /** The time at which a search first found another cluster but no leader in the current cluster. */
   #otherClusterSinceMs: number | undefined;
   #needsSurvey: boolean;
   #hasSeenOtherCluster = false;
-  #leader: Connection | undefined;
-  #home: Connection | undefined;
-  #hint: string | undefined;
-  /** See `#keepLateStatus`. */
-  #lateStatus: NodeStatus | undefined;
-  #avoided: string | undefined;
-  /** When each endpoint last failed as the home node. */
-  readonly #failedAtMs: Map<string, number> = new Map();
-  #fallbackUntilMs = 0;
   /** When the member list becomes outdated. A closed connection or a new configuration makes it outdated at once. */
   #membersExpireMs: number = Number.NEGATIVE_INFINITY;
-  #newestTerm = 0;
-  /** The value that `#newestTerm` had when the router last guessed which node would become leader. */
-  #guessedAfterTerm = 0;
 
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
     this.#options = options;
     this.#cluster = new ClusterChoice(options.clusterId, options.followUnrelatedCluster === true);
+    this.#home = new HomeRoute(ports.clock, options.preferred);
     this.#needsSurvey = options.clusterId === undefined && options.endpoints.length > 1;
     this.endpointSet = new EndpointSet(options.endpoints);
     this.#pool = new ConnectionPool(ports, options, this.endpointSet, (opened) => this.#observe(opened));
@@ -183,7 +166,8 @@ export class Router {
 
   /** The leader's endpoint, or undefined if no leader is known. */
   get leaderEndpoint(): string | undefined {
-    return this.#leader?.closeReason === undefined ? this.#leader?.endpoint : undefined;
+    const { connection } = this.#leader;
+    return connection?.closeReason === undefined ? connection?.endpoint : undefined;
   }
 
   /**
@@ -200,16 +184,8 @@ export class Router {
 
   /** Returns the connection that `pick` would return without a search. */
   known(target: Target): Connection | undefined {
-    const known = target === "leader" ? this.#leader : this.#home;
-    if (known === undefined || !this.#isUsable(known)) return undefined;
-    return target === "home" && this.#shouldRetryPreferred(known) ? undefined : known;
-  }
-
-  #shouldRetryPreferred(home: Connection): boolean {
-    const { preferred } = this.#options;
-    return (
-      preferred !== undefined && home.endpoint !== preferred && this.clock.nowMs() >= this.#fallbackUntilMs
-    );
+    if (target === "leader") return this.#ifUsable(this.#leader.connection);
+    return this.#home.shouldRetryPreferred ? undefined : this.#ifUsable(this.#home.connection);
   }
 
   /**
@@ -219,16 +195,14 @@ export class Router {
   reportFailure(target: Target, connection: Connection, reason: string, hint: string = ""): void {
     this.endpointSet.record(connection.endpoint, reason);
     if (target === "home") {
-      if (this.#home === connection) this.#home = undefined;
-      this.#avoided = connection.endpoint;
-      this.#failedAtMs.set(connection.endpoint, this.clock.nowMs());
+      this.#home.reportFailure(connection);
       return;
     }
-    if (hint !== "" && hint !== connection.endpoint) this.#hint = hint;
-    if (this.#leader !== connection) return;
-    this.#leader = undefined;
-    const hinted = this.#ifUsable(this.#openAt(this.#hint));
-    if (hinted !== undefined) this.#assumeLeader(hinted);
+    if (hint !== "" && hint !== connection.endpoint) this.#leader.hint = hint;
+    if (this.#leader.connection !== connection) return;
+    this.#leader.search();
+    const hinted = this.#ifUsable(this.#openAt(this.#leader.hint));
+    if (hinted !== undefined) this.#assumeLeader(hinted, "redirect");
   }
 
   #openAt(endpoint: string | undefined): Connection | undefined {
@@ -243,18 +217,17 @@ export class Router {
    * Sends writes to a node before confirming that the node is the leader. This saves a round trip. If the node is still
    * a candidate, it buffers the writes until its election is decided.
    */
-  #assumeLeader(connection: Connection): Connection {
-    this.#leader = connection;
-    this.#hint = undefined;
+  #assumeLeader(connection: Connection, basis: "redirect" | "guess"): Connection {
+    this.#leader.assume(connection, basis);
     void this.#confirm(connection);
     return connection;
   }
 
   async #confirm(connection: Connection): Promise<void> {
     const response = await this.fetchStatus(connection.endpoint);
-    if (response.kind !== "answered" || connection !== this.#leader || connection !== response.connection)
-      return;
-    if (leads(response.status) && response.status.term >= this.#newestTerm) this.#follow(response);
+    if (response.kind !== "answered" || connection !== response.connection) return;
+    if (connection !== this.#leader.connection) return;
+    if (leads(response.status) && response.status.term >= this.#leader.newestTerm) this.#follow(response);
   }
 
   /** Fetches a node's status. Concurrent calls share one request. Never rejects. */
@@ -269,9 +242,9 @@ export class Router {
   /** Closes idle connections, except those to the leader, the home node and possible leaders (see `#warmEndpoints`). */
   trim(): void {
     const kept = this.#warmEndpoints;
+    const routed = [this.#leader.connection, this.#home.connection];
     for (const connection of this.#pool.open.values()) {
-      const isInUse =
-        connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
+      const isInUse = routed.includes(connection) || kept.includes(connection.endpoint);
       if (!isInUse && connection.requestsInFlight === 0)
         connection.close("UNUSED", "the client closed an idle connection");
     }
@@ -305,7 +278,7 @@ export class Router {
       if (this.#isInOtherCluster(connection)) {
         this.endpointSet.record(endpoint, this.#cluster.describe(connection.clusterId, status.revision));
       } else {
-        if (status.term >= this.#newestTerm) {
+        if (status.term >= this.#leader.newestTerm) {
           this.endpointSet.setMembers(status.members);
           this.#pool.dialer.reportLeader(status.leader);
           // An announcement can overtake a response.
@@ -360,18 +333,18 @@ export class Router {
       }
       const isLeader = leads(result.status);
       (isLeader ? leaders : others).push(result);
-      return isLeader && result.status.term >= this.#newestTerm;
+      return isLeader && result.status.term >= this.#leader.newestTerm;
     };
-    const late = this.#lateStatus;
-    this.#lateStatus = undefined;
-    const knownTerm = this.#newestTerm;
+    const late = this.#leader.lateStatus;
+    this.#leader.lateStatus = undefined;
+    const knownTerm = this.#leader.newestTerm;
     const response =
       late !== undefined && late.connection.closeReason === undefined && accept(late)
         ? late
         : await this.#queryForLeader(accept);
     // A leader that was announced during this round is newer than the responses.
-    if (response === undefined && this.#newestTerm > knownTerm) return this.known("leader");
-    this.#hint = undefined;
+    if (response === undefined && this.#leader.newestTerm > knownTerm) return this.known("leader");
+    this.#leader.hint = undefined;
     // If no leader has reached the highest known Raft term, use the leader with the highest term. A cluster's term can
     // decrease if the cluster loses data.
     const found = response ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
@@ -416,8 +389,8 @@ export class Router {
    */
   readonly #keepLateStatus = (result: StatusResult): void => {
     if (result.kind !== "answered" || this.leaderEndpoint !== undefined) return;
-    if (leads(result.status)) this.#lateStatus = result;
-    else if (this.#isInOtherCluster(result.connection)) this.#lateStatus ??= result;
+    if (leads(result.status)) this.#leader.lateStatus = result;
+    else if (this.#isInOtherCluster(result.connection)) this.#leader.lateStatus ??= result;
   };
 
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
@@ -429,8 +402,7 @@ export class Router {
     this.#cluster.switchTo(clusterId, status.revision);
     this.reconnectedMs = this.clock.nowMs();
     this.#otherClusterSinceMs = undefined;
-    this.#newestTerm = 0;
-    this.#guessedAfterTerm = 0;
+    this.#leader.forgetTerms();
     this.endpointSet.setMembers(status.members);
     this.#ports.logger.warn(
       { previous, clusterId },
@@ -442,22 +414,17 @@ export class Router {
     }
   }
 
-  /**
-   * Guesses which node will become leader. The router guesses only once each time a leader is lost. If the guess is
-   * wrong, the normal search continues.
-   */
+  /** Guesses which node will become leader. If the guess is wrong, the normal search continues. */
   #successor(others: readonly NodeStatus[]): Connection | undefined {
-    if (this.#guessedAfterTerm >= this.#newestTerm) return undefined;
+    if (!this.#leader.mayGuess) return undefined;
     const candidate = likelySuccessor(others.filter(({ connection }) => this.#isUsable(connection)));
-    if (candidate === undefined) return undefined;
-    this.#guessedAfterTerm = this.#newestTerm;
-    return this.#assumeLeader(candidate.connection);
+    return candidate && this.#assumeLeader(candidate.connection, "guess");
   }
 
   /** Returns the first acceptable status from the known nodes or from the leaders that they report. */
   async #queryForLeader(accept: (result: NodeStatus) => boolean): Promise<NodeStatus | undefined> {
     const own = this.#cluster.id === undefined ? this.#options.preferred : undefined;
-    const candidates = this.#candidates([own, this.#hint]);
+    const candidates = this.#candidates([own, this.#leader.hint]);
     const response = await hedge<StatusResult>({
       clock: this.clock,
       candidates,
@@ -475,9 +442,7 @@ export class Router {
   #follow({ connection, status }: NodeStatus): Connection {
     this.servedBy(connection, status.revision);
     this.#otherClusterSinceMs = undefined;
-    this.#lateStatus = undefined;
-    this.#newestTerm = status.term;
-    this.#leader = connection;
+    this.#leader.follow({ connection, status });
     this.#warmConnections.check();
     this.#warmConnections.start();
     // If the leader dies with this client, the next leader must have seen a connection break.
@@ -489,33 +454,18 @@ export class Router {
   /** Moves to the leader that a node has announced, if that leader is newer than one that the router has followed. */
   #followAnnouncement(source: Connection): void {
     const { term, leader } = source.announcement;
-    if (leader === "" || this.#newestTerm === 0 || term <= this.#newestTerm || !this.#isUsable(source))
-      return;
-    this.#newestTerm = term;
+    const { newestTerm } = this.#leader;
+    if (leader === "" || newestTerm === 0 || term <= newestTerm || !this.#isUsable(source)) return;
     const endpoint = this.endpointSet.endpointOf(leader);
     const direct = [...this.#pool.open.values()].find(({ directTo }) => directTo === leader);
     const successor = this.#ifUsable(direct ?? this.#openAt(endpoint));
-    if (successor !== this.#leader) this.#leader?.depose(term);
-    this.#leader = successor;
-    this.#hint = successor === undefined ? endpoint : undefined;
+    this.#leader.followAnnounced(term, successor, endpoint);
   }
 
   async #searchHome(): Promise<DiscoveryResult> {
-    const avoided = this.#avoided;
-    this.#avoided = undefined;
-    const first = [this.#options.preferred, this.leaderEndpoint].filter((endpoint) => endpoint !== avoided);
-    const nowMs = this.clock.nowMs();
-    // If a node failed recently, move it to the end of the list. Open connections normally come first, so a failing
-    // node that is still connected could otherwise be chosen every time.
-    const rankOf = (endpoint: string): number => {
-      if (first.includes(endpoint)) return -1;
-      const failedAtMs = this.#failedAtMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
-      return nowMs - failedAtMs < penaltyMs ? failedAtMs : 0;
-    };
-    const candidates = this.#candidates(first);
     const connection = await hedge<Connection | undefined>({
       clock: this.clock,
-      candidates: candidates.sort((a, b) => rankOf(a) - rankOf(b)),
+      candidates: this.#home.startSearch(this.leaderEndpoint, (first) => this.#candidates(first)),
       staggerMs,
       limitMs: roundMs,
       send: (endpoint) => this.#identify(endpoint),
@@ -527,8 +477,7 @@ export class Router {
     const leader = seesOther ? await this.#searchLeader() : undefined;
     if (connection === undefined || !this.#isUsable(connection))
       return leader instanceof QuorateError ? leader : this.#refusal();
-    this.#home = connection;
-    this.#fallbackUntilMs = this.clock.nowMs() + fallbackMs;
+    this.#home.use(connection);
     this.#warmConnections.start();
     this.trim();
     return connection;
@@ -555,7 +504,7 @@ export class Router {
    * almost always right.
    */
   #connectedAtFront(candidates: readonly string[]): number {
-    if (candidates[0] === this.#hint) return 1;
+    if (candidates[0] === this.#leader.hint) return 1;
     const first = candidates.findIndex((endpoint) => !this.#pool.open.has(endpoint));
     return first < 0 ? candidates.length : Math.max(1, first);
   }
@@ -625,7 +574,7 @@ export class Router {
       this.#membersChanged();
       if (this.#ports.clientId === undefined) return;
       const { endpoint } = connection;
-      if (connection === this.#leader || this.#warmEndpoints.includes(endpoint))
+      if (connection === this.#leader.connection || this.#warmEndpoints.includes(endpoint))
         void this.#pool.redial(endpoint);
       this.#ports.connectionClosed?.();
     });
