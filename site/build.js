@@ -13,7 +13,7 @@ publish("README.md");
 cpSync(`${root}packages/node/src/dashboard/browser/icon.svg`, `${pagesFolder}/public/logo.svg`);
 
 const guides = guideSidebar();
-guides[0].items.unshift({ text: "Overview", link: "/overview" });
+guides[0].items.unshift({ text: "Overview", link: "/overview.md" });
 const sidebar = { "/": guides, ...(await writeReference()) };
 // The configuration is loaded separately, also by `vitepress preview`.
 writePage("site.json", JSON.stringify({ base: `/${base}/`.replace(/\/+/g, "/"), sidebar }));

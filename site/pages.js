@@ -37,7 +37,7 @@ function folderListing(folder) {
 
 /** Returns the file's path on the site, and a function that writes it there. */
 function destinationOf(path) {
-  const unlisted = "---\nsearch: false\naside: false\nprev: false\nnext: false\n---\n\n";
+  const unlisted = "---\nsearch: false\naside: false\n---\n\n";
   if (statSync(root + path).isDirectory()) {
     if (existsSync(`${root}${path}/README.md`)) return destinationOf(`${path}/README.md`);
     const text = () => unlisted + withSiteLinks(folderListing(path), `${path}/README.md`);
@@ -45,7 +45,9 @@ function destinationOf(path) {
   }
   if (path.endsWith(".md")) {
     const name = path.replace(/^docs\//, "").replace(/README\.md$/, "index.md");
-    const text = () => withSiteLinks(withIncludes(read(path)), path);
+    // The table of mutants has nearly every word of the project, so it would match most searches.
+    const head = path === "docs/reference/mutants.md" ? "---\nsearch: false\n---\n\n" : "";
+    const text = () => head + withSiteLinks(withIncludes(read(path)), path);
     return { page: renamed[path] ?? name.toLowerCase(), write: (page) => writePage(page, text()) };
   }
   if (/\.(png|svg)$/.test(path))
@@ -98,9 +100,13 @@ function withIncludes(markdown) {
     .replace("<!-- mutants -->", () => mutantTable);
 }
 
-/** Turns each section of docs/README.md into a group of the sidebar. */
+/**
+ * Turns each section of docs/README.md into a group of the sidebar, whose order also gives "Previous" and "Next". A page
+ * can have only one place in that order, so "Common tasks", which links into the pages of other sections, is left out.
+ */
 export function guideSidebar() {
-  const sections = withSiteLinks(read("docs/README.md"), "docs/README.md").split(/^## /m).slice(1);
+  const [, ...all] = withSiteLinks(read("docs/README.md"), "docs/README.md").split(/^## /m);
+  const sections = all.filter((section) => !section.startsWith("Common tasks\n"));
   return sections.map((section, index) => ({
     text: section.split("\n")[0],
     collapsed: index > 0,

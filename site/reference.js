@@ -128,7 +128,7 @@ export async function writeReference() {
 
   const overview = {
     text: "API reference",
-    link: "/api/",
+    link: "/api/index.md",
     items: modules.map((module) => links.get(module)),
   };
   const rows = overview.items.map(

@@ -5,6 +5,9 @@ const { base, sidebar } = JSON.parse(
   readFileSync(new URL("../dist/pages/site.json", import.meta.url), "utf8"),
 );
 
+const linksOf = (items) => items.flatMap(({ link, items = [] }) => [link ?? [], linksOf(items)].flat());
+const listed = new Set(linksOf(Object.values(sidebar).flat()));
+
 export default defineConfig({
   title: "Quorate",
   description: "Cron jobs, queues, locks and leader election across the replicas of a Node.js service.",
@@ -26,6 +29,11 @@ export default defineConfig({
     },
     attrs: { disable: true },
     config(markdown) {
+      const { fence } = markdown.renderer.rules;
+      markdown.renderer.rules.fence = (tokens, at, ...rest) =>
+        tokens[at].info === "mermaid"
+          ? `<Diagram source="${encodeURIComponent(tokens[at].content)}" />`
+          : fence(tokens, at, ...rest);
       for (const rule of ["text", "code_inline"]) {
         const render = markdown.renderer.rules[rule];
         markdown.renderer.rules[rule] = (...args) => render(...args).replaceAll("{{", "{<!---->{");
@@ -34,14 +42,16 @@ export default defineConfig({
   },
   transformPageData({ relativePath, frontmatter }) {
     if (relativePath.startsWith("api/")) frontmatter.pageClass = "api";
+    // For a page that no sidebar lists, "Next" would lead to the first page.
+    if (!listed.has(`/${relativePath}`)) Object.assign(frontmatter, { prev: false, next: false });
   },
   // The largest chunk is the search index, which loads on demand.
   vite: { build: { chunkSizeWarningLimit: 4_000 } },
   themeConfig: {
     logo: "/logo.svg",
     nav: [
-      { text: "Guides", link: "/guide/", activeMatch: "^/guide/(?!testing-)" },
-      { text: "Testing", link: "/guide/testing-your-service", activeMatch: "^/guide/testing-" },
+      { text: "Guides", link: "/guide/", activeMatch: "^/guide/(?!testing/)" },
+      { text: "Testing", link: "/guide/testing/testing-your-service", activeMatch: "^/guide/testing/" },
       { text: "API", link: "/api/", activeMatch: "^/api/" },
       { text: "Command line", link: "/reference/command" },
       { text: "Examples", link: "/examples/" },
@@ -55,9 +65,9 @@ export default defineConfig({
         miniSearch: {
           searchOptions: {
             combineWith: "AND",
-            // Ranks guides above the API reference and package READMEs, and the start of a page above its sections.
+            // Ranks guides above all other pages, and the start of a page above its sections.
             boostDocument: (id, _term, { titles }) =>
-              (/\/(api|packages)\//.test(id) ? 0.4 : 1) * (titles.length ? 1 : 3),
+              (id.includes("/guide/") ? 3 : 1) * (titles.length ? 1 : 3),
           },
         },
       },

@@ -111,6 +111,25 @@ describe("the built site", () => {
     expect(count).toBeGreaterThan(10_000);
   });
 
+  it("leads with Previous and Next through every guide, in the order of the index", () => {
+    const pager = (path: string, side: string): string | undefined =>
+      new RegExp(`class="pager-link ${side}" href="${base}([^"]*)"|$`)
+        .exec(pages.get(path) ?? "")?.[1]
+        ?.replace(/\/$/, "/index.html");
+    const visited = ["overview.html"];
+    for (let next = pager("overview.html", "next"); next !== undefined; next = pager(next, "next")) {
+      expect(visited).not.toContain(next);
+      expect(pager(next, "prev"), next).toBe(visited.at(-1));
+      visited.push(next);
+    }
+    const index = readFileSync(`${root}/docs/README.md`, "utf8").replace(/^## Common tasks.*?^## /ms, "");
+    const guides = captures(index, /\]\((guide\/[^)]*)\.md\)/g).map((path) => `${path}.html`);
+    expect(visited.filter((path) => path.startsWith("guide/"))).toEqual(guides);
+    const others = [...pages.keys()].filter((path) => !visited.includes(path));
+    expect(others.filter((path) => path.startsWith("guide/"))).toEqual(["guide/index.html"]);
+    expect(others.filter((path) => !path.startsWith("api/") && pager(path, "next"))).toEqual([]);
+  });
+
   it("loads nothing from another host", () => {
     const external = /<(?!a )[a-z]+ [^<>]*(?:href|src)="((?:https?:)?\/\/[^"]*)"/g;
     expect([...pages.values()].flatMap((html) => captures(html, external))).toEqual([]);
@@ -132,12 +151,19 @@ describe("the built site", () => {
 describe("the site in Chromium", () => {
   const missing = missingRequirement(["chromium"], false);
 
-  it("finds the guide in a search for fencing, and a function by its name", async ({ skip }) => {
+  it("finds the guide for a task first, and a function by its name", async ({ skip }) => {
     if (missing !== undefined) skip(missing);
     const { page, problems } = await openSite(1_440);
     await page.goto("./", { waitUntil: "networkidle" });
     for (const [query, path, title] of [
-      ["fencing", "guide/fencing.html", "Fencing"],
+      ["key-value", "guide/store/keys-and-values.html", "Keys and values"],
+      ["transaction", "guide/store/transactions.html", "Transactions"],
+      ["watch", "guide/store/watches.html", "Watches"],
+      ["lock", "guide/leases/locks.html", "Locks"],
+      ["leader election", "guide/leases/elections.html", "Leader election"],
+      ["retry", "guide/recipes/retries.html", "Retry"],
+      ["backup", "guide/operating/backups.html", "Backup"],
+      ["fencing", "guide/leases/fencing.html", "Fencing"],
       ["sqlFence", "api/quorate/fencing/sql/", "sqlFence"],
     ] as const) {
       await page.getByRole("button", { name: "Search" }).click();
@@ -147,6 +173,27 @@ describe("the site in Chromium", () => {
     }
     expect(problems).toEqual([]);
   });
+
+  it.for(["light", "dark"] as const)(
+    "draws legible %s diagrams on a phone",
+    async (colorScheme, { skip }) => {
+      if (missing !== undefined) skip(missing);
+      const { page, problems } = await openSite(375);
+      await page.emulateMedia({ colorScheme });
+      const paths = [...pages].flatMap(([path, html]) => (html.includes('class="diagram"') ? path : []));
+      expect(paths).toContain("guide/how-it-works.html");
+      for (const path of paths) {
+        await page.goto(path, { waitUntil: "networkidle" });
+        for (const diagram of await page.locator(".diagram").all()) {
+          const svg = diagram.locator("> svg");
+          const naturalWidth = Number((await svg.getAttribute("viewBox"))?.split(" ")[2]);
+          // Labels of 16 px must not shrink below 10 px.
+          expect((await svg.boundingBox())!.width / naturalWidth, path).toBeGreaterThan(10 / 16);
+        }
+      }
+      expect(problems).toEqual([]);
+    },
+  );
 
   it("fits the width of a phone", async ({ skip }) => {
     if (missing !== undefined) skip(missing);
