@@ -11,7 +11,7 @@
  * The `typescript` blocks of the NestJS pages are files of the project in test/packaging/nestProject.ts.
  */
 import { readFileSync } from "node:fs";
-import { join, relative } from "node:path";
+import { join } from "node:path";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
 
 export interface CodeBlock {
@@ -60,16 +60,5 @@ export function allCodeBlocks(): CodeBlock[] {
     .map(({ path }) => path);
   return ["README.md", ...paths.filter((path) => path.endsWith(".md"))].flatMap((path) =>
     codeBlocksOf(path, readFileSync(join(root, path), "utf8")),
-  );
-}
-
-/** Returns each link to a repository file, with the file that contains the link. */
-export function localLinks(): { place: string; target: string }[] {
-  const markdown = filesBelow(root).filter((file) => file.path.endsWith(".md"));
-  return markdown.flatMap(({ path, text }) =>
-    [...text.matchAll(/\]\(([^)#\s]+)(#[^)\s]*)?\)/g)]
-      .map((match) => match[1] as string)
-      .filter((target) => !/^[a-z]+:/.test(target))
-      .map((target) => ({ place: path, target: relative(root, join(root, path, "..", target)) })),
   );
 }

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
 import * as protocol from "@quorate/protocol";
@@ -6,8 +6,9 @@ import { describe, expect, it } from "vitest";
 import { nodeOptions } from "../../packages/node/src/options.ts";
 import { excuses } from "../../packages/sim-cluster/src/phases/liveness/excuses.ts";
 import { root } from "../tidy/repoFiles.ts";
-import { allCodeBlocks, codeBlocksOf, localLinks } from "./codeBlocks.ts";
+import { allCodeBlocks, codeBlocksOf } from "./codeBlocks.ts";
 import { compile } from "./compile.ts";
+import { anchorOf, localLinks, resolves } from "./links.ts";
 
 interface DocumentedOption {
   readonly option: string;
@@ -38,10 +39,10 @@ function appliesTo({ of }: DocumentedOption, call: string): boolean {
 }
 
 describe("the documentation", () => {
-  it("has no broken links", () => {
+  it("has no broken links, and neither do the alerts, messages and comments", () => {
     const links = localLinks();
     expect(links.length).toBeGreaterThan(20);
-    expect(links.filter(({ target }) => !existsSync(join(root, target)))).toEqual([]);
+    expect(links.filter((link) => !resolves(link))).toEqual([]);
   });
 
   it("has code that compiles with the project's strict options", async () => {
@@ -62,16 +63,10 @@ describe("the documentation", () => {
       ...(/^## Common tasks.*?^## /ms.exec(read("README.md"))?.[0] ?? "").matchAll(/\((\S+)#(\S+)\)/g),
     ];
     expect(links.length).toBeGreaterThan(10);
-    const anchorOf = (section: string) =>
-      section
-        .split("\n", 1)[0]
-        ?.toLowerCase()
-        .replace(/[^\w ]/g, "")
-        .replaceAll(" ", "-");
     for (const [link, path, anchor] of links) {
       const section = read(path!)
         .split(/^#+ /m)
-        .find((each) => anchorOf(each) === anchor);
+        .find((each) => anchorOf(each.split("\n", 1)[0]!) === anchor);
       expect(section, link).toMatch(/^```js run/m);
     }
   });
