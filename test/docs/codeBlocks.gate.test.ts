@@ -1,4 +1,4 @@
-/** Runs the blocks of the documentation that are marked `run` against a real cluster. */
+/** Runs the blocks marked `run` and the examples in docstrings against a real cluster. */
 
 import { execFile } from "node:child_process";
 import { readFile, rm, writeFile } from "node:fs/promises";
@@ -10,11 +10,11 @@ import { missingRequirement } from "../harness/real/requirements.ts";
 import { SupervisorProcess } from "../harness/real/supervisorProcess.ts";
 import { fullTag } from "../harness/settings.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
-import { allCodeBlocks, type CodeBlock } from "./codeBlocks.ts";
+import { allCodeBlocks, allDocstringExamples, type CodeBlock } from "./codeBlocks.ts";
 import { compile, fileOf } from "./compile.ts";
 
 const run = promisify(execFile);
-const blocks = allCodeBlocks();
+const blocks = [...allCodeBlocks(), ...allDocstringExamples()];
 const programs = blocks.filter((block) => block.language === "ts");
 
 /** Standalone example programs. */

@@ -9,6 +9,9 @@
  * A `js file=NAME` block is a file beside the blocks that run.
  * A `text output` block is what the block before it prints, and a `text excerpt` block is a part of that.
  * The `typescript` blocks of the NestJS pages are files of the project in test/packaging/nestProject.ts.
+ *
+ * An `@example` in a docstring is one `js` block, which is both compiled as TypeScript and run as it is. If it mentions
+ * SIGTERM, it receives that signal.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -61,4 +64,36 @@ export function allCodeBlocks(): CodeBlock[] {
   return ["README.md", ...paths.filter((path) => path.endsWith(".md"))].flatMap((path) =>
     codeBlocksOf(path, readFileSync(join(root, path), "utf8")),
   );
+}
+
+export interface DocstringExample extends CodeBlock {
+  /** The name of the declaration that has the docstring. */
+  readonly of: string;
+}
+
+export function examplesOf(path: string, source: string): DocstringExample[] {
+  const lines = source.split("\n").map((line) => line.replace(/^ *\*( |$)/, ""));
+  return lines.flatMap((line, index) => {
+    if (!/(^|\s)@example\b/.test(line)) return [];
+    const place = `${path}:${index + 1}`;
+    const example = /^@example\n```js\n(.*?\n)```\n.*?\*\/\s*(?:(?:export|async|function) )*(\w+)/s;
+    const [, text, of] = example.exec(lines.slice(index).join("\n")) ?? [];
+    if (text === undefined || of === undefined)
+      throw new Error(`${place}: an @example must be a js code block`);
+    return {
+      place,
+      language: "js",
+      run: true,
+      endsBy: text.includes("SIGTERM") ? "SIGTERM" : "itself",
+      text,
+      of,
+    };
+  });
+}
+
+/** Returns the examples in the docstrings of all packages. */
+export function allDocstringExamples(): DocstringExample[] {
+  return filesBelow(join(root, "packages"))
+    .filter(({ path, text }) => /^packages\/[^/]+\/src\/.*\.tsx?$/.test(path) && text.includes("@example"))
+    .flatMap(({ path, text }) => examplesOf(path, text));
 }

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { nodeOptions } from "../../packages/node/src/options.ts";
 import { excuses } from "../../packages/sim-cluster/src/phases/liveness/excuses.ts";
 import { root } from "../tidy/repoFiles.ts";
-import { allCodeBlocks, codeBlocksOf } from "./codeBlocks.ts";
+import { allCodeBlocks, allDocstringExamples, codeBlocksOf, examplesOf } from "./codeBlocks.ts";
 import { compile } from "./compile.ts";
 import { anchorOf, localLinks, resolves } from "./links.ts";
 
@@ -46,9 +46,18 @@ describe("the documentation", () => {
   });
 
   it("has code that compiles with the project's strict options", async () => {
-    const { folder, errors } = await compile(allCodeBlocks().filter(({ language }) => language === "ts"));
+    const programs = allCodeBlocks().filter(({ language }) => language === "ts");
+    const { folder, errors } = await compile([...programs, ...allDocstringExamples()]);
     rmSync(folder, { recursive: true });
     expect(errors).toBe("");
+  });
+
+  it("has an example in the docstring of each main call", () => {
+    const examples = allDocstringExamples();
+    const calls = ["connect", "join", "put", "txn", "watch", "lock", "election", "once", "queue", "schedule"];
+    const hasExample = (call: string) =>
+      examples.some(({ of, text }) => of === call && text.includes(`${call}(`));
+    expect(calls.filter((call) => !hasExample(call))).toEqual([]);
   });
 
   it("has no TypeScript on the pages that a new user pastes from", () => {
@@ -128,5 +137,19 @@ describe("codeBlocksOf", () => {
 
   it("rejects an unterminated block", () => {
     expect(() => codeBlocksOf("a.md", "```ts\na();\n")).toThrow(/a.md:1/);
+  });
+});
+
+describe("examplesOf", () => {
+  it("returns the code and the declaration of each example", () => {
+    const source =
+      "/**\n * @example\n * ```js\n * a();\n *\n *   b();\n * ```\n */\nexport function a() {}\n";
+    expect(examplesOf("a.ts", source)).toEqual([
+      { place: "a.ts:2", language: "js", run: true, endsBy: "itself", text: "a();\n\n  b();\n", of: "a" },
+    ]);
+  });
+
+  it("rejects an example that it cannot run", () => {
+    expect(() => examplesOf("a.ts", "/** @example a(); */\nfunction a() {}\n")).toThrow(/a.ts:1/);
   });
 });

@@ -14,6 +14,18 @@ import { processLifeline } from "./session/lifeline.ts";
  *
  * Call `close()` to end the client's session. A script can use `await using` instead. Throws `INVALID_ARGUMENT` if an
  * option is invalid, or if `env` has an unknown, empty or malformed `QUORATE_*` variable.
+ *
+ * @example
+ * ```js
+ * import { connect } from "quorate";
+ *
+ * // To start these nodes, run `npx quorate cluster`.
+ * const endpoints = ["ws://127.0.0.1:7101", "ws://127.0.0.1:7102", "ws://127.0.0.1:7103"];
+ * const cluster = connect({ endpoints });
+ * const { value } = await cluster.kv.increment("visits");
+ * console.log(`This is visit ${value}.`);
+ * await cluster.close();
+ * ```
  */
 export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Cluster {
   const options = withEnvironment(given);

@@ -242,6 +242,20 @@ export interface Namespace {
    *
    * Throws `INVALID_ARGUMENT` for an invalid name, expression or option. Throws `IN_USE` if this client has a replica
    * of the schedule that it has not closed. If `options.signal` has aborted, only checks the arguments.
+   *
+   * @example
+   * ```js
+   * import { join } from "quorate";
+   *
+   * const cluster = await join({ id: "demo" });
+   * process.on("SIGTERM", () => cluster.close());
+   *
+   * // This job runs every second. For 03:00 UTC each day, use "0 3 * * *".
+   * cluster.schedule("report", "* * * * * *", async (run) => {
+   *   await cluster.kv.put("reports/latest", run.id, { fence: run.lease });
+   *   console.log(`Wrote ${run.id}.`);
+   * });
+   * ```
    */
   schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
   /** Inspects, triggers or removes a schedule without running its job in this process. */
@@ -250,8 +264,44 @@ export interface Namespace {
   group<Data extends Json = Json>(name: string): Group<Data>;
   barrier(name: string): Barrier;
   doubleBarrier(name: string, options: DoubleBarrierOptions): DoubleBarrier;
-  /** Returns a candidate in the named leader election. Throws `INVALID_ARGUMENT` if an option is invalid. */
+  /**
+   * Returns a candidate in the named leader election. Throws `INVALID_ARGUMENT` if an option is invalid.
+   *
+   * @example
+   * ```js
+   * import { setTimeout as sleep } from "node:timers/promises";
+   * import { join } from "quorate";
+   *
+   * const cluster = await join({ id: "demo" });
+   * process.on("SIGTERM", () => cluster.close());
+   *
+   * await cluster.election("billing").lead(async (lease) => {
+   *   // Returning resigns, so keep working until the lease ends.
+   *   while (!lease.signal.aborted) {
+   *     const { value } = await cluster.kv.increment("invoices", { fence: lease });
+   *     console.log(`Billed invoice ${value} in term ${lease.term}.`);
+   *     await sleep(1_000, undefined, { signal: lease.signal });
+   *   }
+   * });
+   * ```
+   */
   election(name: string, options?: ElectionOptions): Election;
+  /**
+   * Returns a lock that has one holder at a time. To acquire it, call `run()` or `acquire()`.
+   *
+   * @example
+   * ```js
+   * import { join } from "quorate";
+   *
+   * const cluster = await join({ id: "demo" });
+   * await cluster.lock("billing").run(async (lease) => {
+   *   // With `fence`, the write fails if the lock has been lost.
+   *   await cluster.kv.put("invoices/7", "billed", { fence: lease });
+   *   console.log(`Billed in term ${lease.term}.`);
+   * });
+   * await cluster.close();
+   * ```
+   */
   lock(name: string): Lock;
   /** Returns a lock for many readers or one writer. Its write lock is the same lease as `lock(name)`. */
   readWriteLock(name: string): ReadWriteLock;
@@ -271,13 +321,44 @@ export interface Namespace {
    * reject with `RESULT_LOST` and do not run the work again.
    *
    * If `work` calls `once` on the same client with the same key, the inner call rejects with `INVALID_STATE`.
+   *
+   * @example
+   * ```js
+   * import { join } from "quorate";
+   *
+   * const cluster = await join({ id: "demo" });
+   * const createAccount = () => ({ id: crypto.randomUUID() });
+   *
+   * const first = await cluster.once("accounts/ada", createAccount);
+   * const second = await cluster.once("accounts/ada", createAccount);
+   * console.log(first.ran, second.ran); // true false
+   * console.log(first.result.id === second.result.id); // true
+   * await cluster.close();
+   * ```
    */
   once<Result extends OnceValue>(
     key: string,
     work: (lease: Lease) => Result | Promise<Result>,
     options?: OnceOptions,
   ): Promise<OnceResult<Result>>;
-  /** Returns a work queue. `Body` is the type of its messages, which is not checked at run time. */
+  /**
+   * Returns a work queue. `Body` is the type of its messages, which is not checked at run time.
+   *
+   * @example
+   * ```js
+   * import { join } from "quorate";
+   *
+   * const cluster = await join({ id: "demo" });
+   * process.on("SIGTERM", () => cluster.close());
+   *
+   * const mail = cluster.queue("mail");
+   * await mail.send({ to: "ada@example.com" });
+   * // If the handler returns, the message is acknowledged. If it throws, the message is retried.
+   * mail.process(async (message) => {
+   *   console.log("Sending", message.body); // Sending { to: 'ada@example.com' }
+   * });
+   * ```
+   */
   queue<Body = Value>(name: string, options?: QueueOptions): Queue<Body>;
 }
 
