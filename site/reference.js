@@ -1,27 +1,17 @@
 /** Generates the API reference from the docstrings in the emitted declarations. */
 import { readFileSync } from "node:fs";
-import { Application, Converter, ReflectionKind } from "typedoc";
+import { Application, Comment, Converter, ReflectionKind } from "typedoc";
 import { distributed } from "../scripts/bundlePackage.js";
 import { pagesFolder, root, writePage } from "./pages.js";
-
-/** An entry point that is not listed here has the description of its package. */
-const purposes = {
-  quorate: "Connect to a cluster or embed a node. Use keys, elections, locks, schedules and queues.",
-  "quorate/fencing": "Protect files and HTTP services from a stale leader.",
-  "quorate/fencing/sql": "Protect SQL databases from a stale leader.",
-  "quorate/raft": "Use Raft without the key-value store.",
-  "@quorate/sim": "Test your code in virtual time, under crashes, pauses and partitions.",
-  "@quorate/sim/property": "Test your own state machines under random faults.",
-};
 
 const entryPoints = distributed.flatMap((folder) => {
   const manifest = JSON.parse(readFileSync(`${root}packages/${folder}/package.json`, "utf8"));
   return Object.entries(manifest.exports)
     .filter(([subpath]) => !/^\.\/(internal|package\.json)/.test(subpath))
-    .map(([subpath, { types }]) => {
-      const name = manifest.name + subpath.slice(1);
-      return { name, file: folder + types.slice(1), purpose: purposes[name] ?? manifest.description };
-    });
+    .map(([subpath, { types }]) => ({
+      name: manifest.name + subpath.slice(1),
+      file: folder + types.slice(1),
+    }));
 });
 
 const options = {
@@ -105,6 +95,12 @@ function withoutRepetition(page) {
     .replace(/^(#+ Call Signature|\*\*\*)\n\n/gm, "");
 }
 
+/** The docstring of an entry point starts with a paragraph that gives its purpose. */
+function purposeOf({ name, comment }) {
+  if (comment === undefined) throw new Error(`The entry point ${name} has no docstring with @module.`);
+  return Comment.combineDisplayParts(comment.getShortSummary(true)).replaceAll("\n", " ");
+}
+
 /** Writes the pages, and returns a sidebar for each entry point. */
 export async function writeReference() {
   const app = await Application.bootstrapWithPlugins(options);
@@ -118,10 +114,7 @@ export async function writeReference() {
     links.set(page.model, { text: page.model.name, link: `/api/${page.url}` });
     // VitePress mistakes a link to the page of the type `Index` for a link to its folder.
     page.contents = withoutRepetition(page.contents).replace(/\bIndex\.md\b/g, "Index.html");
-    const note = unexported.has(page.model)
-      ? unexportedNote
-      : entryPoints[modules.indexOf(page.model)]?.purpose;
-    if (note !== undefined) page.contents = page.contents.replace("\n", `\n\n${note}\n`);
+    if (unexported.has(page.model)) page.contents = page.contents.replace("\n", `\n\n${unexportedNote}\n`);
   });
   await app.generateOutputs(project);
   if (app.logger.hasErrors()) throw new Error("TypeDoc could not write the API reference.");
@@ -131,8 +124,8 @@ export async function writeReference() {
     link: "/api/index.md",
     items: modules.map((module) => links.get(module)),
   };
-  const rows = overview.items.map(
-    ({ text, link }, i) => `| [\`${text}\`](${link}) | ${entryPoints[i].purpose} |`,
+  const rows = modules.map(
+    (module) => `| [\`${module.name}\`](${links.get(module).link}) | ${purposeOf(module)} |`,
   );
   writePage("api/index.md", [introduction, "| Entry point | Purpose |", "|---|---|", ...rows].join("\n"));
 

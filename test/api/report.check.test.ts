@@ -9,11 +9,13 @@ import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { root } from "../tidy/repoFiles.ts";
 
 const advice = `The public types have changed.
-- A patch release changes no type.
+- A patch release changes no stable type.
 - A minor release may add exports, optional options, and members of the types that only Quorate implements.
-- A minor release may change the core of quorate/raft, which is unstable. See docs/reference/compatibility.md.
+- A minor release may change the core of quorate/raft, which is unstable.
+- Any release may change @quorate/sim, which is experimental except for virtualCluster and checkSafety.
+- A patch release may add to the simulator's lists of names, such as the invariants and the kinds of faults.
 - Any other change needs a major release (before 1.0, a minor release) and an entry in CHANGELOG.md.
-To record an intended change, run: pnpm api -u
+See docs/reference/compatibility.md. To record an intended change, run: pnpm api -u
 `;
 
 const entryPoints = ["quorate", "sim", "nestjs"].flatMap((name) => {
@@ -94,6 +96,16 @@ function reportOf(folder: string, file: string): string {
 
 it.each(entryPoints)("$name has the recorded public types", async ({ name, folder, file }) => {
   await expect(reportOf(folder, file), advice).toMatchFileSnapshot(`testdata/${reportName(name)}`);
+});
+
+it.each(entryPoints)("$name states the stability that the compatibility page lists", ({ name, file }) => {
+  const docstring = /^\/\*\*.*?\*\//s.exec(readFileSync(file, "utf8"))?.[0];
+  const page = readFileSync(join(root, "docs/reference/compatibility.md"), "utf8");
+  const row = new RegExp(`^\\|[^|]*\`${name}\`[^|]*\\| (Stable|Experimental)\\b`, "m");
+  expect(page).toMatch(row);
+  expect(docstring).toContain(`Stability: ${row.exec(page)?.[1]}`);
+  // Without this tag, TypeDoc ignores the docstring.
+  expect(docstring).toContain("@module");
 });
 
 it("has an entry point for every report", () => {

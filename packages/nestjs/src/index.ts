@@ -1,4 +1,10 @@
-/** Runs the cron jobs, queue workers and leader-only work of a NestJS application across its replicas. */
+/**
+ * Run the cron jobs, queue workers and leader-only work of a NestJS application across its replicas.
+ *
+ * **Stability: Stable.**
+ *
+ * @module
+ */
 
 export {
   Cron,

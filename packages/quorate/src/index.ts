@@ -1,4 +1,12 @@
-/** `join()` runs a cluster node in this process. `connect()` creates a client. Both provide the `Cluster` API. */
+/**
+ * Connect to a cluster or embed a node. Use keys, elections, locks, schedules and queues.
+ *
+ * **Stability: Stable.**
+ *
+ * `join()` runs a cluster node in this process. `connect()` creates a client. Both provide the `Cluster` API.
+ *
+ * @module
+ */
 
 export {
   type ErrorCode,

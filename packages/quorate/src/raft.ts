@@ -1,4 +1,11 @@
-/** Raft without the key-value store. See docs/guide/raft.md. */
+/**
+ * Use Raft without the key-value store.
+ *
+ * **Stability: Stable**, except for the core, which is unstable and can change in any minor release. The core consists
+ * of `createCore()`, `decodeConfiguration()`, their types and the Raft messages.
+ *
+ * @module
+ */
 
 export type { Notice, Standing, WarningCode } from "@quorate/base";
 export type {

@@ -1,6 +1,13 @@
 /**
- * Deterministic simulation of Quorate. Runs the production code in virtual time with network, disk and clock
- * faults, and checks the safety invariants after every event. One seed determines the whole run.
+ * Test your code in virtual time, under crashes, pauses and partitions.
+ *
+ * **Stability: Experimental**, except for `virtualCluster`, which is stable. The rest can change in any release. Lists
+ * of names, such as the invariants and the kinds of faults, may grow in a patch release.
+ *
+ * The simulator runs the production code with network, disk and clock faults, and checks the safety invariants after
+ * every event. One seed determines the whole run.
+ *
+ * @module
  */
 
 export {

@@ -1,6 +1,13 @@
 /**
- * Property testing: `checkService` for applications, `checkSafety` for custom state machines, and an arbitrary for
- * schedules. This is the only entry point that requires fast-check.
+ * Test your own state machines and services under random faults.
+ *
+ * **Stability: Experimental**, except for `checkSafety`, which is stable. The rest can change in any release. Lists of
+ * names, such as the invariants and the kinds of faults, may grow in a patch release.
+ *
+ * Use `checkSafety` for a state machine, and `checkService` for an application. This is the only entry point that
+ * requires fast-check.
+ *
+ * @module
  */
 
 export type { AppliedCommand, MachineStart, MachineUnderTest } from "@quorate/sim-cluster";

@@ -1,4 +1,11 @@
-/** Lets an external resource reject a client that has lost its lease. */
+/**
+ * Protect files and HTTP services from a stale leader.
+ *
+ * **Stability: Stable.**
+ *
+ * @module
+ */
+
 export {
   type FencedOperation,
   FencedResource,

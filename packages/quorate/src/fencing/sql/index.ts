@@ -1,4 +1,11 @@
-/** Checks a lease's term inside the SQL database that the lease protects. */
+/**
+ * Protect SQL databases from a stale leader.
+ *
+ * **Stability: Stable.**
+ *
+ * @module
+ */
+
 export {
   type FencedOperation,
   type RowUpdate,
