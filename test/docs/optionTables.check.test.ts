@@ -38,18 +38,18 @@ const described = new Map([
 
 /** The guides that say more about an option. */
 const guides: Readonly<Record<string, string>> = {
-  bootstrap: "[After the first start](../guide/operating.md#after-the-first-start)",
-  autopilot: "[Autopilot options](../guide/autopilot.md#options)",
+  bootstrap: "[After the first start](../guide/operating/deploying.md#after-the-first-start)",
+  autopilot: "[Autopilot options](../guide/operating/autopilot.md#options)",
   env: "[Environment variables](#environment-variables)",
   isolation: "[Isolate the node](../guide/embedding.md#isolate-the-node)",
-  secret: "[Securing a cluster](../guide/security.md)",
-  tls: "[Securing a cluster](../guide/security.md)",
-  insecure: "[Securing a cluster](../guide/security.md)",
-  ui: "[Dashboard](../guide/dashboard.md)",
-  minRevision: "[Starting again without a backup](../guide/operating.md#starting-again-without-a-backup)",
-  smallRevisions: "[Starting again without a backup](../guide/operating.md#starting-again-without-a-backup)",
-  diskStallMs: "[Readiness](../guide/operating.md#readiness)",
-  machines: "[State machines](../guide/state-machines.md)",
+  secret: "[Securing a cluster](../guide/operating/security.md)",
+  tls: "[Securing a cluster](../guide/operating/security.md)",
+  insecure: "[Securing a cluster](../guide/operating/security.md)",
+  ui: "[Dashboard](../guide/operating/dashboard.md)",
+  minRevision: "[Starting again without a backup](../guide/operating/deploying.md#starting-again-without-a-backup)",
+  smallRevisions: "[Starting again without a backup](../guide/operating/deploying.md#starting-again-without-a-backup)",
+  diskStallMs: "[Readiness](../guide/operating/deploying.md#readiness)",
+  machines: "[State machines](../guide/machines/state-machines.md)",
 };
 
 const row = (...cells: readonly string[]): string => `| ${cells.join(" | ")} |`.replaceAll("  ", " ");

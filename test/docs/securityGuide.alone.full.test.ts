@@ -10,7 +10,7 @@ import { missingRequirement } from "../harness/real/requirements.ts";
 import { until, within } from "../harness/real/waiting.ts";
 
 const root = join(import.meta.dirname, "../..");
-const guide = readFileSync(join(root, "docs/guide/security.md"), "utf8").replaceAll("10.0.0.", "10.77.0.");
+const guide = readFileSync(join(root, "docs/guide/operating/security.md"), "utf8").replaceAll("10.0.0.", "10.77.0.");
 const [create = [], start = [], shell = [], addUser = [], rotateCa = [], rotateToken = []] = [
   ...guide.matchAll(/```sh\n(.*?)\n```/gs),
 ].map(([, block = ""]) => block.replaceAll("\\\n", "").split("\n"));

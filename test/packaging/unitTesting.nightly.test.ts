@@ -5,7 +5,7 @@ import { codeBlocksOf } from "../docs/codeBlocks.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { emptyProject, install, run, runtime, tarball } from "./project.ts";
 
-const guide = "docs/guide/unit-testing.md";
+const guide = "docs/guide/testing/unit-testing.md";
 const blocks = codeBlocksOf(guide, readFileSync(`${root}/${guide}`, "utf8")).map(({ text }) => text);
 const fileNamed = (name: string): string => blocks.find((text) => text.startsWith(`// ${name}\n`)) as string;
 const tests = blocks.filter((text) => text.startsWith("test("));
