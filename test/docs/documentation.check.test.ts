@@ -81,7 +81,7 @@ describe("the documentation", () => {
   });
 
   it("lists every excuse of the liveness checks", () => {
-    const text = readFileSync(join(root, "docs/guide/testing/simulation.md"), "utf8");
+    const text = readFileSync(join(root, "docs/reference/simulation.md"), "utf8");
     const table = /^\| Excuse .*?\n\n/ms.exec(text)?.[0] ?? "";
     expect(table.match(/(?<=^\| `)[^`]+/gm)).toEqual(Object.keys(excuses));
   });
