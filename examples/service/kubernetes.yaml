@@ -1,4 +1,4 @@
-# Three replicas of the service, each with an embedded node. docs/guide/services.md has the commands that deploy them.
+# Three replicas of the service, each with an embedded node. See docs/guide/service-on-kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

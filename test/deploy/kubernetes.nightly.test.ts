@@ -35,7 +35,7 @@ function runbook(heading: string, blocks: readonly number[], variables = "IMAGE=
   return host.run([blockOf(page, "Names", 0), variables, ...texts].join("\n"));
 }
 
-const guide = (at: number) => host.run(blockOf("docs/guide/services.md", "Kubernetes", at));
+const guide = (at: number) => host.run(blockOf("docs/guide/service-on-kubernetes.md", "Deploy", at));
 const rollout = (name = "quorate") => host.run(`kubectl rollout status statefulset/${name} --timeout 3m`);
 const quorate = (line: string) => host.run(`kubectl exec quorate-0 -- quorate ${line}`);
 
