@@ -91,7 +91,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: No node of the cluster reports a leader.
-              runbook: docs/guide/operating/monitoring.md#quoratenoleader
+              runbook: docs/reference/alerts.md#quoratenoleader
   - name: QuorateNoLeader forgets a removed cluster after a day
     interval: 4m
     input_series:

@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/guide/operating/monitoring.md has a runbook entry for each.
+# Prometheus alert rules. docs/reference/alerts.md has a runbook entry for each.
 # The nodes with the same `job` and `namespace` labels count as one cluster.
 groups:
   - name: quorate
@@ -9,7 +9,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          runbook: docs/guide/operating/monitoring.md#quoratenodedown
+          runbook: docs/reference/alerts.md#quoratenodedown
       - alert: QuorateNoLeader
         # A node reports that it has no leader, or no node of a cluster reports one. A cluster exists if it has targets,
         # or had nodes within a day. If Prometheus knows no cluster at all, vector(1) stands for the missing one.
@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ with $labels.instance }}{{ . }} has no leader.{{ else }}No node of the cluster reports a leader.{{ end }}"
-          runbook: docs/guide/operating/monitoring.md#quoratenoleader
+          runbook: docs/reference/alerts.md#quoratenoleader
       - alert: QuorateQuorumAtRisk
         # Every rolling restart puts the quorum at risk for a while, and a crash loop ends the risk for moments.
         expr: sum_over_time((max by (job, namespace) (quorate_quorum_at_risk))[15m:1m]) >= 10
@@ -31,35 +31,35 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The cluster could not lose another voter for 10 of the last 15 minutes."
-          runbook: docs/guide/operating/monitoring.md#quoratequorumatrisk
+          runbook: docs/reference/alerts.md#quoratequorumatrisk
       - alert: QuorateTwoClusters
         expr: quorate_raft_other_cluster == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has met a node of another cluster."
-          runbook: docs/guide/operating/monitoring.md#quoratetwoclusters
+          runbook: docs/reference/alerts.md#quoratetwoclusters
       - alert: QuorateLeadershipFlapping
         expr: increase(quorate_raft_leader_changes_total[15m]) > 5
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} saw more than five leader changes in 15 minutes."
-          runbook: docs/guide/operating/monitoring.md#quorateleadershipflapping
+          runbook: docs/reference/alerts.md#quorateleadershipflapping
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, rate(quorate_disk_write_duration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "More than 1% of log writes on {{ $labels.instance }} take over 100 ms."
-          runbook: docs/guide/operating/monitoring.md#quorateslowdisk
+          runbook: docs/reference/alerts.md#quorateslowdisk
       - alert: QuorateDiskStalled
         expr: quorate_raft_last_index > quorate_raft_durable_index and changes(quorate_raft_durable_index[2m]) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has log entries that it cannot write."
-          runbook: docs/guide/operating/monitoring.md#quoratediskstalled
+          runbook: docs/reference/alerts.md#quoratediskstalled
       - alert: QuorateDiskSpaceLow
         expr: >-
           quorate_disk_free_bytes < 1.5 * quorate_disk_needed_bytes
@@ -68,7 +68,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is running out of disk space."
-          runbook: docs/guide/operating/monitoring.md#quoratediskspacelow
+          runbook: docs/reference/alerts.md#quoratediskspacelow
       - alert: QuorateMemberLagging
         expr: >-
           (quorate_raft_commit_index - ignoring (peer) group_right () quorate_raft_peer_match_index > 1000)
@@ -77,35 +77,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Member {{ $labels.peer }} is more than 1,000 entries behind the leader."
-          runbook: docs/guide/operating/monitoring.md#quoratememberlagging
+          runbook: docs/reference/alerts.md#quoratememberlagging
       - alert: QuorateQuotaNearlyFull
         expr: quorate_store_used_bytes / quorate_store_quota_bytes > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The store on {{ $labels.instance }} uses more than 80% of its quota."
-          runbook: docs/guide/operating/monitoring.md#quoratequotanearlyfull
+          runbook: docs/reference/alerts.md#quoratequotanearlyfull
       - alert: QuorateQuotaExceedsMemory
         expr: quorate_memory_needed_bytes > quorate_memory_limit_bytes
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "A full store would not fit into the memory of {{ $labels.instance }}."
-          runbook: docs/guide/operating/monitoring.md#quoratequotaexceedsmemory
+          runbook: docs/reference/alerts.md#quoratequotaexceedsmemory
       - alert: QuorateLimitNearlyReached
         expr: quorate_limit_usage_ratio > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Clients of {{ $labels.instance }} use more than 80% of the limit {{ $labels.limit }}, or of a share of it."
-          runbook: docs/guide/operating/monitoring.md#quoratelimitnearlyreached
+          runbook: docs/reference/alerts.md#quoratelimitnearlyreached
       - alert: QuorateCertificateExpiring
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "A certificate on {{ $labels.instance }} expires within 14 days."
-          runbook: docs/guide/operating/monitoring.md#quoratecertificateexpiring
+          runbook: docs/reference/alerts.md#quoratecertificateexpiring
       - alert: QuorateBackupFailing
         # The run that was last due has not succeeded, and the chart ends a run after 30 minutes. A success just before
         # it counts, because runs can follow each other without a gap. The ranges bridge a restart of kube-state-metrics.
@@ -119,14 +119,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The latest run of the CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} took no backup."
-          runbook: docs/guide/operating/monitoring.md#quoratebackupfailing
+          runbook: docs/reference/alerts.md#quoratebackupfailing
       - alert: QuorateScheduleMissed
         expr: max without (instance, pod, status) (increase(quorate_schedule_runs_total{status="missed"}[1h])) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Schedule {{ $labels.name }} has missed a run."
-          runbook: docs/guide/operating/monitoring.md#quorateschedulemissed
+          runbook: docs/reference/alerts.md#quorateschedulemissed
       # The alarm of a leader or a shard ends if an attempt lasts a minute, so the rule looks back over that gap.
       - alert: QuorateJobAlarm
         expr: max without (instance, pod) (max_over_time(quorate_job_alarm[2m])) > 0
@@ -134,11 +134,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The job {{ $labels.name }} ({{ $labels.kind }}) needs attention: {{ $labels.problem }}."
-          runbook: docs/guide/operating/monitoring.md#quoratejobalarm
+          runbook: docs/reference/alerts.md#quoratejobalarm
       - alert: QuorateRecipeBlocked
         expr: avg_over_time(quorate_client_blocked_recipes[5m]) > 0.5
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "A recipe in {{ $labels.instance }} cannot work."
-          runbook: docs/guide/operating/monitoring.md#quoraterecipeblocked
+          runbook: docs/reference/alerts.md#quoraterecipeblocked

@@ -20,5 +20,5 @@ it("each alert has two tests and a runbook entry", () => {
   const alerts = read("deploy/monitoring/alerts.yml").match(/(?<=alert: )\w+/g) ?? [];
   expect(read("deploy/monitoring/alerts.test.yml").match(/\w+(?= fires$)/gm)).toEqual(alerts);
   expect(read("deploy/monitoring/alerts.test.yml").match(/\w+(?= does not fire$)/gm)).toEqual(alerts);
-  expect(read("docs/guide/operating/monitoring.md").match(/(?<=^### )\w+/gm)).toEqual(alerts);
+  expect(read("docs/reference/alerts.md").match(/(?<=^## )\w+/gm)).toEqual(alerts);
 });

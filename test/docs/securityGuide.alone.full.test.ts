@@ -1,4 +1,4 @@
-/** Runs the commands of the security guide. Each host has its own network namespace and its own files. */
+/** Runs the commands of the security guides. Each host has its own network namespace and its own files. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
@@ -10,8 +10,11 @@ import { missingRequirement } from "../harness/real/requirements.ts";
 import { until, within } from "../harness/real/waiting.ts";
 
 const root = join(import.meta.dirname, "../..");
-const guide = readFileSync(join(root, "docs/guide/operating/security.md"), "utf8").replaceAll("10.0.0.", "10.77.0.");
-const [create = [], start = [], shell = [], addUser = [], rotateCa = [], rotateToken = []] = [
+const guide = ["security.md", "rotating-credentials.md"]
+  .map((page) => readFileSync(join(root, "docs/guide/operating", page), "utf8"))
+  .join("")
+  .replaceAll("10.0.0.", "10.77.0.");
+const [create = [], start = [], shell = [], addUser = [], _renew, rotateCa = [], rotateToken = []] = [
   ...guide.matchAll(/```sh\n(.*?)\n```/gs),
 ].map(([, block = ""]) => block.replaceAll("\\\n", "").split("\n"));
 const ids = ["a", "b", "c"];

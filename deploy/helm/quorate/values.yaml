@@ -27,7 +27,7 @@ existingSecret: ""
 tlsSecret: ""
 
 storage:
-  # Enough for a quota of up to 512 MiB. For a larger quota, see "Disk space" in docs/guide/operating/deploying.md.
+  # Enough for a quota of up to 512 MiB. For a larger quota, see "Disk space" in docs/reference/nodes.md.
   # To change it later, see "Enlarge the volumes" in deploy/kubernetes.md.
   size: 8Gi
   # If this is empty, the default storage class is used. Writes wait for disk syncs, so choose a fast one.
