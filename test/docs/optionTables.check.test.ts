@@ -39,16 +39,16 @@ const described = new Map([
 /** The guides that say more about an option. */
 const guides: Readonly<Record<string, string>> = {
   bootstrap: "[After the first start](../guide/operating/deploying.md#after-the-first-start)",
-  autopilot: "[Autopilot options](../guide/operating/autopilot.md#options)",
+  autopilot: "[Autopilot options](autopilot.md#options)",
   env: "[Environment variables](#environment-variables)",
-  isolation: "[Isolate the node](../guide/embedding.md#isolate-the-node)",
+  isolation: "[Isolate the node](../guide/isolation.md)",
   secret: "[Securing a cluster](../guide/operating/security.md)",
   tls: "[Securing a cluster](../guide/operating/security.md)",
   insecure: "[Securing a cluster](../guide/operating/security.md)",
   ui: "[Dashboard](../guide/operating/dashboard.md)",
-  minRevision: "[Starting again without a backup](../guide/operating/deploying.md#starting-again-without-a-backup)",
-  smallRevisions: "[Starting again without a backup](../guide/operating/deploying.md#starting-again-without-a-backup)",
-  diskStallMs: "[Readiness](../guide/operating/deploying.md#readiness)",
+  minRevision: "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
+  smallRevisions: "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
+  diskStallMs: "[Readiness](nodes.md#readiness)",
   machines: "[State machines](../guide/machines/state-machines.md)",
 };
 
