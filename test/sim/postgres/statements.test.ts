@@ -9,6 +9,7 @@ import {
 import { StatementReader } from "../../../packages/sim/src/postgres/summaries.ts";
 import { substituteTimeouts } from "../../../packages/sim/src/postgres/timeouts.ts";
 import { errorMessage, message } from "../../../packages/sim/src/postgres/wire.ts";
+import { formatResult } from "../../../packages/sim/src/story/story.ts";
 
 it("does not take a missing URL for PGlite", () => {
   expect(() => postgres(undefined)).toThrow("The URL of postgres(url) is missing");
@@ -71,5 +72,6 @@ it.each([
 ])("tells that %s %s", (text, expected, result) => {
   const reader = new StatementReader();
   reader.request(message("Q", text));
-  expect(reader.response(Buffer.concat([result, message("Z", Buffer.from("I"))]))?.text).toBe(expected);
+  const response = reader.response(Buffer.concat([result, message("Z", Buffer.from("I"))]));
+  expect(response && formatResult(response.result)).toBe(expected);
 });

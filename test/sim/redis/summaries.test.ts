@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { encode, type Words } from "../../../packages/sim/src/redis/resp.ts";
 import { CommandReader } from "../../../packages/sim/src/redis/summaries.ts";
 import { hashOf } from "../../../packages/sim/src/redis/translator.ts";
+import { formatResult } from "../../../packages/sim/src/story/story.ts";
 
 function createReader() {
   const reader = new CommandReader(new Map());
@@ -12,7 +13,12 @@ function createReader() {
           commands.map((each) => encode(typeof each === "string" ? each.split(" ") : each)).join(""),
         ),
       ),
-    reply: (text: string) => reader.response(Buffer.from(text.replaceAll("\n", "\r\n"))),
+    reply: (text: string) => {
+      const response = reader.response(Buffer.from(text.replaceAll("\n", "\r\n")));
+      if (response === undefined) return undefined;
+      const { result, ...rest } = response;
+      return { ...rest, text: formatResult(result) };
+    },
   };
 }
 

@@ -443,7 +443,7 @@ export class ServiceRun {
     for (const name of new Set([first, ...this.replicas])) {
       const process = world.processes.processOf(name);
       if (!process?.isAlive) continue;
-      if (name !== first) this.run.story.note(name, "gets SIGTERM", "", "sigterm");
+      if (name !== first) this.run.story.note(name, "gets SIGTERM", "", { subkind: "sigterm" });
       const { code } = await (name === first ? world.stop(name) : world.processes.stop(process));
       this.#extendBy(code === 0 ? restartMs : this.ttlMs);
       await new Promise<void>((resolve) => world.clock.after(2 * restartMs, resolve));

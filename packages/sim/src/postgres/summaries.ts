@@ -2,7 +2,8 @@
 
 import type { ProtocolReader, RequestSummary, ResponseSummary } from "../nodejs/net/endpoint.ts";
 import type { Access } from "../story/rows.ts";
-import { abridged, brief, briefList, counted, widthOf } from "../story/story.ts";
+import type { Result } from "../story/step.ts";
+import { abridged, brief, briefList, widthOf } from "../story/story.ts";
 import { type Statement, statementsOf } from "./sql.ts";
 import {
   errorIn,
@@ -102,7 +103,7 @@ function rowsText(rows: readonly (string | null)[][], columns: { name: string; t
     });
     return `{ ${text} }`;
   };
-  return `${rows.length > 1 ? `${rows.length} rows: ` : ""}${briefList(rows, 44, rowText)}`;
+  return briefList(rows, 44, rowText);
 }
 
 function resultOf(
@@ -111,11 +112,11 @@ function resultOf(
   description: Buffer | undefined,
 ): ResponseSummary {
   const error = errorIn(messages);
-  if (error !== undefined) return { text: `throws ${abridged(error, 71)}`, isFailure: true };
+  if (error !== undefined) return { result: { kind: "error", value: abridged(error, 71) }, isFailure: true };
   const completion = messages.findLast((each) => typeOf(each) === "C");
   const [verb = "", ...counts] = completion ? new Fields(completion).string().toLowerCase().split(" ") : [];
   if (verb === "rollback" && statements.at(-1)?.code === "commit")
-    return { text: "rolls back", isFailure: true };
+    return { result: { kind: "rollback" }, isFailure: true };
   const rows = rowsIn(messages.slice(messages.findLastIndex((each) => typeOf(each) === "T") + 1));
   const isChange = /^(insert|update|delete|merge)$/.test(verb);
   const fields = description && new Fields(description);
@@ -123,12 +124,13 @@ function resultOf(
   const hasIds =
     statements.some(({ code }) => identifierWords.test(code)) ||
     columns.some(({ name, type }) => identifierTypes.includes(type) || identifierWords.test(name));
-  let text = verb === "select" ? "returns no rows" : "";
-  if (statements.some(({ code }) => statistics.test(code))) text = "";
-  else if (rows.length > 0 && description !== undefined) text = `returns ${rowsText(rows, columns)}`;
-  else if (isChange) text = `${verb}s ${counted(Number(counts.at(-1)), "row")}`;
+  let result: Result | undefined = verb === "select" ? { kind: "rows", value: "", count: 0 } : undefined;
+  if (statements.some(({ code }) => statistics.test(code))) result = undefined;
+  else if (rows.length > 0 && description !== undefined)
+    result = { kind: "rows", value: rowsText(rows, columns), count: rows.length };
+  else if (isChange) result = { kind: "changed", verb, count: Number(counts.at(-1)) };
   const isWrite = messages.some((each) => typeOf(each) === "C" && changed.test(new Fields(each).string()));
-  return { text, isFailure: false, isWrite, ids: hasIds ? rows.join() : "" };
+  return { result, isFailure: false, isWrite, ids: hasIds ? rows.join() : "" };
 }
 
 export class StatementReader implements ProtocolReader {

@@ -97,9 +97,10 @@ export class CommandReader implements ProtocolReader {
     this.#isBehind = (this.#isBehind || batch.canBlock) && this.#pending.length > 0;
     if (this.#isBehind || batch.isHidden) return undefined;
     const error = errorIn(batch.replies);
-    if (error !== undefined) return { text: `throws ${abridged(error.text, 71)}`, isFailure: true };
-    const text = `returns ${briefList(batch.replies.map(replyOf), 44)}`;
-    return { text, isFailure: false, isWrite: batch.isWrite && replyOf(reply) !== null };
+    if (error !== undefined)
+      return { result: { kind: "error", value: abridged(error.text, 71) }, isFailure: true };
+    const result = { kind: "value", value: briefList(batch.replies.map(replyOf), 44) } as const;
+    return { result, isFailure: false, isWrite: batch.isWrite && replyOf(reply) !== null };
   }
 
   #learnScript([verb = "", first = "", second = ""]: Words): void {

@@ -1,6 +1,7 @@
 /** Finds the application's code in the call stack. */
 import { executionAsyncResource } from "node:async_hooks";
 import { fileURLToPath } from "node:url";
+import { isRecord } from "@quorate/base";
 
 export interface CallSite {
   /** The application's file and line, such as `billing.ts:14`, or "" if only libraries are on the stack. */
@@ -86,12 +87,16 @@ export function callerFiles(callee: Callee, count: number = maxFrames): readonly
 
 /** Returns the site of the current call. Source maps apply only to formatted stacks, so each site is formatted once. */
 export function callSite(limit: number = maxFrames): CallSite {
-  let [key, called, libraryKey] = ["", "", ""];
+  let key = "";
+  let called = "";
+  let libraryKey = "";
   for (const frame of framesAbove(callSite, limit)) {
     const file = frame.getFileName() ?? "";
     if (isApplication(file)) key += `${file}:${frame.getPosition()} `;
-    else if (key === "" && originOf(file) === "library" && packageOf(file) !== called)
-      [called, libraryKey] = [String(packageOf(file)), `${file}@${frame.getPosition()}`];
+    else if (key === "" && originOf(file) === "library" && packageOf(file) !== called) {
+      called = String(packageOf(file));
+      libraryKey = `${file}@${frame.getPosition()}`;
+    }
   }
   key += libraryKey;
   let site = sites.get(key);
@@ -122,5 +127,5 @@ function placesIn(stack: unknown, isWanted: (file: string) => boolean): readonly
 
 /** Returns the application's file and line in the stack of `error`, or "". */
 export function placeOf(error: unknown): string {
-  return placesIn(Object(error).stack, isApplication)[0] ?? "";
+  return isRecord(error) ? (placesIn(error.stack, isApplication)[0] ?? "") : "";
 }

@@ -1,4 +1,5 @@
 /** Relates the steps that concern one row or one key. They share a value, such as an id, that few other steps have. */
+import { type Facts, valuesOf, withoutDates } from "./step.ts";
 
 /** A read or a write of an SQL table. `text` has the values that identify its rows. */
 export interface Access {
@@ -9,13 +10,11 @@ export interface Access {
 /** A table with more writes than this needs a value that tells its rows apart. */
 const maxWrites = 4;
 
-export const dates: RegExp = /\d{4}-\d\d-\d\d[T ][\d:.]*|[\d:.T-]*\.\d{3}Z|\b1\d{12}\b/g;
-const rowCount = /\b\d+ rows?\b/;
 /** Numbers, ids, and words in quotes. */
 const keys = /[\w-]*\d[\w-]*|(?<=['":/])[\w-]+(?=['"])/g;
 
 function keysOf(text: string): readonly string[] {
-  return text.replace(dates, "").replace(rowCount, "").match(keys) ?? [];
+  return withoutDates(text).match(keys) ?? [];
 }
 
 /** Returns the items that share a value with `text`. Of such values, it takes the one that the fewest items have. */
@@ -27,13 +26,9 @@ export function sharingKey<T>(text: string, items: readonly T[], textOf: (item: 
 }
 
 /** Returns the writes that have probably changed the rows of `access`. `orAll` settles for those of its table. */
-export function writesTo<Write extends Partial<Access>>(
-  access: Access,
-  all: readonly Write[],
-  orAll: boolean = false,
-): readonly Write[] {
+export function writesTo(access: Access, all: readonly Facts[], orAll: boolean = false): readonly Facts[] {
   const writes = all.filter(({ table }) => table === access.table);
-  const found = sharingKey(access.text, writes, ({ text = "" }) => text);
+  const found = sharingKey(access.text, writes, valuesOf);
   const isSmall = keysOf(access.text).length === 0 && writes.length <= maxWrites;
   return found.length === 0 && (orAll || isSmall) ? writes : found;
 }

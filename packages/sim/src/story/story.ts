@@ -3,10 +3,11 @@
  * is reported as the *story* of the relevant steps.
  */
 import { types } from "node:util";
-import { errorCode, isError } from "@quorate/base";
+import { errorCode, isError, unreachable } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
-import { byOrder, relevantSteps, type Step, type Subkind } from "./relevance.ts";
+import { relevantSteps } from "./relevance.ts";
 import type { Access } from "./rows.ts";
+import { byOrder, type Result, type Step } from "./step.ts";
 
 export type { Step };
 
@@ -61,10 +62,8 @@ export class Story {
     if (step?.endMs === -1) step.endMs = this.#world.scheduler.nowMs;
   }
 
-  note(process: string, text: string, site: string = "", subkind?: Subkind): void {
-    const step = this.begin(process, "note", text, site);
-    if (subkind !== undefined) step.subkind = subkind;
-    this.end(step);
+  note(process: string, text: string, site: string = "", facts: Pick<Step, "remark" | "subkind"> = {}): void {
+    this.end(Object.assign(this.begin(process, "note", text, site), facts));
   }
 
   /** Keeps the steps so far, so that a long wait for a condition cannot displace the cause of its failure. */
@@ -102,7 +101,8 @@ export class Story {
 
   /** Returns the first line that differs in more than the ids that a server has chosen for equal requests. */
   differenceFrom(other: Story): readonly string[] | undefined {
-    const [steps, twins] = [this.told(), other.told()];
+    const steps = this.told();
+    const twins = other.told();
     const ids = new Set<string | undefined>();
     const masked = (text = ""): string => {
       const result = repeatable(text).replace(numbers, (each) => (ids.has(each) ? "<id>" : each));
@@ -140,6 +140,34 @@ export function formatSteps(chosen: readonly Step[]): readonly string[] {
     const time = (atMs / 1_000).toFixed(3).padStart(9);
     return `${time} s  ${process.padEnd(nameWidth)}  ${text.padEnd(textWidth)}  ${site}`.trimEnd();
   });
+}
+
+export function thrown(error: unknown): Result {
+  return { kind: "error", value: brief(error), code: isError(error) ? errorCode(error) : undefined };
+}
+
+/** Returns the words that follow a call, or "". The process gives the result of an inbound call, and gets any other. */
+export function formatResult(result: Result | undefined, isInbound: boolean = false): string {
+  if (result === undefined) return "";
+  switch (result.kind) {
+    case "value":
+      return `${isInbound ? "with" : "returns"} ${result.value}`;
+    case "error":
+      return `throws ${result.value}`;
+    case "rows":
+      if (result.count === 0) return "returns no rows";
+      return `returns ${result.count > 1 ? `${result.count} rows: ` : ""}${result.value}`;
+    case "changed":
+      return `${result.verb}s ${counted(result.count, "row")}`;
+    case "rollback":
+      return "rolls back";
+    case "closed":
+      return isInbound ? "with nothing" : "gets no response";
+    case "timeout":
+      return `with nothing in ${duration(result.afterMs)}`;
+    default:
+      return unreachable(result);
+  }
 }
 
 export function counted(count: number, what: string): string {

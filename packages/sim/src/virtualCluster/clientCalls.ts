@@ -9,7 +9,8 @@ import { outcomeOf } from "@quorate/sim-cluster";
 import { beginWaiting, contexts } from "../nodejs/runtime/context.ts";
 import type { Runtime } from "../nodejs/runtime/runtime.ts";
 import { type CallSite, callerFiles, callSite, originOf, placeOf } from "../story/callSites.ts";
-import { brief, formatCall, type Step } from "../story/story.ts";
+import type { Result } from "../story/step.ts";
+import { brief, formatCall, formatResult, type Step, thrown } from "../story/story.ts";
 
 type Method = (...given: unknown[]) => unknown;
 
@@ -116,8 +117,9 @@ export class ClientCalls {
     const step: Step = Object.assign(run.story.begin(runtime.name, "call", call, site.place), { call });
     step.outcome = "open";
     const endWaiting = beginWaiting(run, runtime.name, call);
-    const end = (outcome: Step["outcome"], text: string): void => {
-      Object.assign(step, { outcome, text: `${call}${text}${runtime.staleness}` });
+    const end = (outcome: Step["outcome"], result: Result | undefined): void => {
+      const text = `${call}${result ? ` ${formatResult(result)}` : ""}${runtime.staleness}`;
+      Object.assign(step, { outcome, result, staleMs: runtime.staleMs, text });
       run.story.happen(step);
       run.story.end(step);
       endWaiting();
@@ -127,8 +129,8 @@ export class ClientCalls {
         end(
           "ok",
           value === undefined
-            ? ""
-            : ` returns ${brief(name === "next" ? (Object(value).value ?? value) : value)}`,
+            ? undefined
+            : { kind: "value", value: brief(name === "next" ? (Object(value).value ?? value) : value) },
         );
         // A method that runs a callback returns the application's own value.
         if (given.every((each) => typeof each !== "function")) this.#received(value, subject, site);
@@ -136,7 +138,7 @@ export class ClientCalls {
         return value;
       },
       (error: unknown) => {
-        end(outcomeOf(error), ` throws ${brief(error)}`);
+        end(outcomeOf(error), thrown(error));
         runtime.reach({ kind: "call", phase: "after", name, site });
         throw error;
       },
@@ -169,8 +171,10 @@ export class ClientCalls {
     const rethrow = (error: unknown): never => {
       run.failIfBug(error);
       this.#countJob(callback, -1);
-      if (this.#runtime.isAlive)
-        run.story.note(name, `its callback throws ${brief(error, 64)}`, placeOf(error));
+      if (this.#runtime.isAlive) {
+        const remark = { topic: "callbackError", value: brief(error, 64) } as const;
+        run.story.note(name, `its callback throws ${remark.value}`, placeOf(error), { remark });
+      }
       throw error;
     };
     const apply = (_target: Method, self: unknown, given: unknown[]): unknown => {
@@ -205,9 +209,10 @@ export class ClientCalls {
     }
     if (has("ack") && this.#wrapMethods(value, "message.")) {
       const { name, run } = this.#runtime;
-      const text = `receives ${brief(Reflect.get(value, "body"))}`;
-      const step = Object.assign(run.story.begin(name, "call", text, site.place), {
-        call: text,
+      const body = brief(Reflect.get(value, "body"));
+      const step = Object.assign(run.story.begin(name, "call", `receives ${body}`, site.place), {
+        subkind: "message",
+        call: body,
         outcome: "ok",
       });
       run.story.end(step);

@@ -137,7 +137,9 @@ export class Processes {
       stopping.abort();
       if (runtime.events.emit("SIGTERM", "SIGTERM") || instance.usesSignal) await runtime.idle();
       else if (runtime.hasMain) {
-        this.#run.story.note(process.name, "dies at once, because it has no SIGTERM handler", "", "exit");
+        this.#run.story.note(process.name, "dies at once, because it has no SIGTERM handler", "", {
+          subkind: "exit",
+        });
         return runtime.terminate({ code: null });
       }
       if (host !== undefined) return inRealTime(() => this.#cluster.stop(host, false));

@@ -7,7 +7,7 @@ import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { exited, Runtime } from "../nodejs/runtime/runtime.ts";
 import { defaultLatencyMs, type RemoteFault, type Service, travelMs } from "../nodejs/runtime/service.ts";
 import { currentSite, maxFrames } from "../story/callSites.ts";
-import { brief, duration, formatCall, repeatable, type Step } from "../story/story.ts";
+import { brief, duration, formatCall, formatResult, repeatable, type Step, thrown } from "../story/story.ts";
 import { isOrdinaryObject, methodsOf } from "./clientCalls.ts";
 
 /** `T`, with methods that return promises. */
@@ -218,13 +218,18 @@ export class Remotes {
         failure = { error: error === exited ? connectionError("ECONNRESET") : error };
       });
     step.outcome = failure ? "failed" : "ok";
-    if (failure) step.text += ` throws ${brief(failure.error)}`;
+    if (failure) step.result = thrown(failure.error);
     else if (fault?.kind === "lostResponse") {
       disconnect("ECONNRESET");
       step.outcome = "unknown";
+      step.lost = "response";
       step.text += " takes effect, but throws ECONNRESET";
-    } else if (result !== undefined) step.text += ` returns ${brief(result)}`;
-    if (caller instanceof Runtime) step.text += caller.staleness;
+    } else if (result !== undefined) step.result = { kind: "value", value: brief(result) };
+    if (step.result) step.text += ` ${formatResult(step.result)}`;
+    if (caller instanceof Runtime) {
+      step.staleMs = caller.staleMs;
+      step.text += caller.staleness;
+    }
     trace.note(step.process, repeatable(step.text));
     await travel(0);
     run.story.end(step);

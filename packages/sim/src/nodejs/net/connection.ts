@@ -6,7 +6,8 @@
  */
 import type { Cancel } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
-import { duration, repeatable, type Step } from "../../story/story.ts";
+import type { Remark, Result } from "../../story/step.ts";
+import { duration, formatResult, repeatable, type Step } from "../../story/story.ts";
 import type { Context } from "../runtime/context.ts";
 import type { Point, Run } from "../runtime/run.ts";
 import { Runtime } from "../runtime/runtime.ts";
@@ -20,6 +21,8 @@ const retransmitMs = 200;
 export const gatewayTimeoutMs = 60_000;
 /** A request that has taken this long probably waits for a lock. */
 const blockedMs = 1_000;
+
+const connectionReset: Result = { kind: "error", value: "ECONNRESET", code: "ECONNRESET" };
 
 const timeoutRemedy =
   "A silent connection gives neither a response nor an error. Give each call a timeout that also closes the\n" +
@@ -150,7 +153,9 @@ export class Connection {
       if (this.#server !== undefined) this.#service?.onOutage.add(this.#onOutage);
       this.#down.send(() => {
         if (this.#server === undefined) {
-          if (!this.#isInbound) this.#run.story.note(owner.name, `cannot connect to ${address}`, site.place);
+          const remark = { topic: "refused", value: address } as const;
+          if (!this.#isInbound)
+            this.#run.story.note(owner.name, `cannot connect to ${address}`, site.place, { remark });
           return client.deliver(() => socket.destroy(systemError("connect", "ECONNREFUSED", address)));
         }
         client.deliver(() => {
@@ -175,7 +180,10 @@ export class Connection {
     this.#up.silence(this.#client);
     this.#down.silence(this.#server);
     const step = this.#awaited?.step;
-    if (step !== undefined && step.outcome !== "open") step.text += ", but the response is lost";
+    if (step !== undefined && step.outcome !== "open") {
+      step.lost = "response";
+      step.text += ", but the response is lost";
+    }
     if (this.#isInbound) this.#run.world.scheduler.schedule(gatewayTimeoutMs, undefined, () => this.#reset());
   }
 
@@ -185,16 +193,19 @@ export class Connection {
     const { story } = this.#run;
     const { isClosed, owner } = this.#client;
     const { request, site } = this.#lastArrived ?? {};
-    const tell = (text: string): void =>
-      story.note(owner.name, request ? `${text}, after ${request.text}` : text, site?.place, "stuck");
+    const tell = (topic: Remark["topic"], text: string, held: string = ""): void =>
+      story.note(owner.name, request ? `${text}, after ${request.text}` : text, site?.place, {
+        subkind: "stuck",
+        remark: { topic, value: `${held} ${request?.bytes ?? request?.text ?? ""}` },
+      });
     if (!isClosed) {
       if (this.#awaited) this.#tellWait(0);
-      else tell("has not noticed that its connection is silent");
+      else tell("silence", "has not noticed that its connection is silent");
       story.remedies.add(timeoutRemedy);
     }
     const locks = this.#server?.locks?.();
     if (locks === undefined) return;
-    tell(`its lost session still holds ${locks}`);
+    tell("locks", `its lost session still holds ${locks}`, locks);
     story.remedies.add(lockRemedy);
     for (const other of all)
       if (!other.isSilent && other.#service === this.#service) other.#tellWait(blockedMs);
@@ -202,11 +213,14 @@ export class Connection {
 
   #tellWait(minMs: number): void {
     const { story, world } = this.#run;
-    const step = this.#awaited?.step;
-    if (step === undefined || this.#client.isClosed) return;
+    if (this.#awaited?.step === undefined || this.#client.isClosed) return;
+    const { request, step } = this.#awaited;
     const ms = world.scheduler.nowMs - step.startMs;
     if (ms >= minMs)
-      story.note(step.process, `has waited ${duration(ms)} for ${step.call}`, step.site, "stuck");
+      story.note(step.process, `has waited ${duration(ms)} for ${request.text}`, step.site, {
+        subkind: "stuck",
+        remark: { topic: "wait", value: request.text },
+      });
   }
 
   readonly #onOutage = (): void => this.#reset();
@@ -239,7 +253,7 @@ export class Connection {
       write: (bytes) => this.#respond(bytes),
       end: () => {
         if (this.#isReset) return;
-        this.#finish("unknown", this.#isInbound ? "with nothing" : "gets no response");
+        this.#finish("unknown", { kind: "closed" });
         this.#service?.onOutage.delete(this.#onOutage);
         this.#down.end(() => this.#client.end());
       },
@@ -270,14 +284,18 @@ export class Connection {
     return () => {
       const exchange = this.#begin(request, site);
       if (!request.isOneWay && !(this.isSilent && this.#awaited)) this.#awaited = exchange;
-      if (this.isSilent && exchange.step) exchange.step.text += " never arrives";
+      if (this.isSilent && exchange.step) {
+        exchange.step.lost = "request";
+        exchange.step.text += " never arrives";
+      }
       const arrive = (): void => {
         // Only the last of several pipelined requests gets its response in the story.
-        this.#finish("ok", "");
+        this.#finish("ok");
         this.#open = exchange;
         this.#lastArrived = exchange;
         this.#losesResponse ||= fault?.kind === "lostResponse";
         if (exchange.step) {
+          exchange.step.staleMs = subject?.staleMs;
           exchange.step.text += subject?.staleness;
           this.#run.story.happen(exchange.step);
         }
@@ -291,18 +309,18 @@ export class Connection {
   #begin(request: RequestSummary, site: CallSite): Exchange {
     const { story, world } = this.#run;
     if (this.#subject === undefined) return { request, site, step: undefined, cancelTimeout: undefined };
-    const call = this.#isInbound ? `answers ${request.text}` : request.text;
     const step = story.begin(
       this.#subject.name,
       "remote",
-      this.#isInbound ? `gets ${request.text}` : call,
+      this.#isInbound ? `gets ${request.text}` : request.text,
       site.place,
     );
-    step.call = call;
+    step.call = request.bytes ?? request.text;
     if (request.table !== undefined) step.table = request.table;
     step.outcome = "open";
     if (this.#isInbound) step.subkind = "inbound";
-    const giveUp = (): void => this.#reset("unknown", `with nothing in ${duration(gatewayTimeoutMs)}`);
+    else if (request.bytes !== undefined) step.subkind = "bytes";
+    const giveUp = (): void => this.#reset("unknown", { kind: "timeout", afterMs: gatewayTimeoutMs });
     const hasTimeout = this.#isInbound && !request.isOneWay;
     const cancelTimeout = hasTimeout
       ? world.scheduler.schedule(gatewayTimeoutMs, undefined, giveUp)
@@ -317,7 +335,7 @@ export class Connection {
     }
     const open = this.#open;
     this.#server?.write(bytes);
-    if (open?.request.isOneWay) this.#finish("ok", "");
+    if (open?.request.isOneWay) this.#finish("ok");
   }
 
   #respond(bytes: Buffer): void {
@@ -337,28 +355,32 @@ export class Connection {
   }
 
   /** Completes the step of the open request, and returns that request. */
-  #answer({ ids, isFailure, isWrite, text }: ResponseSummary): Exchange | undefined {
+  #answer({ ids, isFailure, isWrite, result }: ResponseSummary): Exchange | undefined {
     const exchange = this.#open;
-    const told = this.#isInbound ? text.replace(/^returns/, "with") : text;
     if (this.#isInbound && exchange?.step && this.#server instanceof VirtualSocket)
       exchange.step.site = this.#server.site.place;
-    if (isWrite && exchange?.step) exchange.step.subkind = "write";
+    if (isWrite && exchange?.step) exchange.step.isWrite = true;
     if (ids && exchange?.step) exchange.step.ids = ids;
-    if (this.#losesResponse || this.isSilent)
-      this.#finish("unknown", `${told || "takes effect"}, but the response is lost`);
-    else this.#finish(isFailure ? "failed" : "ok", told);
+    if (this.#losesResponse || this.isSilent) this.#finish("unknown", result, "response");
+    else this.#finish(isFailure ? "failed" : "ok", result);
     return exchange;
   }
 
-  #finish(outcome: Step["outcome"], result: string): void {
+  #finish(outcome: Step["outcome"], result?: Result, lost?: "response"): void {
     const { story, world } = this.#run;
-    const { step, cancelTimeout } = this.#open ?? {};
+    const { request, step, cancelTimeout } = this.#open ?? {};
     this.#open = undefined;
     cancelTimeout?.();
-    if (step === undefined) return;
+    if (request === undefined || step === undefined) return;
     step.outcome = outcome;
-    step.text = `${step.call}${result && ` ${result}`}${this.#subject?.staleness}`;
-    if (result !== "") story.happen(step);
+    step.result = result;
+    step.lost = lost;
+    step.staleMs = this.#subject?.staleMs;
+    const call = this.#isInbound ? `answers ${request.text}` : request.text;
+    const told = formatResult(result, this.#isInbound);
+    const ending = lost ? `${told || "takes effect"}, but the response is lost` : told;
+    step.text = `${call}${ending && ` ${ending}`}${this.#subject?.staleness}`;
+    if (result || lost) story.happen(step);
     story.end(step);
     world.trace.note(step.process, repeatable(step.text));
   }
@@ -366,7 +388,7 @@ export class Connection {
   /** Breaks the connection. Each end learns of it after the segments that are already on their way. */
   #reset(
     outcome: Step["outcome"] = "unknown",
-    result: string = this.#isInbound ? "with nothing" : "throws ECONNRESET",
+    result: Result = this.#isInbound ? { kind: "closed" } : connectionReset,
   ): void {
     this.#finish(outcome, result);
     if (this.#isReset) return;

@@ -1,6 +1,7 @@
 /** The interface between a virtual connection and the code at its ends. */
 import { cached, invalidArgument } from "@quorate/base";
 import type { CallSite } from "../../story/callSites.ts";
+import type { Result } from "../../story/step.ts";
 import { type Context, currentContext } from "../runtime/context.ts";
 import type { Run } from "../runtime/run.ts";
 
@@ -36,6 +37,8 @@ export interface RequestSummary {
   readonly shape: string;
   /** The request with its values, for the story. */
   readonly text: string;
+  /** Set if the protocol is unknown: the data and their destination, without the words of `text`. */
+  readonly bytes?: string;
   /** The table of an SQL statement. */
   readonly table?: string | undefined;
   /** True if no response is expected. */
@@ -43,8 +46,8 @@ export interface RequestSummary {
 }
 
 export interface ResponseSummary {
-  /** Follows the text of the request in the story, as in `returns 2 rows`. It may be "". */
-  readonly text: string;
+  /** Undefined if the story shows only the request. */
+  readonly result: Result | undefined;
   readonly isFailure: boolean;
   /** True if the request has changed a row. */
   readonly isWrite?: boolean;

@@ -44,7 +44,7 @@ export class HttpReader implements ProtocolReader {
         ? JSON.stringify(abridged(message, 48))
         : counted(bytes.length, "byte");
       const text = this.#host === "" ? data : `sends ${data} to ${this.#host}`;
-      return { name: "a write", shape: "", text, isOneWay: true };
+      return { name: "a write", shape: "", text, bytes: `${data} ${this.#host}`, isOneWay: true };
     }
     this.#isHttp = true;
     const text = `${method} ${this.#host}${abridged(path, 48)}${bodyOf(message, 56)}`;
@@ -57,6 +57,7 @@ export class HttpReader implements ProtocolReader {
     if (found === null) return undefined;
     const status = Number(found[1]);
     this.#isHttp = status !== 101;
-    return { text: `returns ${status}${bodyOf(message.slice(found.index), 40)}`, isFailure: status >= 400 };
+    const value = `${status}${bodyOf(message.slice(found.index), 40)}`;
+    return { result: { kind: "value", value }, isFailure: status >= 400 };
   }
 }

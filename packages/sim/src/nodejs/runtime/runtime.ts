@@ -100,11 +100,17 @@ export class Runtime implements Context {
 
   /** A remark for the story if the process still works under a lease that it has lost. */
   get staleness(): string {
+    const { staleMs } = this;
+    return staleMs === undefined ? "" : `, ${duration(staleMs)} after its lease ended`;
+  }
+
+  /** How long ago a lease has ended that the process may still rely on, if there is one. */
+  get staleMs(): number | undefined {
     for (const [lease, endMs] of this.grants) {
       const agoMs = this.run.world.scheduler.nowMs - endMs;
-      if (lease.status !== "released" && agoMs > 0) return `, ${duration(agoMs)} after its lease ended`;
+      if (lease.status !== "released" && agoMs > 0) return agoMs;
     }
-    return "";
+    return undefined;
   }
 
   /** Releases what the process holds outside itself, such as its sockets. */
@@ -221,11 +227,15 @@ export class Runtime implements Context {
   terminate(exit: ProcessExit): void {
     if (!this.isAlive || this.exit.code !== null) return;
     this.exit = exit;
-    const text = "error" in exit ? `dies of ${brief(exit.error, 100)}` : `exits with code ${exit.code}`;
+    const value = "error" in exit ? brief(exit.error, 100) : String(exit.code);
+    const text = "error" in exit ? `dies of ${value}` : `exits with code ${value}`;
     const uncaught = this.lastUncaught;
     if (exit.code !== null) {
       const place = "error" in exit ? placeOf(exit.error) || uncaught?.place : callSite().place;
-      this.run.story.note(this.name, text, place, exit.code === 0 ? "exit" : "failure");
+      this.run.story.note(this.name, text, place, {
+        subkind: exit.code === 0 ? "exit" : "failure",
+        remark: { topic: "error" in exit ? "uncaughtError" : "exitCode", value },
+      });
       this.dispatch(() => this.events.emit("exit", exit.code));
     }
     // A later exit with code 0 is probably the regular end of the program.
