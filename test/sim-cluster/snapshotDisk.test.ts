@@ -18,7 +18,7 @@ class DiskUnderTest {
   readonly world: World;
   readonly directory: SimulatedDirectory;
   readonly diskProfile = healthyDisk(0.5);
-  private starts = 0;
+  #starts = 0;
 
   constructor(seed: number) {
     this.world = new World(seed, { keptLines: 10 });
@@ -26,10 +26,10 @@ class DiskUnderTest {
   }
 
   start(): { ports: DiskPorts; kill: () => void } {
-    this.starts += 1;
-    const process = this.world.process(`start ${this.starts}`);
+    this.#starts += 1;
+    const process = this.world.process(`start ${this.#starts}`);
     const { scheduler, trace } = this.world;
-    const random = this.world.random(`disk ${this.starts}`);
+    const random = this.world.random(`disk ${this.#starts}`);
     const ports = openDirectory({ scheduler, trace, random }, process, this.directory, this.diskProfile);
     return { ports, kill: () => process.kill() };
   }

@@ -15,20 +15,20 @@ class OpenPage implements AsyncDisposable {
   readonly consoleOutput: string[] = [];
   readonly requests: string[] = [];
   openedMs = 0;
-  private readonly folder = mkdtempSync(join(tmpdir(), "quorate-page-"));
-  private context!: BrowserContext;
+  readonly #folder = mkdtempSync(join(tmpdir(), "quorate-page-"));
+  #context!: BrowserContext;
   page!: Page;
 
   static async of(recording: RunRecording, colorScheme: "light" | "dark"): Promise<OpenPage> {
     const open = new OpenPage();
-    const file = join(open.folder, "run.html");
+    const file = join(open.#folder, "run.html");
     writeFileSync(file, renderPage(recording));
-    open.context = await chromium.launchPersistentContext(join(open.folder, "profile"), {
+    open.#context = await chromium.launchPersistentContext(join(open.#folder, "profile"), {
       ...chromiumOptions,
       viewport: { width: 1_440, height: 860 },
       colorScheme,
     });
-    open.page = await open.context.newPage();
+    open.page = await open.#context.newPage();
     open.page.on("console", (message) => open.consoleOutput.push(message.text()));
     open.page.on("pageerror", (error) => open.consoleOutput.push(error.message));
     open.page.on("request", (request) => open.requests.push(request.url()));
@@ -40,8 +40,8 @@ class OpenPage implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.context?.close();
-    rmSync(this.folder, { recursive: true, force: true });
+    await this.#context?.close();
+    rmSync(this.#folder, { recursive: true, force: true });
   }
 
   async text(selector: string): Promise<string> {

@@ -12,20 +12,20 @@ const writer = fileURLToPath(new URL("writerProcess.mjs", import.meta.url));
 
 class Lines {
   readonly all: string[] = [];
-  private rest = "";
-  private waiting: (() => void) | undefined;
+  #rest = "";
+  #waiting: (() => void) | undefined;
 
   take(text: string): void {
-    const parts = (this.rest + text).split("\n");
-    this.rest = parts.pop() ?? "";
+    const parts = (this.#rest + text).split("\n");
+    this.#rest = parts.pop() ?? "";
     this.all.push(...parts);
-    this.waiting?.();
+    this.#waiting?.();
   }
 
   async until(count: number): Promise<void> {
     while (this.all.length < count) {
       await new Promise<void>((resolve) => {
-        this.waiting = resolve;
+        this.#waiting = resolve;
       });
     }
   }

@@ -1,8 +1,12 @@
 import { join } from "node:path";
 import type { BatchOperation, BatchStore, Entry } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
+import { Level } from "level";
 import { describe, expect, it } from "vitest";
-import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
+import {
+  LevelBatchStore,
+  openLevelBatchStore,
+} from "../../packages/storage/src/directory/levelBatchStore.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
@@ -44,7 +48,7 @@ describe("LevelBatchStore", () => {
 
 /** Only garbage collection frees the native memory of an iterator, and V8 does not account for it. */
 describe("LevelBatchStore memory management", () => {
-  interface Level {
+  interface Database {
     iterator(options: unknown): { nextv(size: number): Promise<unknown[]> };
   }
 
@@ -63,8 +67,13 @@ describe("LevelBatchStore memory management", () => {
   });
 
   it("retains at most one pair after a range read", async () => {
-    const store = await openLevelBatchStore(join(temporaryDirectory(), "log"));
-    const { database } = store as unknown as { readonly database: Level };
+    const level = new Level<Uint8Array, Uint8Array>(join(temporaryDirectory(), "log"), {
+      keyEncoding: "view",
+      valueEncoding: "view",
+    });
+    await level.open();
+    const store = new LevelBatchStore(level);
+    const database = level as Database;
     const begin = database.iterator.bind(database);
     let held = 0;
     database.iterator = (options) => {

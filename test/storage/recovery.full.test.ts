@@ -58,9 +58,9 @@ interface History {
 class HistoryRecorder {
   readonly writes: DiskWrite[] = [];
   readonly acknowledged: { after: number; state: Acknowledged }[] = [];
-  private log: readonly string[] = [];
-  private term = 0;
-  private vote: MemberId | undefined;
+  #log: readonly string[] = [];
+  #term = 0;
+  #vote: MemberId | undefined;
 
   async open(): Promise<LogStore> {
     const { batches, slots } = await replay(this.writes);
@@ -73,7 +73,7 @@ class HistoryRecorder {
     });
     if (store.lifecycle.kind === "initialized") {
       const { term, vote, lastIndex } = store.lifecycle.restored;
-      [this.term, this.vote, this.log] = [term, vote, await logOf(store, lastIndex)];
+      [this.#term, this.#vote, this.#log] = [term, vote, await logOf(store, lastIndex)];
     }
     this.note(store);
     return store;
@@ -82,7 +82,9 @@ class HistoryRecorder {
   /** The entries differ from those that an earlier process may have left at the same indexes. */
   async append(store: LogStore, times: number): Promise<void> {
     for (let time = 0; time < times; time += 1) {
-      const { term, vote, log } = this;
+      const term = this.#term;
+      const vote = this.#vote;
+      const log = this.#log;
       const entries = [entry(log.length + 1, term, `boot ${store.bootCount}`)];
       await this.write(store, { term, ...(vote && { vote }), entries });
     }
@@ -90,17 +92,19 @@ class HistoryRecorder {
 
   async write(store: LogStore, fields: PersistFields): Promise<void> {
     await store.write(persist(fields));
-    if (fields.truncateFrom !== undefined) this.log = this.log.slice(0, fields.truncateFrom - 1);
-    this.log = [...this.log, ...(fields.entries ?? []).map(textOf)];
-    this.term = fields.term;
-    this.vote = fields.vote;
+    if (fields.truncateFrom !== undefined) this.#log = this.#log.slice(0, fields.truncateFrom - 1);
+    this.#log = [...this.#log, ...(fields.entries ?? []).map(textOf)];
+    this.#term = fields.term;
+    this.#vote = fields.vote;
     this.note(store);
   }
 
   note(store: LogStore): void {
     const { lifecycle, identity, bootCount, sequence } = store;
     const promisedTo = lifecycle.kind === "uninitialized" ? lifecycle.promisedTo : undefined;
-    const { log, term, vote } = this;
+    const log = this.#log;
+    const term = this.#term;
+    const vote = this.#vote;
     const initialized = lifecycle.kind === "initialized";
     const state = {
       incarnation: identity.incarnation,

@@ -44,30 +44,31 @@ interface History {
 class HistoryRecorder {
   readonly changes: Change[] = [];
   readonly acknowledged: { after: number; log: Log }[] = [];
-  private readonly batches = new MemoryBatchStore();
-  private readonly slots = new MemorySlotFile();
-  private readonly files = new MemorySnapshotFiles();
-  private log: Log = [];
+  readonly #batches = new MemoryBatchStore();
+  readonly #slots = new MemorySlotFile();
+  readonly #files = new MemorySnapshotFiles();
+  #log: Log = [];
 
   async open(): Promise<LogStore> {
-    const batches = new MemoryBatchStore(this.batches.contents());
-    const { changes, slots } = this;
+    const batches = new MemoryBatchStore(this.#batches.contents());
+    const { changes } = this;
+    const slots = this.#slots;
     return openLog({
       ...recordWrites({ batches, slots }, (write) => changes.push(write)),
-      snapshots: recordFiles(this.files, (change) => changes.push({ kind: "file", change })),
+      snapshots: recordFiles(this.#files, (change) => changes.push({ kind: "file", change })),
       nodeId: nodeA,
       random: countingRandom(),
     });
   }
 
   note(): void {
-    this.acknowledged.push({ after: this.changes.length, log: this.log });
+    this.acknowledged.push({ after: this.changes.length, log: this.#log });
   }
 
   async write(store: LogStore, fields: PersistFields): Promise<void> {
     await store.write(persist(fields));
-    if (fields.truncateFrom !== undefined) this.log = this.log.slice(0, fields.truncateFrom - 1);
-    this.log = [...this.log, ...(fields.entries ?? []).map(textOf)];
+    if (fields.truncateFrom !== undefined) this.#log = this.#log.slice(0, fields.truncateFrom - 1);
+    this.#log = [...this.#log, ...(fields.entries ?? []).map(textOf)];
     this.note();
   }
 
@@ -77,7 +78,7 @@ class HistoryRecorder {
       configuration: bootstrapRecordOf(store.identity).configuration,
     };
     const writer = await store.snapshots.write({ index: asIndex(index), term: asTerm(term) }, configuration);
-    await writer.write(Buffer.from(this.log.slice(0, index).join()));
+    await writer.write(Buffer.from(this.#log.slice(0, index).join()));
     await writer.finish();
     this.note();
   }
@@ -106,7 +107,7 @@ class HistoryRecorder {
     await receiver.write(20, content.subarray(20));
     await receiver.finish();
     await store.install(header);
-    this.log = entries.map(textOf);
+    this.#log = entries.map(textOf);
     this.note();
   }
 }

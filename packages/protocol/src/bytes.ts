@@ -86,29 +86,29 @@ export class FrameCopies {
    * The total size of the small items that are still to be copied. The next shared buffer is no larger than this total,
    * because the memory limits do not count unused space in a buffer.
    */
-  private left: number;
-  private shared: Uint8Array = new Uint8Array(0);
-  private used = 0;
+  #left: number;
+  #shared: Uint8Array = new Uint8Array(0);
+  #used = 0;
 
   /** `smallBytes` is the total size of all items of at most `maxSharedBytes`. */
   constructor(smallBytes: number) {
-    this.left = smallBytes;
+    this.#left = smallBytes;
   }
 
   copyOf(bytes: Uint8Array): Uint8Array {
     const { length } = bytes;
-    const copy = length > maxSharedBytes ? new Uint8Array(length) : this.reserve(length);
+    const copy = length > maxSharedBytes ? new Uint8Array(length) : this.#reserve(length);
     copy.set(bytes);
     return copy;
   }
 
-  private reserve(length: number): Uint8Array {
-    if (this.used + length > this.shared.length) {
-      this.shared = new Uint8Array(Math.max(length, Math.min(sharedBytes, this.left)));
-      this.used = 0;
+  #reserve(length: number): Uint8Array {
+    if (this.#used + length > this.#shared.length) {
+      this.#shared = new Uint8Array(Math.max(length, Math.min(sharedBytes, this.#left)));
+      this.#used = 0;
     }
-    this.used += length;
-    this.left -= length;
-    return this.shared.subarray(this.used - length, this.used);
+    this.#used += length;
+    this.#left -= length;
+    return this.#shared.subarray(this.#used - length, this.#used);
   }
 }

@@ -54,25 +54,25 @@ export class RunRecorder {
   steps: readonly RecordedStep[] | undefined;
   /** @internal */
   story: RunRecording["story"];
-  private readonly maxEvents: number;
-  private readonly hasMessages: boolean;
-  private run: Recordable | undefined;
-  private nodes: readonly string[] = [];
-  private spares = 0;
-  private readonly strings: Strings;
-  private readonly states = new Rows(stateColumns);
-  private readonly messages = new Rows(messageColumns);
-  private readonly intervals = new Rows(intervalColumns);
-  private readonly operations = new Rows(operationColumns);
-  private readonly faults: RecordedFault[] = [];
-  private readonly pending = new PendingMessages();
+  readonly #maxEvents: number;
+  readonly #hasMessages: boolean;
+  #run: Recordable | undefined;
+  #nodes: readonly string[] = [];
+  #spares = 0;
+  readonly #strings: Strings;
+  readonly #states = new Rows(stateColumns);
+  readonly #messages = new Rows(messageColumns);
+  readonly #intervals = new Rows(intervalColumns);
+  readonly #operations = new Rows(operationColumns);
+  readonly #faults: RecordedFault[] = [];
+  readonly #pending = new PendingMessages();
   /** The most recent state row of each running node. */
-  private readonly latest = new Map<number, StateRow>();
+  readonly #latest = new Map<number, StateRow>();
   /** Rows of the intervals that have not ended. */
-  private readonly open = new Map<string, number>();
-  private cutBeforeMs: number | undefined;
+  readonly #open = new Map<string, number>();
+  #cutBeforeMs: number | undefined;
   /** Each node's state at `cutBeforeMs`, the time before which events have been dropped. */
-  private readonly atCut = new Map<number, StateRow>();
+  readonly #atCut = new Map<number, StateRow>();
 
   constructor(options: RecorderOptions = {}) {
     const { maxEvents = defaultMaxEvents, messages = true } = parseOptions(
@@ -80,181 +80,183 @@ export class RunRecorder {
       options,
       "RunRecorder",
     );
-    this.maxEvents = maxEvents;
-    this.hasMessages = messages;
-    this.strings = new Strings(maxEvents);
+    this.#maxEvents = maxEvents;
+    this.#hasMessages = messages;
+    this.#strings = new Strings(maxEvents);
   }
 
   /** Attaches the recorder to a run. Call this method once, before the first event. @internal */
   attach(run: Recordable): void {
-    if (this.run !== undefined)
+    if (this.#run !== undefined)
       throw invalidArgument("A recorder can record only one run. Create another one.");
-    this.run = run;
-    this.nodes = run.cluster.hosts.map((host) => host.name);
-    this.spares = run.cluster.hosts.filter((host) => host.isSpare).length;
+    this.#run = run;
+    this.#nodes = run.cluster.hosts.map((host) => host.name);
+    this.#spares = run.cluster.hosts.filter((host) => host.isSpare).length;
     run.world.trace.observer = this;
   }
 
   /** @internal */
   stepped(node: string, state: RaftState, event?: Event): void {
-    if (this.hasMessages && event?.kind === "received") this.arrived(event.from, node, event.message);
-    const at = this.nodeAt(node);
+    if (this.#hasMessages && event?.kind === "received") this.#arrived(event.from, node, event.message);
+    const at = this.#nodeAt(node);
     const row: StateRow = {
-      atMs: this.nowMs,
+      atMs: this.#nowMs,
       node: at,
       role: roles.indexOf(state.role),
       term: state.currentTerm,
-      vote: state.vote === undefined ? -1 : this.nodeAt(state.vote),
+      vote: state.vote === undefined ? -1 : this.#nodeAt(state.vote),
       commit: state.commitIndex,
       applied: state.appliedIndex,
       last: state.log.lastIndex,
       durable: state.disk.durableIndex,
     };
-    const before = this.latest.get(at);
+    const before = this.#latest.get(at);
     if (before !== undefined && isEqual(before, row)) return;
-    this.latest.set(at, row);
-    this.states.add(row);
-    this.bound();
+    this.#latest.set(at, row);
+    this.#states.add(row);
+    this.#bound();
   }
 
   /** @internal */
   sent(from: string, to: string, message: PeerMessage): void {
-    const kind = this.hasMessages ? kindOf(message) : -1;
+    const kind = this.#hasMessages ? kindOf(message) : -1;
     if (kind < 0) return;
     const detail = describeMessage(message);
-    const row = this.messages.add({
-      sentMs: this.nowMs,
+    const row = this.#messages.add({
+      sentMs: this.#nowMs,
       arrivedMs: -1,
-      from: this.nodeAt(from),
-      to: this.nodeAt(to),
+      from: this.#nodeAt(from),
+      to: this.#nodeAt(to),
       kind,
       term: "term" in message ? message.term : 0,
-      detail: this.strings.intern(detail),
+      detail: this.#strings.intern(detail),
     });
-    this.pending.sent(pathAnd(from, to, detail), row);
-    this.bound();
+    this.#pending.sent(pathAnd(from, to, detail), row);
+    this.#bound();
   }
 
   /** @internal */
   began(kind: IntervalKind, node: string, other?: string): void {
     const key = `${kind} ${node} ${other ?? ""}`;
-    if (![node, other ?? node].every((name) => this.nodes.includes(name))) return;
-    if (kind === "down") this.latest.delete(this.nodeAt(node));
-    if (this.open.has(key) || this.intervals.length >= this.maxEvents) return;
-    const row = this.intervals.add({
-      startMs: this.nowMs,
+    if (![node, other ?? node].every((name) => this.#nodes.includes(name))) return;
+    if (kind === "down") this.#latest.delete(this.#nodeAt(node));
+    if (this.#open.has(key) || this.#intervals.length >= this.#maxEvents) return;
+    const row = this.#intervals.add({
+      startMs: this.#nowMs,
       endMs: -1,
       kind: intervalKinds.indexOf(kind),
-      node: this.nodeAt(node),
-      other: other === undefined ? -1 : this.nodeAt(other),
+      node: this.#nodeAt(node),
+      other: other === undefined ? -1 : this.#nodeAt(other),
     });
-    this.open.set(key, row);
+    this.#open.set(key, row);
   }
 
   /** @internal */
   ended(kind: IntervalKind, node: string, other?: string): void {
     const key = `${kind} ${node} ${other ?? ""}`;
-    const row = this.open.get(key);
+    const row = this.#open.get(key);
     if (row === undefined) return;
-    this.open.delete(key);
-    this.intervals.set(row, "endMs", this.nowMs);
+    this.#open.delete(key);
+    this.#intervals.set(row, "endMs", this.#nowMs);
   }
 
   /** @internal */
   faulted(fault: Omit<RecordedFault, "atMs">): void {
-    this.faults.push({ atMs: this.nowMs, ...fault });
+    this.#faults.push({ atMs: this.#nowMs, ...fault });
   }
 
   /** @internal */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void {
-    const row = this.operations.add({
-      startMs: this.nowMs,
+    const row = this.#operations.add({
+      startMs: this.#nowMs,
       endMs: -1,
-      client: this.strings.intern(client),
+      client: this.#strings.intern(client),
       kind: operationKinds.indexOf(kind),
       outcome: outcomes.indexOf("open"),
-      detail: this.strings.intern(detail),
+      detail: this.#strings.intern(detail),
     });
-    this.bound();
+    this.#bound();
     return (outcome) => {
-      this.operations.set(row, "endMs", this.nowMs);
-      this.operations.set(row, "outcome", outcomes.indexOf(outcome));
+      this.#operations.set(row, "endMs", this.#nowMs);
+      this.#operations.set(row, "outcome", outcomes.indexOf(outcome));
     };
   }
 
   /** Returns the recording so far. */
   recording(): RunRecording {
-    const { run } = this;
+    const run = this.#run;
     if (run === undefined)
       throw new QuorateError("INVALID_STATE", "Nothing was recorded. Pass the recorder to a run first.");
     return {
       version: 1,
       seed: run.world.seed,
-      endMs: this.nowMs,
+      endMs: this.#nowMs,
       events: run.world.events,
-      spares: this.spares,
-      nodes: this.steps && run.cluster.hosts.every(({ starts }) => starts === 0) ? [] : this.nodes,
-      strings: [...this.strings.values],
-      states: this.statesSinceCut(),
-      messages: this.messages.table(),
-      intervals: this.intervals.table(),
-      operations: this.operations.table(),
+      spares: this.#spares,
+      nodes: this.steps && run.cluster.hosts.every(({ starts }) => starts === 0) ? [] : this.#nodes,
+      strings: [...this.#strings.values],
+      states: this.#statesSinceCut(),
+      messages: this.#messages.table(),
+      intervals: this.#intervals.table(),
+      operations: this.#operations.table(),
       ...(this.steps && { steps: [...this.steps] }),
       ...(this.story && { story: this.story }),
-      faults: this.faults.filter(({ atMs }) => atMs >= (this.cutBeforeMs ?? 0)).slice(-this.maxEvents),
+      faults: this.#faults.filter(({ atMs }) => atMs >= (this.#cutBeforeMs ?? 0)).slice(-this.#maxEvents),
       violations: run.history.violations
-        .slice(0, this.maxEvents)
+        .slice(0, this.#maxEvents)
         .map(({ cause: _, ...violation }) => violation),
-      ...(this.cutBeforeMs === undefined ? {} : { cutBeforeMs: this.cutBeforeMs }),
+      ...(this.#cutBeforeMs === undefined ? {} : { cutBeforeMs: this.#cutBeforeMs }),
     };
   }
 
-  private get nowMs(): number {
-    return this.run?.world.scheduler.nowMs ?? 0;
+  get #nowMs(): number {
+    return this.#run?.world.scheduler.nowMs ?? 0;
   }
 
-  private arrived(from: string, to: string, message: PeerMessage): void {
+  #arrived(from: string, to: string, message: PeerMessage): void {
     const detail = describeMessage(message);
-    const found = this.pending.arrived(pathAnd(from, to, detail));
+    const found = this.#pending.arrived(pathAnd(from, to, detail));
     if (found === undefined) return;
     if (!found.isRepeated) {
-      this.messages.set(found.row, "arrivedMs", this.nowMs);
+      this.#messages.set(found.row, "arrivedMs", this.#nowMs);
       return;
     }
     if (kindOf(message) < 0) return;
     // Rows must stay ordered by send time, and this row is appended only now. The duplicate therefore uses its arrival
     // time as its send time.
-    this.messages.add({
-      sentMs: this.nowMs,
-      arrivedMs: this.nowMs,
-      from: this.nodeAt(from),
-      to: this.nodeAt(to),
+    this.#messages.add({
+      sentMs: this.#nowMs,
+      arrivedMs: this.#nowMs,
+      from: this.#nodeAt(from),
+      to: this.#nodeAt(to),
       kind: kindOf(message),
       term: "term" in message ? message.term : 0,
-      detail: this.strings.intern(`${detail} (repeated by the network)`),
+      detail: this.#strings.intern(`${detail} (repeated by the network)`),
     });
   }
 
-  private statesSinceCut(): Table<StateColumn> {
-    const table = this.states.table();
+  #statesSinceCut(): Table<StateColumn> {
+    const table = this.#states.table();
     for (const column of stateColumns) {
-      table[column].unshift(...[...this.atCut.values()].map((row) => row[column]));
+      table[column].unshift(...[...this.#atCut.values()].map((row) => row[column]));
     }
     return table;
   }
 
-  private nodeAt(member: string): number {
-    return this.nodes.indexOf(nodeOf(member));
+  #nodeAt(member: string): number {
+    return this.#nodes.indexOf(nodeOf(member));
   }
 
   /** Drops the older half of the retained time range if there are too many rows. */
-  private bound(): void {
-    const { states, messages, operations } = this;
-    if (states.length + messages.length + operations.length <= this.maxEvents) return;
-    const fromMs = this.cutBeforeMs ?? 0;
-    const cutMs = fromMs + (this.nowMs - fromMs) / 2;
-    this.cutBeforeMs = cutMs;
-    for (const row of states.rowsBefore("atMs", cutMs)) this.atCut.set(row.node, { ...row, atMs: cutMs });
+  #bound(): void {
+    const states = this.#states;
+    const messages = this.#messages;
+    const operations = this.#operations;
+    if (states.length + messages.length + operations.length <= this.#maxEvents) return;
+    const fromMs = this.#cutBeforeMs ?? 0;
+    const cutMs = fromMs + (this.#nowMs - fromMs) / 2;
+    this.#cutBeforeMs = cutMs;
+    for (const row of states.rowsBefore("atMs", cutMs)) this.#atCut.set(row.node, { ...row, atMs: cutMs });
     states.dropBefore("atMs", cutMs);
     messages.dropBefore("sentMs", cutMs);
     operations.dropBefore("startMs", cutMs);
@@ -287,51 +289,54 @@ export interface Recordable {
 
 /** A table of numeric columns. Rows are appended at the end and dropped from the front. Row ids are stable. */
 class Rows<Column extends string> {
-  private readonly names: readonly Column[];
-  private columns: Record<Column, number[]>;
+  readonly #names: readonly Column[];
+  #columns: Record<Column, number[]>;
   /** How many rows were dropped from the front. */
-  private dropped = 0;
+  #dropped = 0;
 
   constructor(names: readonly Column[]) {
-    this.names = names;
-    this.columns = Object.fromEntries(names.map((name) => [name, []])) as unknown as Record<Column, number[]>;
+    this.#names = names;
+    this.#columns = Object.fromEntries(names.map((name) => [name, []])) as unknown as Record<
+      Column,
+      number[]
+    >;
   }
 
   get length(): number {
-    return this.columns[this.names[0] as Column].length;
+    return this.#columns[this.#names[0] as Column].length;
   }
 
   /** Appends a row and returns its id. */
   add(row: Readonly<Record<Column, number>>): number {
-    for (const name of this.names) this.columns[name].push(row[name]);
-    return this.dropped + this.length - 1;
+    for (const name of this.#names) this.#columns[name].push(row[name]);
+    return this.#dropped + this.length - 1;
   }
 
   /** Sets one cell. Does nothing if the row was dropped. */
   set(row: number, column: Column, value: number): void {
-    const at = row - this.dropped;
-    if (at >= 0) this.columns[column][at] = value;
+    const at = row - this.#dropped;
+    if (at >= 0) this.#columns[column][at] = value;
   }
 
   /** Returns the rows in which `column` is below `value`. The column must be ascending. */
   rowsBefore(column: Column, value: number): Record<Column, number>[] {
     const found: Record<Column, number>[] = [];
-    for (let at = 0; at < this.length && (this.columns[column][at] as number) < value; at += 1) {
-      found.push(this.rowAt(at));
+    for (let at = 0; at < this.length && (this.#columns[column][at] as number) < value; at += 1) {
+      found.push(this.#rowAt(at));
     }
     return found;
   }
 
   /** Drops the rows in which `column` is below `value`. The column must be ascending. */
   dropBefore(column: Column, value: number): void {
-    const found = this.columns[column].findIndex((one) => one >= value);
+    const found = this.#columns[column].findIndex((one) => one >= value);
     const count = found < 0 ? this.length : found;
-    for (const name of this.names) this.columns[name] = this.columns[name].slice(count);
-    this.dropped += count;
+    for (const name of this.#names) this.#columns[name] = this.#columns[name].slice(count);
+    this.#dropped += count;
   }
 
-  private rowAt(at: number): Record<Column, number> {
-    return Object.fromEntries(this.names.map((name) => [name, this.columns[name][at] as number])) as Record<
+  #rowAt(at: number): Record<Column, number> {
+    return Object.fromEntries(this.#names.map((name) => [name, this.#columns[name][at] as number])) as Record<
       Column,
       number
     >;
@@ -339,29 +344,28 @@ class Rows<Column extends string> {
 
   /** Returns a copy of the columns. */
   table(): Record<Column, number[]> {
-    return Object.fromEntries(this.names.map((name) => [name, [...this.columns[name]]])) as unknown as Record<
-      Column,
-      number[]
-    >;
+    return Object.fromEntries(
+      this.#names.map((name) => [name, [...this.#columns[name]]]),
+    ) as unknown as Record<Column, number[]>;
   }
 }
 
 /** Interns strings. When the table is full, new strings map to `…`. */
 export class Strings {
   readonly values: string[] = ["…"];
-  private readonly places = new Map<string, number>();
-  private readonly limit: number;
+  readonly #places = new Map<string, number>();
+  readonly #limit: number;
 
   constructor(limit: number) {
-    this.limit = limit;
+    this.#limit = limit;
   }
 
   intern(value: string): number {
-    const known = this.places.get(value);
+    const known = this.#places.get(value);
     if (known !== undefined) return known;
-    if (this.values.length >= this.limit) return 0;
+    if (this.values.length >= this.#limit) return 0;
     this.values.push(value);
-    this.places.set(value, this.values.length - 1);
+    this.#places.set(value, this.values.length - 1);
     return this.values.length - 1;
   }
 }
@@ -382,14 +386,14 @@ interface Waiting {
  * pending match, the message is a duplicate. Only the newest messages are tracked.
  */
 class PendingMessages {
-  private readonly waiting = new Map<string, Waiting>();
+  readonly #waiting = new Map<string, Waiting>();
 
   /** @internal */
   sent(key: string, row: number): void {
-    const known = this.waiting.get(key);
+    const known = this.#waiting.get(key);
     if (known === undefined) {
-      if (this.waiting.size >= maxKeys) this.waiting.delete(this.waiting.keys().next().value as string);
-      this.waiting.set(key, { rows: [row], newest: row });
+      if (this.#waiting.size >= maxKeys) this.#waiting.delete(this.#waiting.keys().next().value as string);
+      this.#waiting.set(key, { rows: [row], newest: row });
       return;
     }
     if (known.rows.length >= maxPendingPerKey) known.rows.shift();
@@ -399,7 +403,7 @@ class PendingMessages {
 
   /** Returns the row of the matching sent message, or undefined if there is none. */
   arrived(key: string): { readonly row: number; readonly isRepeated: boolean } | undefined {
-    const known = this.waiting.get(key);
+    const known = this.#waiting.get(key);
     if (known === undefined) return undefined;
     const row = known.rows.shift();
     return row === undefined ? { row: known.newest, isRepeated: true } : { row, isRepeated: false };

@@ -65,68 +65,70 @@ interface Ended {
 
 /** A follower whose storage survives restarts. */
 class Follower {
-  private readonly setting: Setting;
-  private readonly log: readonly Entry[];
-  private readonly results = new Map<number, string>();
-  private batches = new MemoryBatchStore();
-  private slots = new MemorySlotFile();
-  private snapshots = new MemorySnapshotFiles();
+  readonly #setting: Setting;
+  readonly #log: readonly Entry[];
+  readonly #results = new Map<number, string>();
+  #batches = new MemoryBatchStore();
+  #slots = new MemorySlotFile();
+  #snapshots = new MemorySnapshotFiles();
   /** Restarts that began at a snapshot. */
   restored = 0;
-  private host = createMachineHost();
-  private driver: CoreDriver<CommandResult> | undefined;
-  private deferred: (() => void)[] = [];
-  private turn = 0;
-  private failure: unknown;
-  private readonly clock: Clock = {
-    nowMs: () => this.turn,
-    bootMs: () => this.turn,
-    wallMs: () => this.turn,
+  #host = createMachineHost();
+  #driver: CoreDriver<CommandResult> | undefined;
+  #deferred: (() => void)[] = [];
+  #turn = 0;
+  #failure: unknown;
+  readonly #clock: Clock = {
+    nowMs: () => this.#turn,
+    bootMs: () => this.#turn,
+    wallMs: () => this.#turn,
     after: () => () => {},
-    defer: (fn) => void this.deferred.push(fn),
+    defer: (fn) => void this.#deferred.push(fn),
   };
 
   constructor(setting: Setting, log: readonly Entry[]) {
-    this.setting = setting;
-    this.log = log;
+    this.#setting = setting;
+    this.#log = log;
   }
 
   async run(): Promise<Ended> {
-    const { entriesPerAppend, commitLag, restartsAt } = this.setting;
-    const last = this.log.length;
+    const { entriesPerAppend, commitLag, restartsAt } = this.#setting;
+    const last = this.#log.length;
     const restarts = new Set(restartsAt);
-    let driver = await this.start();
+    let driver = await this.#start();
     for (let sent = 0; sent < last; ) {
       const due = [...restarts].find((percent) => percent * last <= sent * 100);
       if (due !== undefined) {
         restarts.delete(due);
-        await this.pass(this.setting.turnsBeforeRestart);
-        driver = await this.start();
+        await this.#pass(this.#setting.turnsBeforeRestart);
+        driver = await this.#start();
         sent = driver.state.log.lastIndex;
       }
       const end = Math.min(last, sent + entriesPerAppend);
-      this.append(driver, sent, end, Math.max(0, end - commitLag));
+      this.#append(driver, sent, end, Math.max(0, end - commitLag));
       sent = end;
-      await this.pass();
+      await this.#pass();
     }
-    this.append(driver, last, last, last);
+    this.#append(driver, last, last, last);
     for (let turn = 0; driver.appliedIndex < last; turn += 1) {
       if (turn > 1_000) throw new Error(`Applied ${driver.appliedIndex} of ${last} entries.`);
-      await this.pass();
+      await this.#pass();
     }
     driver.stop();
-    return { hash: hashState(this.host.store), results: this.results };
+    return { hash: hashState(this.#host.store), results: this.#results };
   }
 
   /** Starts as after a crash, from only the current contents of the storage. */
-  private async start(): Promise<CoreDriver<CommandResult>> {
-    this.driver?.stop();
-    this.deferred = [];
-    this.batches = new MemoryBatchStore(this.batches.contents());
-    this.slots = new MemorySlotFile(this.slots.contents());
-    this.snapshots = new MemorySnapshotFiles(this.snapshots.contents());
-    this.host = createMachineHost();
-    const { batches, slots, snapshots } = this;
+  async #start(): Promise<CoreDriver<CommandResult>> {
+    this.#driver?.stop();
+    this.#deferred = [];
+    this.#batches = new MemoryBatchStore(this.#batches.contents());
+    this.#slots = new MemorySlotFile(this.#slots.contents());
+    this.#snapshots = new MemorySnapshotFiles(this.#snapshots.contents());
+    this.#host = createMachineHost();
+    const batches = this.#batches;
+    const slots = this.#slots;
+    const snapshots = this.#snapshots;
     const store = await openLog({ batches, slots, snapshots, nodeId: "a" as NodeId, random: systemRandom() });
     const self = memberId(store.identity.nodeId, store.identity.incarnation);
     const voters = [self, leader].map((id) => ({ id, address: "ws://127.0.0.1:1" }));
@@ -136,30 +138,30 @@ class Follower {
         : await store.initialize({ clusterId: "c".repeat(32), configuration: votersOnly(voters) });
     if (restored.snapshot !== undefined) {
       this.restored += 1;
-      await restoreMachine(this.host.machine, store.snapshots, restored.snapshot, {
-        ...this.clock,
+      await restoreMachine(this.#host.machine, store.snapshots, restored.snapshot, {
+        ...this.#clock,
         defer: setImmediate,
       });
     }
     const { maxCachedBytes, turnsPerWrite, heartbeatMs, snapshotEntries, compactionTailEntries } =
-      this.setting;
+      this.#setting;
     const resolved = resolveRaftOptions({
       heartbeatMs,
       snapshotEntries,
       snapshotGrowthPercent: 0,
       compactionTailEntries,
     });
-    const { host } = this;
-    this.driver = new CoreDriver<CommandResult>(
+    const host = this.#host;
+    this.#driver = new CoreDriver<CommandResult>(
       { ...coreOptions(resolved, self, 1), maxCachedBytes },
       restored,
       {
-        clock: this.clock,
+        clock: this.#clock,
         log: slowed(store, async () => {
           for (let turn = 0; turn < turnsPerWrite; turn += 1) await nextTurn();
         }),
-        machine: { ...host.machine, apply: (entry) => this.apply(entry) },
-        scheduler: new Scheduler(this.clock, (error) => {
+        machine: { ...host.machine, apply: (entry) => this.#apply(entry) },
+        scheduler: new Scheduler(this.#clock, (error) => {
           throw error;
         }),
         waiters: new Waiters(),
@@ -167,52 +169,52 @@ class Follower {
         observer: {},
         options: resolved,
         snapshotEvent: (event) => {
-          if (event.kind === "snapshotFailed") this.failure ??= new Error(event.reason);
+          if (event.kind === "snapshotFailed") this.#failure ??= new Error(event.reason);
         },
         send: () => {},
         roleChanged: () => {},
         membershipChanged: () => {},
         failed: (error) => {
-          this.failure ??= error;
+          this.#failure ??= error;
         },
       },
     );
-    return this.driver;
+    return this.#driver;
   }
 
-  private apply(entry: Entry): CommandResult {
-    const result = this.host.machine.apply(entry);
+  #apply(entry: Entry): CommandResult {
+    const result = this.#host.machine.apply(entry);
     const text = JSON.stringify(toValues(resultField, result));
-    expect(this.results.get(entry.index) ?? text, `entry ${entry.index}, replayed`).toBe(text);
-    this.results.set(entry.index, text);
+    expect(this.#results.get(entry.index) ?? text, `entry ${entry.index}, replayed`).toBe(text);
+    this.#results.set(entry.index, text);
     return result;
   }
 
-  private append(driver: CoreDriver<CommandResult>, previous: number, end: number, commit: number): void {
+  #append(driver: CoreDriver<CommandResult>, previous: number, end: number, commit: number): void {
     driver.push({
       kind: "received",
       from: leader,
       message: {
         kind: "appendRequest",
-        term: this.log.at(-1)?.term ?? asTerm(1),
+        term: this.#log.at(-1)?.term ?? asTerm(1),
         epoch: 1,
         prevIndex: asIndex(previous),
-        prevTerm: this.log[previous - 1]?.term ?? asTerm(0),
+        prevTerm: this.#log[previous - 1]?.term ?? asTerm(0),
         commitIndex: asIndex(commit),
-        entries: this.log.slice(previous, end),
+        entries: this.#log.slice(previous, end),
       },
     });
   }
 
-  private async pass(turns = 1): Promise<void> {
-    for (const last = this.turn + turns; this.turn < last; ) {
-      this.turn += 1;
-      for (const fn of this.deferred.splice(0)) fn();
+  async #pass(turns = 1): Promise<void> {
+    for (const last = this.#turn + turns; this.#turn < last; ) {
+      this.#turn += 1;
+      for (const fn of this.#deferred.splice(0)) fn();
       await nextTurn();
     }
-    if (this.failure !== undefined) throw this.failure;
-    if (this.setting.readsMeanwhile) {
-      listPairs(this.host.store, { from: "", to: "" }, { limit: 2, reverse: true, keysOnly: true });
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#setting.readsMeanwhile) {
+      listPairs(this.#host.store, { from: "", to: "" }, { limit: 2, reverse: true, keysOnly: true });
     }
   }
 }

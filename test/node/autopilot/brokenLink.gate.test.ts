@@ -3,17 +3,13 @@ import { expect, it, vi } from "vitest";
 import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
 import { type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
-interface Dials {
-  request(attempt: { host: string; address: string }, outcome: unknown): void;
-}
-
 /**
  * Drops the dials of `diallers` to the other node, as a firewall would. A cut in one direction cannot do this, because
  * it also stops the handshakes of the other node. Returns a function that repairs the link.
  */
 async function breakLink(fleet: Replicas, diallers: string): Promise<() => void> {
   await fleet.lead("n1");
-  const network = fleet.stage.world.network as unknown as Dials;
+  const { network } = fleet.stage.world;
   const request = network.request.bind(network);
   const firewall = vi.spyOn(network, "request").mockImplementation((attempt, outcome) => {
     if (!diallers.includes(attempt.host) || attempt.address !== fleet.host(otherOf(attempt.host)).address)

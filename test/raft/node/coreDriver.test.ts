@@ -30,9 +30,9 @@ class Rig {
   /** Completes the write in flight. */
   finish: () => void = () => {};
   readonly checkpoint = vi.fn(async () => {});
-  private timers: { atMs: number; fn: () => void }[] = [];
-  private nowMs = 0;
-  private readonly deferred: (() => void)[] = [];
+  #timers: { atMs: number; fn: () => void }[] = [];
+  #nowMs = 0;
+  readonly #deferred: (() => void)[] = [];
 
   constructor(
     voters: readonly MemberId[],
@@ -57,16 +57,16 @@ class Rig {
       },
     };
     const clock = {
-      nowMs: () => this.nowMs,
-      bootMs: () => this.nowMs,
-      wallMs: () => this.nowMs,
+      nowMs: () => this.#nowMs,
+      bootMs: () => this.#nowMs,
+      wallMs: () => this.#nowMs,
       after: (delayMs: number, fn: () => void) => {
-        this.timers.push({ atMs: this.nowMs + delayMs, fn });
+        this.#timers.push({ atMs: this.#nowMs + delayMs, fn });
         return () => {
-          this.timers = this.timers.filter((timer) => timer.fn !== fn);
+          this.#timers = this.#timers.filter((timer) => timer.fn !== fn);
         };
       },
-      defer: (fn: () => void) => void this.deferred.push(fn),
+      defer: (fn: () => void) => void this.#deferred.push(fn),
     };
     this.driver = new CoreDriver(coreOptions(resolveRaftOptions({}), self, 1), restored, {
       clock,
@@ -89,9 +89,9 @@ class Rig {
 
   /** Advances the clock, and runs the timers that were set before and are due. */
   wait(delayMs: number): void {
-    this.nowMs += delayMs;
-    const due = this.timers.filter(({ atMs }) => atMs <= this.nowMs);
-    this.timers = this.timers.filter((timer) => !due.includes(timer));
+    this.#nowMs += delayMs;
+    const due = this.#timers.filter(({ atMs }) => atMs <= this.#nowMs);
+    this.#timers = this.#timers.filter((timer) => !due.includes(timer));
     for (const { fn } of due) fn();
   }
 
@@ -100,8 +100,8 @@ class Rig {
     for (const event of events) this.driver.push(event);
     for (let round = 0; round < 20; round += 1) {
       for (let hop = 0; hop < 5; hop += 1) await Promise.resolve();
-      this.nowMs += 1;
-      for (const fn of this.deferred.splice(0)) fn();
+      this.#nowMs += 1;
+      for (const fn of this.#deferred.splice(0)) fn();
     }
     expect(this.failures).toEqual([]);
   }

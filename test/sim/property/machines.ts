@@ -27,14 +27,14 @@ export function decoded<Command>({ data }: CommandEntry): Command {
 /** Correct if `amount` is deterministic. */
 export class Counter implements StateMachine<number> {
   value = 0;
-  private readonly amount: (by: number) => number;
+  readonly #amount: (by: number) => number;
 
   constructor(amount: (by: number) => number = (by) => by) {
-    this.amount = amount;
+    this.#amount = amount;
   }
 
   apply(entry: CommandEntry): number {
-    this.value += this.amount(decoded<Increment>(entry).by);
+    this.value += this.#amount(decoded<Increment>(entry).by);
     return this.value;
   }
 }
@@ -42,16 +42,16 @@ export class Counter implements StateMachine<number> {
 /** Buggy: restores its value from disk and then applies the whole log again. */
 export class RestoredCounter implements StateMachine<number> {
   value: number;
-  private readonly disk: Map<string, unknown>;
+  readonly #disk: Map<string, unknown>;
 
   constructor(disk: Map<string, unknown>) {
-    this.disk = disk;
+    this.#disk = disk;
     this.value = (disk.get("value") as number | undefined) ?? 0;
   }
 
   apply(entry: CommandEntry): number {
     this.value += decoded<Increment>(entry).by;
-    this.disk.set("value", this.value);
+    this.#disk.set("value", this.value);
     return this.value;
   }
 }
@@ -68,20 +68,20 @@ export function requests(): Arbitrary<Request> {
 /** Deduplicates retries, but remembers only the last `remembered` ids. */
 export class SessionCounter implements StateMachine<number> {
   value = 0;
-  private readonly results = new Map<number, number>();
-  private readonly remembered: number;
+  readonly #results = new Map<number, number>();
+  readonly #remembered: number;
 
   constructor(remembered: number) {
-    this.remembered = remembered;
+    this.#remembered = remembered;
   }
 
   apply(entry: CommandEntry): number {
     const request = decoded<Request>(entry);
-    const cached = this.results.get(request.id);
+    const cached = this.#results.get(request.id);
     if (cached !== undefined) return cached;
     this.value += request.by;
-    this.results.set(request.id, this.value);
-    if (this.results.size > this.remembered) this.results.delete([...this.results.keys()][0] as number);
+    this.#results.set(request.id, this.value);
+    if (this.#results.size > this.#remembered) this.#results.delete([...this.#results.keys()][0] as number);
     return this.value;
   }
 }

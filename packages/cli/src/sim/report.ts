@@ -96,43 +96,43 @@ export interface SimSummary {
 }
 
 export class SimTally {
-  private seeds = 0;
-  private events = 0;
-  private violations = 0;
-  private readonly counts: Record<(typeof counted)[number], Counts> = {
+  #seeds = 0;
+  #events = 0;
+  #violations = 0;
+  readonly #counts: Record<(typeof counted)[number], Counts> = {
     faults: {},
     operations: {},
     invariants: {},
     probes: {},
   };
-  private readonly hashes = createHash("sha256");
-  private lastHash = "";
-  private readonly nowMs: () => number;
-  private readonly beganMs: number;
+  readonly #hashes = createHash("sha256");
+  #lastHash = "";
+  readonly #nowMs: () => number;
+  readonly #beganMs: number;
 
   constructor(nowMs: () => number) {
-    this.nowMs = nowMs;
-    this.beganMs = nowMs();
+    this.#nowMs = nowMs;
+    this.#beganMs = nowMs();
   }
 
   add(outcome: SeedOutcome): void {
-    this.seeds += 1;
-    this.events += outcome.events;
-    if (outcome.failure !== undefined) this.violations += 1;
+    this.#seeds += 1;
+    this.#events += outcome.events;
+    if (outcome.failure !== undefined) this.#violations += 1;
     for (const list of counted)
-      for (const name of outcome[list]) this.counts[list][name] = (this.counts[list][name] ?? 0) + 1;
-    this.hashes.update(outcome.traceHash);
-    this.lastHash = outcome.traceHash;
+      for (const name of outcome[list]) this.#counts[list][name] = (this.#counts[list][name] ?? 0) + 1;
+    this.#hashes.update(outcome.traceHash);
+    this.#lastHash = outcome.traceHash;
   }
 
   summary(withProbes: boolean = false): SimSummary {
-    const { probes, ...counts } = this.counts;
-    const hash = this.seeds === 1 ? this.lastHash : this.hashes.copy().digest("hex").slice(0, 16);
+    const { probes, ...counts } = this.#counts;
+    const hash = this.#seeds === 1 ? this.#lastHash : this.#hashes.copy().digest("hex").slice(0, 16);
     return {
-      seeds: this.seeds,
-      events: this.events,
-      eventsPerS: Math.round(this.events / this.seconds()),
-      violations: this.violations,
+      seeds: this.#seeds,
+      events: this.#events,
+      eventsPerS: Math.round(this.#events / this.#seconds()),
+      violations: this.#violations,
       ...counts,
       ...(withProbes && { probes }),
       traceHash: hash,
@@ -141,7 +141,7 @@ export class SimTally {
 
   progress(all: number): string {
     const { seeds, eventsPerS } = this.summary();
-    const perS = (seeds / this.seconds()).toFixed(1);
+    const perS = (seeds / this.#seconds()).toFixed(1);
     return `${seeds} of ${all} seeds, ${perS} seeds/s, ${eventsPerS} events/s`;
   }
 
@@ -149,16 +149,16 @@ export class SimTally {
     const { seeds, events, eventsPerS, violations, invariants, traceHash } = this.summary();
     const verdict = violations === 0 ? "no violation" : "a violation";
     return [
-      ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.counts.probes).sort()), ""] : []),
+      ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.#counts.probes).sort()), ""] : []),
       // One seed has a story instead of counts.
-      ...(seeds === 1 ? [`Checked: ${Object.keys(invariants).join(", ")}`] : [...this.table(), ""]),
+      ...(seeds === 1 ? [`Checked: ${Object.keys(invariants).join(", ")}`] : [...this.#table(), ""]),
       `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
       `trace hash ${traceHash}`,
     ];
   }
 
-  private table(): readonly string[] {
-    const { faults, operations, invariants } = this.counts;
+  #table(): readonly string[] {
+    const { faults, operations, invariants } = this.#counts;
     const columns = [faults, operations, invariants].map(rowsOf);
     const length = Math.max(...columns.map((column) => column.length));
     const rows = Array.from({ length }, (_, at) =>
@@ -172,11 +172,11 @@ export class SimTally {
 
   /** Returns the required probes that no seed reached. */
   missing(required: readonly string[]): readonly string[] {
-    return required.filter((probe) => !(probe in this.counts.probes));
+    return required.filter((probe) => !(probe in this.#counts.probes));
   }
 
-  private seconds(): number {
-    return Math.max(0.001, (this.nowMs() - this.beganMs) / 1_000);
+  #seconds(): number {
+    return Math.max(0.001, (this.#nowMs() - this.#beganMs) / 1_000);
   }
 }
 

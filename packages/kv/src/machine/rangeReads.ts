@@ -165,36 +165,37 @@ class PageCandidates {
   /** The keys that can still be on the page. If the read is sorted by key, this range shrinks once the page is full. */
   range: KeyRange;
   readonly pairs: OrderedMap<PairRecord, undefined>;
-  private readonly read: RangeRead;
-  private bytes = 0;
+  readonly #read: RangeRead;
+  #bytes = 0;
 
   constructor(read: RangeRead) {
     this.range = read.range;
-    this.read = read;
+    this.#read = read;
     this.pairs = createOrderedMap((a, b) => pairOrder(read, a, b));
   }
 
   add(pair: PairRecord): void {
-    const { pairs, read } = this;
+    const { pairs } = this;
+    const read = this.#read;
     pairs.set(pair, undefined);
-    this.bytes += this.bytesOf(pair);
-    if (!this.overflows(pairs.size, this.bytes)) return;
+    this.#bytes += this.#bytesOf(pair);
+    if (!this.#overflows(pairs.size, this.#bytes)) return;
     let last = pairs.maxKey() as PairRecord;
-    while (this.overflows(pairs.size - 1, this.bytes - this.bytesOf(last))) {
+    while (this.#overflows(pairs.size - 1, this.#bytes - this.#bytesOf(last))) {
       pairs.delete(last);
-      this.bytes -= this.bytesOf(last);
+      this.#bytes -= this.#bytesOf(last);
       last = pairs.maxKey() as PairRecord;
     }
     if (read.sortBy === undefined)
       this.range = read.reverse ? { ...this.range, from: last.key } : { ...this.range, to: last.key };
   }
 
-  private overflows(count: number, bytes: number): boolean {
-    return count > this.read.limit || (count > 1 && bytes > (this.read.maxBytes ?? maxPageBytes));
+  #overflows(count: number, bytes: number): boolean {
+    return count > this.#read.limit || (count > 1 && bytes > (this.#read.maxBytes ?? maxPageBytes));
   }
 
-  private bytesOf({ key, value }: PairRecord): number {
-    return pairOverheadBytes + key.length + (this.read.keysOnly ? 0 : value.length);
+  #bytesOf({ key, value }: PairRecord): number {
+    return pairOverheadBytes + key.length + (this.#read.keysOnly ? 0 : value.length);
   }
 }
 

@@ -49,25 +49,25 @@ export class SimulatedCluster {
   /** The members that asked to leave the cluster. */
   readonly leavers: Set<MemberId> = new Set();
   /** The requests for membership changes that have not ended, with the process that made each. */
-  private readonly requests = new Set<{ readonly process: SimulatedProcess | undefined }>();
-  private readonly exits: ExitChecker;
-  private readonly factory: NodeFactory;
-  private readonly diskRandom: DeterministicRandom;
+  readonly #requests = new Set<{ readonly process: SimulatedProcess | undefined }>();
+  readonly #exits: ExitChecker;
+  readonly #factory: NodeFactory;
+  readonly #diskRandom: DeterministicRandom;
 
-  private readonly initialHosts: readonly SimulatedHost[];
+  readonly #initialHosts: readonly SimulatedHost[];
 
   /** Creates `count` initial members, plus `spares` additional hosts that may join later. */
   constructor(world: World, checks: Checks, count: number, factory: NodeFactory, spares: number = 0) {
     this.world = world;
     this.checks = checks;
-    this.factory = factory;
+    this.#factory = factory;
     this.detectsRemoval = factory.detectsRemoval === true;
-    this.exits = new ExitChecker(this);
-    this.diskRandom = world.random("disk");
+    this.#exits = new ExitChecker(this);
+    this.#diskRandom = world.random("disk");
     const names = nodeNames(count + spares);
-    this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskRandom, at >= count));
-    this.initialHosts = this.hosts.slice(0, count);
-    checks.onLaterCluster = (founder) => this.checkLaterCluster(founder);
+    this.hosts = names.map((name, at) => new SimulatedHost(name, this.#diskRandom, at >= count));
+    this.#initialHosts = this.hosts.slice(0, count);
+    checks.onLaterCluster = (founder) => this.#checkLaterCluster(founder);
   }
 
   /**
@@ -76,7 +76,7 @@ export class SimulatedCluster {
    */
   useAutopilot(options: AutopilotOptions, listed: number, startsAlone: boolean): void {
     for (const [at, host] of this.hosts.entries()) {
-      const peers = peersOption(this.initialHosts.slice(0, startsAlone && at === 0 ? 1 : listed));
+      const peers = peersOption(this.#initialHosts.slice(0, startsAlone && at === 0 ? 1 : listed));
       host.autopilot = { peers, options };
     }
   }
@@ -98,12 +98,12 @@ export class SimulatedCluster {
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
     if (host.autopilot !== undefined) return host.autopilot.peers;
     if (host.joins !== undefined) return peersOption([host]);
-    if (this.initialHosts.includes(host)) return peersOption(this.initialHosts);
-    return peersOption([...this.initialHosts.slice(0, maxVoters - 1), host]);
+    if (this.#initialHosts.includes(host)) return peersOption(this.#initialHosts);
+    return peersOption([...this.#initialHosts.slice(0, maxVoters - 1), host]);
   }
 
   /** Returns the hosts that `host` needs for a bootstrap. The list is empty if `host` asks to join instead. */
-  private listedBy(host: SimulatedHost): readonly SimulatedHost[] {
+  #listedBy(host: SimulatedHost): readonly SimulatedHost[] {
     return host.joins === undefined ? Object.keys(this.peersOf(host)).map((name) => this.host(name)) : [];
   }
 
@@ -111,11 +111,11 @@ export class SimulatedCluster {
    * Checks the lists of all nodes, because the founder's own list proves nothing. A node that lists only itself has
    * always lost all the data in its list.
    */
-  private checkLaterCluster({ member, clusterId }: MemberHistory): void {
+  #checkLaterCluster({ member, clusterId }: MemberHistory): void {
     const { history } = this.checks;
     history.probe("second cluster");
     const kept = this.hosts
-      .flatMap((host) => this.listedBy(host))
+      .flatMap((host) => this.#listedBy(host))
       .find((host) => (host.member?.clusterId ?? clusterId) !== clusterId);
     history.require(
       kept === undefined,
@@ -177,12 +177,12 @@ export class SimulatedCluster {
     host.process = process;
     host.log = undefined;
     this.world.trace.note(host.name, `process starts (start ${host.starts})`);
-    process.onExit(() => this.ended(host));
+    process.onExit(() => this.#ended(host));
     const pendingCrash = host.crashOnNextStart;
     host.crashOnNextStart = undefined;
     if (pendingCrash !== undefined) process.injectAt(pendingCrash.calls, pendingCrash.inject);
     this.world.scheduler.schedule(0, process, () => {
-      this.factory.start(this, host, process).then(
+      this.#factory.start(this, host, process).then(
         (running) => {
           if (!process.isAlive) return;
           host.running = running;
@@ -190,12 +190,12 @@ export class SimulatedCluster {
           running.closed.then(
             async () => {
               if (host.application && host.stopping === undefined) await host.application.idle(process);
-              this.exit(host, process);
+              this.#exit(host, process);
             },
-            (error: unknown) => this.exit(host, process, error),
+            (error: unknown) => this.#exit(host, process, error),
           );
         },
-        (error: unknown) => this.startFailed(host, process, error),
+        (error: unknown) => this.#startFailed(host, process, error),
       );
     });
   }
@@ -210,7 +210,7 @@ export class SimulatedCluster {
     const isNew = (host.joins ?? host.autopilot) !== undefined && log.lifecycle.kind === "uninitialized";
     if (isNew && host.damage === "wiped") host.damage = "none";
     host.member = this.checks.opened(log.lifecycle, member, host.damage);
-    if (isNew && host.joins !== undefined) this.exits.watchJoin(host);
+    if (isNew && host.joins !== undefined) this.#exits.watchJoin(host);
     return host.member;
   }
 
@@ -221,7 +221,7 @@ export class SimulatedCluster {
     if (host.directory.hasWriteInFlight) this.checks.history.probe("crash with a write in flight");
     if (host.member?.state?.role === "leader") this.checks.history.probe("leader crashed");
     this.world.trace.note(host.name, isSilent ? "power cut" : "killed");
-    if (isSilent) this.exits.powerLost(host);
+    if (isSilent) this.#exits.powerLost(host);
     process.kill();
     this.world.network.processEnded(process, isSilent);
   }
@@ -233,7 +233,7 @@ export class SimulatedCluster {
     if (running === undefined || host.stopping !== undefined) return;
     this.world.trace.note(host.name, leaves ? "asked to leave" : "asked to stop");
     host.stopping = { restarts: false };
-    if (leaves) this.requests.add({ process });
+    if (leaves) this.#requests.add({ process });
     if (leaves && member !== undefined) this.leavers.add(member.member);
     const departureFailed = (error: unknown): void => {
       if (!(error instanceof QuorateError) || error.code !== "TIMED_OUT") throw error;
@@ -279,7 +279,7 @@ export class SimulatedCluster {
     if (this.checks.history.clusterIds.length === 0) return;
     const isEmpty = (listed: readonly SimulatedHost[]): boolean =>
       listed.length > 0 && listed.every(({ member }) => member?.clusterId === undefined);
-    this.isLost ||= !areQuorum(this, () => true) || this.hosts.some((one) => isEmpty(this.listedBy(one)));
+    this.isLost ||= !areQuorum(this, () => true) || this.hosts.some((one) => isEmpty(this.#listedBy(one)));
   }
 
   /**
@@ -306,9 +306,9 @@ export class SimulatedCluster {
         : host.running?.store?.members.change(changes.flatMap(actionsOf));
     if (changed === undefined) return;
     const request = { process: host.process };
-    this.requests.add(request);
+    this.#requests.add(request);
     changed
-      .finally(() => this.requests.delete(request))
+      .finally(() => this.#requests.delete(request))
       .then(
         () => history.probe("membership changed on request"),
         (error: unknown) => {
@@ -320,7 +320,7 @@ export class SimulatedCluster {
 
   /** Returns true if a request of one of `hosts` may still change the voters, although no log shows it yet. */
   isChangeRequested(hosts: readonly SimulatedHost[] = this.hosts): boolean {
-    return [...this.requests].some(({ process }) =>
+    return [...this.#requests].some(({ process }) =>
       hosts.some((host) => host.isUp && host.process === process),
     );
   }
@@ -354,7 +354,7 @@ export class SimulatedCluster {
   useDirectoryOf(host: SimulatedHost, other: SimulatedHost): void {
     this.crash(host, false);
     this.world.trace.note(host.name, `gets a copy of the directory of ${other.name}`);
-    host.directory = new SimulatedDirectory(this.diskRandom);
+    host.directory = new SimulatedDirectory(this.#diskRandom);
     host.directory.restore(other.directory.copy());
   }
 
@@ -400,7 +400,7 @@ export class SimulatedCluster {
     );
   }
 
-  private ended(host: SimulatedHost): void {
+  #ended(host: SimulatedHost): void {
     if (host.member !== undefined) this.checks.ended(host.member);
     host.running = undefined;
     if (host.stopping?.restarts) this.world.scheduler.schedule(0, undefined, () => this.start(host));
@@ -411,21 +411,21 @@ export class SimulatedCluster {
   }
 
   /** A host whose join is permanently rejected becomes a spare again. */
-  private startFailed(host: SimulatedHost, process: SimulatedProcess, error: unknown): void {
+  #startFailed(host: SimulatedHost, process: SimulatedProcess, error: unknown): void {
     const isRefused =
       error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED" && !error.retryable;
     const isSpareAgain = isRefused && host.isJoining;
-    this.exit(host, process, error);
+    this.#exit(host, process, error);
     if (isSpareAgain) host.isSpare = true;
   }
 
-  private exit(host: SimulatedHost, process: SimulatedProcess, error?: unknown): void {
+  #exit(host: SimulatedHost, process: SimulatedProcess, error?: unknown): void {
     if (!process.isAlive) return;
     const reason = error === undefined ? "closed" : errorMessage(error);
     this.world.trace.note(host.name, `process exits: ${reason}`);
     host.stopReason = reason;
     if (host.damage === "rolledBack") this.checks.history.probe("older directory refused");
-    if (error !== undefined && !this.exits.isExpected(host, error)) {
+    if (error !== undefined && !this.#exits.isExpected(host, error)) {
       this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
     } else if (host.isJoining && host.joins !== undefined) {
       // A fault prevented the join, so restart the node, as a process supervisor would.

@@ -23,22 +23,22 @@ const contactWithinMs = 2 * defaultLinkSettings.retryMaxMs + 500;
 const addWithinMs = 15_000;
 
 export class ExitChecker {
-  private readonly cluster: CheckedHosts & { readonly world: World };
+  readonly #cluster: CheckedHosts & { readonly world: World };
   /** The hosts that should have joined by now, because a member was available for long enough. */
-  private readonly overdue = new Set<SimulatedHost>();
+  readonly #overdue = new Set<SimulatedHost>();
   /**
    * A partition can drop a connection attempt. For each healed path, this map holds the time by which a dropped attempt
    * has timed out.
    */
-  private readonly dialLostUntilMs = new Map<string, number>();
+  readonly #dialLostUntilMs = new Map<string, number>();
   /** For each member that lost power, the latest time at which its old connections may appear open. */
-  private readonly halfOpenUntilMs = new Map<MemberId, number>();
+  readonly #halfOpenUntilMs = new Map<MemberId, number>();
 
-  constructor(cluster: ExitChecker["cluster"]) {
-    this.cluster = cluster;
+  constructor(cluster: CheckedHosts & { readonly world: World }) {
+    this.#cluster = cluster;
     const { paths, scheduler } = cluster.world;
     paths.onHeal((from, to) => {
-      this.dialLostUntilMs.set(`${from}>${to}`, scheduler.nowMs + defaultLinkSettings.dialTimeoutMs);
+      this.#dialLostUntilMs.set(`${from}>${to}`, scheduler.nowMs + defaultLinkSettings.dialTimeoutMs);
     });
   }
 
@@ -46,11 +46,13 @@ export class ExitChecker {
     if (!(error instanceof QuorateError)) return false;
     switch (error.code) {
       case "REMOVED":
-        return host.autopilot === undefined ? !belongs(this.cluster, host) : isDismissed(this.cluster, host);
+        return host.autopilot === undefined
+          ? !belongs(this.#cluster, host)
+          : isDismissed(this.#cluster, host);
       case "TIMED_OUT":
-        return host.autopilot === undefined && host.isJoining && !this.overdue.has(host);
+        return host.autopilot === undefined && host.isJoining && !this.#overdue.has(host);
       case "MEMBERSHIP_CHANGE_REJECTED":
-        return host.isJoining && host.running === undefined && !this.overdue.has(host);
+        return host.isJoining && host.running === undefined && !this.#overdue.has(host);
       case "UNSUPPORTED_VERSION":
         return host.supportedVersion !== undefined;
       case "WRONG_DIRECTORY":
@@ -60,7 +62,7 @@ export class ExitChecker {
         return host.diskProfile.hasFailed || (host.diskProfile.hasSnapshotFailed && host.log === undefined);
       case "DATA_LOST":
         if ((error.cause as Notice | undefined)?.code === "QUORUM_LOST")
-          return !areQuorum(this.cluster, () => true);
+          return !areQuorum(this.#cluster, () => true);
         return host.damage === "rot" || host.damage === "rolledBack";
       default:
         return false;
@@ -68,13 +70,14 @@ export class ExitChecker {
   }
 
   powerLost({ member }: SimulatedHost): void {
-    const { paths, scheduler } = this.cluster.world;
-    if (member !== undefined) this.halfOpenUntilMs.set(member.member, scheduler.nowMs + paths.link.silenceMs);
+    const { paths, scheduler } = this.#cluster.world;
+    if (member !== undefined)
+      this.#halfOpenUntilMs.set(member.member, scheduler.nowMs + paths.link.silenceMs);
   }
 
   /** Samples the cluster until the host's current process has joined or ended. */
   watchJoin(host: SimulatedHost): void {
-    const { hosts, world } = this.cluster;
+    const { hosts, world } = this.#cluster;
     const { process } = host;
     const availableMs = new Map<SimulatedHost, number>();
     let isAdded = false;
@@ -85,13 +88,13 @@ export class ExitChecker {
         availableMs.clear();
       }
       for (const peer of hosts) {
-        const ms = this.canServe(peer, host, isAdded) ? (availableMs.get(peer) ?? 0) + sampleIntervalMs : 0;
+        const ms = this.#canServe(peer, host, isAdded) ? (availableMs.get(peer) ?? 0) + sampleIntervalMs : 0;
         availableMs.set(peer, ms);
-        if (ms >= (isAdded ? contactWithinMs : addWithinMs)) this.overdue.add(host);
+        if (ms >= (isAdded ? contactWithinMs : addWithinMs)) this.#overdue.add(host);
       }
       world.scheduler.schedule(sampleIntervalMs, undefined, sample);
     };
-    this.overdue.delete(host);
+    this.#overdue.delete(host);
     sample();
   }
 
@@ -99,22 +102,22 @@ export class ExitChecker {
    * Returns true if `peer` can handle the next step of the join. Adding `joiner` requires a leader with no membership
    * change in progress. Once `joiner` is added, any peer that has the new configuration can contact it.
    */
-  private canServe(peer: SimulatedHost, joiner: SimulatedHost, isAdded: boolean): boolean {
+  #canServe(peer: SimulatedHost, joiner: SimulatedHost, isAdded: boolean): boolean {
     const state = peer.member?.state;
     const id = joiner.member?.member;
     if (state === undefined || id === undefined) return false;
-    if (!this.canSend(peer, joiner) || !this.canSend(joiner, peer)) return false;
-    if (this.cluster.world.scheduler.nowMs < (this.halfOpenUntilMs.get(id) ?? 0)) return false;
+    if (!this.#canSend(peer, joiner) || !this.#canSend(joiner, peer)) return false;
+    if (this.#cluster.world.scheduler.nowMs < (this.#halfOpenUntilMs.get(id) ?? 0)) return false;
     const { index, configuration } = newestConfiguration(state.log);
     if (isAdded) return isMember(configuration, id);
     if (state.leaderState === undefined || isJoint(configuration)) return false;
     return state.commitIndex >= Math.max(index, state.leaderState.noopIndex);
   }
 
-  private canSend(from: SimulatedHost, to: SimulatedHost): boolean {
-    const { paths, scheduler } = this.cluster.world;
+  #canSend(from: SimulatedHost, to: SimulatedHost): boolean {
+    const { paths, scheduler } = this.#cluster.world;
     if (!from.isUp || from.isPaused || from.process?.eventMs !== 0) return false;
-    const lostUntilMs = this.dialLostUntilMs.get(`${from.name}>${to.name}`) ?? 0;
+    const lostUntilMs = this.#dialLostUntilMs.get(`${from.name}>${to.name}`) ?? 0;
     return paths.isIntact(from.name, to.name) && scheduler.nowMs >= lostUntilMs;
   }
 }

@@ -105,19 +105,19 @@ export class SimulatedHost {
   log: LogStore | undefined;
   /** Frames that earlier processes received. See `withLateFrames`. */
   readonly pastFrames: PastFrame[] = [];
-  private readonly ownDirectory: SimulatedDirectory;
+  readonly #ownDirectory: SimulatedDirectory;
 
   constructor(name: NodeId, random: DeterministicRandom, isSpare: boolean) {
     this.name = name;
     this.isSpare = isSpare;
     this.address = addressOf(name);
-    this.ownDirectory = new SimulatedDirectory(random);
-    this.directory = this.ownDirectory;
+    this.#ownDirectory = new SimulatedDirectory(random);
+    this.directory = this.#ownDirectory;
   }
 
   /** True if the host has a copy of another node's directory. */
   get isForeign(): boolean {
-    return this.directory !== this.ownDirectory;
+    return this.directory !== this.#ownDirectory;
   }
 
   setClockRate(rate: number): void {
@@ -126,7 +126,7 @@ export class SimulatedHost {
   }
 
   restoreOwnDirectory(): void {
-    this.directory = this.ownDirectory;
+    this.directory = this.#ownDirectory;
   }
 
   /** True if the process is running or paused. */

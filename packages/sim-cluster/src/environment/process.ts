@@ -16,39 +16,39 @@ export class SimulatedProcess {
   isPaused = false;
   /** Called when a pause begins or ends. */
   onPause: ((isPaused: boolean) => void) | undefined;
-  private readonly scheduler: Scheduler;
-  private readonly exitListeners = new Set<() => void>();
-  private held: Task[] = [];
+  readonly #scheduler: Scheduler;
+  readonly #exitListeners = new Set<() => void>();
+  #held: Task[] = [];
   /** The time at which the machine was suspended, or undefined if it is not suspended. */
   suspendedSinceMs: number | undefined;
   /** The time that each event takes. It is 0 unless the process is starved. */
   eventMs = 0;
-  private freeAtMs = 0;
-  private backlog: Task[] = [];
-  private isWaking = false;
+  #freeAtMs = 0;
+  #backlog: Task[] = [];
+  #isWaking = false;
   /** The task that was taken from `backlog` and runs next. */
-  private released: Task | undefined;
-  private pendingCrash: { left: number; readonly inject: () => void } | undefined;
+  #released: Task | undefined;
+  #pendingCrash: { left: number; readonly inject: () => void } | undefined;
 
   constructor(name: string, scheduler: Scheduler, originMs: number, bound?: ClockBound) {
     this.name = name;
-    this.scheduler = scheduler;
+    this.#scheduler = scheduler;
     this.clock = new ProcessClock(scheduler, this, originMs, bound);
     if (bound !== undefined) this.onExit(() => bound.forget(this.clock));
   }
 
   /** Registers a callback that runs once, when the process dies. */
   onExit(watcher: () => void): void {
-    this.exitListeners.add(watcher);
+    this.#exitListeners.add(watcher);
   }
 
   kill(): void {
     if (!this.isAlive) return;
     this.isAlive = false;
-    this.held = [];
-    this.backlog = [];
-    this.pendingCrash = undefined;
-    for (const watcher of this.exitListeners) watcher();
+    this.#held = [];
+    this.#backlog = [];
+    this.#pendingCrash = undefined;
+    for (const watcher of this.#exitListeners) watcher();
   }
 
   pause(): void {
@@ -60,7 +60,7 @@ export class SimulatedProcess {
   suspend(): void {
     if (this.isPaused) return;
     this.pause();
-    this.suspendedSinceMs = this.scheduler.nowMs;
+    this.suspendedSinceMs = this.#scheduler.nowMs;
   }
 
   /**
@@ -71,18 +71,18 @@ export class SimulatedProcess {
     if (!this.isPaused) return;
     this.isPaused = false;
     this.onPause?.(false);
-    const held = this.held;
-    this.held = [];
+    const held = this.#held;
+    this.#held = [];
     if (this.suspendedSinceMs !== undefined) {
-      this.wakeUp(held, this.scheduler.nowMs - this.suspendedSinceMs);
+      this.#wakeUp(held, this.#scheduler.nowMs - this.suspendedSinceMs);
       return;
     }
     if (!timersFirst) {
-      this.scheduler.reschedule(held);
+      this.#scheduler.reschedule(held);
       return;
     }
-    this.scheduler.reschedule(held.filter((one) => one.isTimer));
-    this.scheduler.reschedule(held.filter((one) => !one.isTimer));
+    this.#scheduler.reschedule(held.filter((one) => one.isTimer));
+    this.#scheduler.reschedule(held.filter((one) => !one.isTimer));
   }
 
   /**
@@ -92,10 +92,10 @@ export class SimulatedProcess {
   starve(eventMs: number): void {
     this.eventMs = eventMs;
     if (eventMs > 0) return;
-    const { backlog } = this;
-    this.backlog = [];
-    this.released = undefined;
-    this.scheduler.reschedule(backlog);
+    const backlog = this.#backlog;
+    this.#backlog = [];
+    this.#released = undefined;
+    this.#scheduler.reschedule(backlog);
   }
 
   /**
@@ -103,11 +103,11 @@ export class SimulatedProcess {
    * sending a frame. Reading the clock does not count.
    */
   injectAt(count: number, inject: () => void): void {
-    this.pendingCrash = { left: count, inject };
+    this.#pendingCrash = { left: count, inject };
   }
 
   cancelCrash(): void {
-    this.pendingCrash = undefined;
+    this.#pendingCrash = undefined;
   }
 
   /**
@@ -115,11 +115,11 @@ export class SimulatedProcess {
    * this method before they do any work.
    */
   countInteraction(): void {
-    const { pendingCrash } = this;
+    const pendingCrash = this.#pendingCrash;
     if (pendingCrash === undefined) return;
     pendingCrash.left -= 1;
     if (pendingCrash.left > 0) return;
-    this.pendingCrash = undefined;
+    this.#pendingCrash = undefined;
     pendingCrash.inject();
   }
 
@@ -129,47 +129,47 @@ export class SimulatedProcess {
    */
   takes(task: Task): boolean {
     if (this.isPaused) {
-      if (task === this.released) this.released = undefined;
-      this.held.push(task);
+      if (task === this.#released) this.#released = undefined;
+      this.#held.push(task);
       return false;
     }
-    if (this.eventMs > 0 && !this.hasTimeFor(task)) return false;
-    if (this.pendingCrash !== undefined) this.countInteraction();
+    if (this.eventMs > 0 && !this.#hasTimeFor(task)) return false;
+    if (this.#pendingCrash !== undefined) this.countInteraction();
     return this.isAlive;
   }
 
-  private hasTimeFor(task: Task): boolean {
-    const { nowMs } = this.scheduler;
-    const isNext = this.backlog.length === 0 && this.released === undefined && nowMs >= this.freeAtMs;
-    if (task === this.released || isNext) {
-      this.released = undefined;
-      this.freeAtMs = nowMs + this.eventMs;
-      if (this.backlog.length > 0) this.wakeWhenFree();
+  #hasTimeFor(task: Task): boolean {
+    const { nowMs } = this.#scheduler;
+    const isNext = this.#backlog.length === 0 && this.#released === undefined && nowMs >= this.#freeAtMs;
+    if (task === this.#released || isNext) {
+      this.#released = undefined;
+      this.#freeAtMs = nowMs + this.eventMs;
+      if (this.#backlog.length > 0) this.#wakeWhenFree();
       return true;
     }
-    this.backlog.push(task);
-    this.wakeWhenFree();
+    this.#backlog.push(task);
+    this.#wakeWhenFree();
     return false;
   }
 
-  private wakeWhenFree(): void {
-    if (this.isWaking || this.released !== undefined) return;
-    this.isWaking = true;
-    this.scheduler.schedule(this.freeAtMs - this.scheduler.nowMs, undefined, () => {
-      this.isWaking = false;
-      while (this.released === undefined && this.backlog.length > 0) {
-        this.released = this.scheduler.reschedule(this.backlog.splice(0, 1))[0];
+  #wakeWhenFree(): void {
+    if (this.#isWaking || this.#released !== undefined) return;
+    this.#isWaking = true;
+    this.#scheduler.schedule(this.#freeAtMs - this.#scheduler.nowMs, undefined, () => {
+      this.#isWaking = false;
+      while (this.#released === undefined && this.#backlog.length > 0) {
+        this.#released = this.#scheduler.reschedule(this.#backlog.splice(0, 1))[0];
       }
     });
   }
 
-  private wakeUp(held: readonly Task[], forMs: number): void {
+  #wakeUp(held: readonly Task[], forMs: number): void {
     this.suspendedSinceMs = undefined;
     this.clock.recordSuspend(forMs);
-    this.scheduler.retime(this, (trueMs) => trueMs + forMs);
-    this.scheduler.reschedule(held.filter((one) => !one.isTimer));
+    this.#scheduler.retime(this, (trueMs) => trueMs + forMs);
+    this.#scheduler.reschedule(held.filter((one) => !one.isTimer));
     for (const timer of held.filter((one) => one.isTimer))
-      this.scheduler.reschedule([timer], timer.atMs + forMs);
+      this.#scheduler.reschedule([timer], timer.atMs + forMs);
   }
 }
 
@@ -179,119 +179,120 @@ export class SimulatedProcess {
  * computed with basic arithmetic, so they are the same on every platform.
  */
 class ProcessClock implements Clock {
-  private readonly scheduler: Scheduler;
-  private readonly process: SimulatedProcess;
-  private readonly bound: ClockBound | undefined;
-  private rate = 1;
+  readonly #scheduler: Scheduler;
+  readonly #process: SimulatedProcess;
+  readonly #bound: ClockBound | undefined;
+  #rate = 1;
   /** The true (scheduler) time at which this clock showed `atMs`. */
-  private sinceMs: number;
+  #sinceMs: number;
   /** The reference reading from which later readings of this clock are computed. */
-  private atMs: number;
-  private suspendedMs = 0;
-  private wallOffsetMs: number;
+  #atMs: number;
+  #suspendedMs = 0;
+  #wallOffsetMs: number;
 
   constructor(scheduler: Scheduler, process: SimulatedProcess, originMs: number, bound?: ClockBound) {
-    this.scheduler = scheduler;
-    this.process = process;
-    this.bound = bound;
-    this.sinceMs = scheduler.nowMs;
-    this.atMs = quantised(originMs);
-    this.wallOffsetMs = epochMs + scheduler.nowMs - this.atMs;
+    this.#scheduler = scheduler;
+    this.#process = process;
+    this.#bound = bound;
+    this.#sinceMs = scheduler.nowMs;
+    this.#atMs = quantised(originMs);
+    this.#wallOffsetMs = epochMs + scheduler.nowMs - this.#atMs;
   }
 
   nowMs(): number {
-    return this.shownAt(this.runsUntilMs);
+    return this.#shownAt(this.#runsUntilMs);
   }
 
   bootMs(): number {
-    const { sleepsForMs } = this;
-    return this.nowMs() + this.suspendedMs + (sleepsForMs === 0 ? 0 : quantised(sleepsForMs * this.rate));
+    const sleepsForMs = this.#sleepsForMs;
+    return this.nowMs() + this.#suspendedMs + (sleepsForMs === 0 ? 0 : quantised(sleepsForMs * this.#rate));
   }
 
   wallMs(): number {
-    return Math.floor(this.bootMs() + this.wallOffsetMs);
+    return Math.floor(this.bootMs() + this.#wallOffsetMs);
   }
 
   /** Sets the wall clock. Timers and the monotonic clocks are not affected. */
   setWall(wallMs: number): void {
-    this.wallOffsetMs = wallMs - this.bootMs();
+    this.#wallOffsetMs = wallMs - this.bootMs();
   }
 
   after(delayMs: number, fn: () => void): Cancel {
-    this.process.countInteraction();
-    const wait = this.rate === 1 ? delayMs : this.trueWaitMs(this.nowMs() + quantised(Math.max(0, delayMs)));
-    return this.scheduler.schedule(Math.max(0, wait - this.sleepsForMs), this.process, fn, true);
+    this.#process.countInteraction();
+    const wait =
+      this.#rate === 1 ? delayMs : this.#trueWaitMs(this.nowMs() + quantised(Math.max(0, delayMs)));
+    return this.#scheduler.schedule(Math.max(0, wait - this.#sleepsForMs), this.#process, fn, true);
   }
 
   defer(fn: () => void): void {
-    this.process.countInteraction();
-    this.scheduler.schedule(0, this.process, fn);
+    this.#process.countInteraction();
+    this.#scheduler.schedule(0, this.#process, fn);
   }
 
   /** Moves `bootMs` of a dead process past every deadline, so that a test does not count its leases as valid. */
   passDeadlines(): void {
     const yearsMs = 1e12;
-    this.suspendedMs += yearsMs;
-    this.wallOffsetMs -= yearsMs;
+    this.#suspendedMs += yearsMs;
+    this.#wallOffsetMs -= yearsMs;
   }
 
   /** Makes the clock run `rate` times as fast as true time. */
   setRate(rate: number): void {
-    if (rate === this.rate) return;
-    this.bound?.runsAt(this, rate);
-    this.change(() => {
-      this.atMs = this.nowMs();
-      this.sinceMs = this.runsUntilMs;
-      this.rate = rate;
+    if (rate === this.#rate) return;
+    this.#bound?.runsAt(this, rate);
+    this.#change(() => {
+      this.#atMs = this.nowMs();
+      this.#sinceMs = this.#runsUntilMs;
+      this.#rate = rate;
     });
   }
 
   /** Moves the clock forward. Timers that become due fire immediately. */
   bump(byMs: number): void {
-    this.bound?.recordBump();
-    this.change(() => {
-      this.atMs += quantised(byMs);
+    this.#bound?.recordBump();
+    this.#change(() => {
+      this.#atMs += quantised(byMs);
     });
   }
 
   /** Records that the machine was suspended for `forMs` of true time. Timers keep their remaining delay. */
   recordSuspend(forMs: number): void {
-    this.sinceMs += forMs;
-    this.suspendedMs += quantised(forMs * this.rate);
+    this.#sinceMs += forMs;
+    this.#suspendedMs += quantised(forMs * this.#rate);
   }
 
   /** The current true time. While the machine is suspended, this is the true time at which the suspension began. */
-  private get runsUntilMs(): number {
-    return this.process.suspendedSinceMs ?? this.scheduler.nowMs;
+  get #runsUntilMs(): number {
+    return this.#process.suspendedSinceMs ?? this.#scheduler.nowMs;
   }
 
-  private get sleepsForMs(): number {
-    return this.scheduler.nowMs - this.runsUntilMs;
+  get #sleepsForMs(): number {
+    return this.#scheduler.nowMs - this.#runsUntilMs;
   }
 
-  private shownAt(trueMs: number): number {
-    const passedMs = trueMs - this.sinceMs;
-    return this.atMs + (this.rate === 1 ? passedMs : Math.floor(passedMs * this.rate * 8) / 8);
+  #shownAt(trueMs: number): number {
+    const passedMs = trueMs - this.#sinceMs;
+    return this.#atMs + (this.#rate === 1 ? passedMs : Math.floor(passedMs * this.#rate * 8) / 8);
   }
 
   /** Returns how much true time must pass before this clock reads `dueMs`. */
-  private trueWaitMs(dueMs: number): number {
-    const { runsUntilMs } = this;
-    let waitMs = quantised(Math.max(0, dueMs - this.nowMs()) / this.rate);
-    while (this.shownAt(runsUntilMs + waitMs) < dueMs) waitMs += 0.125;
+  #trueWaitMs(dueMs: number): number {
+    const runsUntilMs = this.#runsUntilMs;
+    let waitMs = quantised(Math.max(0, dueMs - this.nowMs()) / this.#rate);
+    while (this.#shownAt(runsUntilMs + waitMs) < dueMs) waitMs += 0.125;
     return waitMs;
   }
 
   /** Changes the clock, and reschedules timers so that each timer is still due at the same reading of this clock. */
-  private change(run: () => void): void {
+  #change(run: () => void): void {
     const dueMs = new Map<number, number>();
-    this.scheduler.retime(this.process, (trueMs) => {
-      dueMs.set(trueMs, this.shownAt(trueMs));
+    this.#scheduler.retime(this.#process, (trueMs) => {
+      dueMs.set(trueMs, this.#shownAt(trueMs));
       return trueMs;
     });
     run();
-    this.scheduler.retime(this.process, (trueMs) =>
-      Math.max(this.scheduler.nowMs, this.runsUntilMs + this.trueWaitMs(dueMs.get(trueMs) as number)),
+    this.#scheduler.retime(this.#process, (trueMs) =>
+      Math.max(this.#scheduler.nowMs, this.#runsUntilMs + this.#trueWaitMs(dueMs.get(trueMs) as number)),
     );
   }
 }
@@ -307,31 +308,31 @@ const allowedDrift = 0.0099;
  * hold the same lease, and only fencing is guaranteed.
  */
 export class ClockBound {
-  private readonly scheduler: Scheduler;
-  private readonly off = new Set<object>();
-  private lastOffMs = Number.NEGATIVE_INFINITY;
+  readonly #scheduler: Scheduler;
+  readonly #off = new Set<object>();
+  #lastOffMs = Number.NEGATIVE_INFINITY;
 
   constructor(scheduler: Scheduler) {
-    this.scheduler = scheduler;
+    this.#scheduler = scheduler;
   }
 
   /** Records a change of a clock's rate. */
   runsAt(clock: object, rate: number): void {
-    if (Math.abs(rate - 1) > allowedDrift) this.off.add(clock);
+    if (Math.abs(rate - 1) > allowedDrift) this.#off.add(clock);
     else this.forget(clock);
   }
 
   recordBump(): void {
-    this.lastOffMs = this.scheduler.nowMs;
+    this.#lastOffMs = this.#scheduler.nowMs;
   }
 
   /** Called when a clock's drift is within `allowedDrift` again, or when the clock's process has ended. */
   forget(clock: object): void {
-    if (this.off.delete(clock)) this.lastOffMs = this.scheduler.nowMs;
+    if (this.#off.delete(clock)) this.#lastOffMs = this.#scheduler.nowMs;
   }
 
   /** Returns true if no clock has jumped or exceeded `allowedDrift` since `trueMs`. */
   holdsSince(trueMs: number): boolean {
-    return this.off.size === 0 && this.lastOffMs < trueMs;
+    return this.#off.size === 0 && this.#lastOffMs < trueMs;
   }
 }

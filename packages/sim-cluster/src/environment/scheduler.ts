@@ -43,20 +43,20 @@ export class Scheduler {
   nowMs = 0;
   /** The owner of the task that `next` returned last. */
   owner: TaskOwner | undefined;
-  private readonly heap: Task[] = [];
-  private scheduled = 0;
-  private scripted = 0;
+  readonly #heap: Task[] = [];
+  #scheduled = 0;
+  #scripted = 0;
 
   get size(): number {
-    return this.heap.length;
+    return this.#heap.length;
   }
 
   /** Calls `run` after `delayMs`. Tasks that are already scheduled for the same time run first. */
   schedule(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Cancel {
-    this.scheduled += 1;
+    this.#scheduled += 1;
     const atMs = this.nowMs + quantised(Math.max(0, delayMs));
-    const task: Task = { atMs, order: this.scheduled, owner, isTimer, run };
-    this.push(task);
+    const task: Task = { atMs, order: this.#scheduled, owner, isTimer, run };
+    this.#push(task);
     return () => {
       task.run = undefined;
     };
@@ -67,19 +67,19 @@ export class Scheduler {
    * replay runs events in the same order as the original run. Rank 0 runs before rank 1.
    */
   script(rank: 0 | 1, delayMs: number, run: () => void): void {
-    this.scripted += 1;
+    this.#scripted += 1;
     const atMs = this.nowMs + quantised(Math.max(0, delayMs));
-    const order = this.scripted + firstOrders[rank];
-    this.push({ atMs, order, owner: undefined, isTimer: false, run });
+    const order = this.#scripted + firstOrders[rank];
+    this.#push({ atMs, order, owner: undefined, isTimer: false, run });
   }
 
   /** Reschedules the timers of `owner`. `timeOf` maps each old time to a new one. */
   retime(owner: TaskOwner, timeOf: (atMs: number) => number): void {
-    for (const task of this.heap.splice(0)) {
+    for (const task of this.#heap.splice(0)) {
       if (task.owner === owner && task.isTimer) {
         task.atMs = Math.max(this.nowMs, timeOf(task.atMs));
       }
-      this.push(task);
+      this.#push(task);
     }
   }
 
@@ -88,16 +88,16 @@ export class Scheduler {
     const placed: Task[] = [];
     for (const task of held) {
       if (task.run === undefined) continue;
-      this.scheduled += 1;
+      this.#scheduled += 1;
       // Delegate to the original task, so that its cancel function still works.
       const again: Task = {
         atMs,
-        order: this.scheduled,
+        order: this.#scheduled,
         owner: task.owner,
         isTimer: task.isTimer,
         run: () => task.run?.(),
       };
-      this.push(again);
+      this.#push(again);
       placed.push(again);
     }
     return placed;
@@ -109,12 +109,12 @@ export class Scheduler {
    */
   next(untilMs: number): (() => void) | undefined {
     for (;;) {
-      const first = this.heap[0];
+      const first = this.#heap[0];
       if (first === undefined || first.atMs > untilMs) {
         this.nowMs = Math.max(this.nowMs, untilMs);
         return undefined;
       }
-      this.pop();
+      this.#pop();
       this.nowMs = first.atMs;
       const { owner, run } = first;
       if (run === undefined) continue;
@@ -126,8 +126,8 @@ export class Scheduler {
     }
   }
 
-  private push(task: Task): void {
-    const heap = this.heap;
+  #push(task: Task): void {
+    const heap = this.#heap;
     let at = heap.length;
     heap.push(task);
     while (at > 0) {
@@ -140,8 +140,8 @@ export class Scheduler {
     heap[at] = task;
   }
 
-  private pop(): void {
-    const heap = this.heap;
+  #pop(): void {
+    const heap = this.#heap;
     const last = heap.pop() as Task;
     if (heap.length === 0) return;
     let at = 0;

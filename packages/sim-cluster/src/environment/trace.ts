@@ -27,27 +27,27 @@ export class Trace {
   count = 0;
   observer: RunObserver | undefined;
   onFault: ((message: string) => void) | undefined;
-  private hash = 0x811c9dc5;
+  #hash = 0x811c9dc5;
   /** A ring buffer whose oldest line is at `count % kept`. Its objects are reused to avoid allocation. */
-  private readonly ring: Noted[] = [];
-  private readonly kept: number;
-  private readonly scheduler: Scheduler;
-  private readonly listener: ((line: string) => void) | undefined;
+  readonly #ring: Noted[] = [];
+  readonly #kept: number;
+  readonly #scheduler: Scheduler;
+  readonly #listener: ((line: string) => void) | undefined;
 
   constructor(scheduler: Scheduler, kept: number, listener?: (line: string) => void) {
-    this.scheduler = scheduler;
-    this.kept = kept;
-    this.listener = listener;
+    this.#scheduler = scheduler;
+    this.#kept = kept;
+    this.#listener = listener;
   }
 
   /** Adds a line. `who` names a node, a client or a part of the simulator. */
   note(who: string, what: string | TraceLine): void {
-    const atMs = this.scheduler.nowMs;
-    const before = hashName(hashNumber(this.hash, atMs * 8), who);
-    this.hash = typeof what === "string" ? hashText(before, what) : what.hash(before);
-    if (this.kept > 0) this.keep(atMs, who, what);
+    const atMs = this.#scheduler.nowMs;
+    const before = hashName(hashNumber(this.#hash, atMs * 8), who);
+    this.#hash = typeof what === "string" ? hashText(before, what) : what.hash(before);
+    if (this.#kept > 0) this.#keep(atMs, who, what);
     this.count += 1;
-    this.listener?.(textOf({ atMs, who, what }));
+    this.#listener?.(textOf({ atMs, who, what }));
   }
 
   /** Adds the line of a fault. `label` is its short form for the viewer's timeline. */
@@ -62,9 +62,9 @@ export class Trace {
     this.observer?.told?.(text);
   }
 
-  private keep(atMs: number, who: string, what: string | TraceLine): void {
-    const place = this.ring[this.count % this.kept];
-    if (place === undefined) this.ring.push({ atMs, who, what });
+  #keep(atMs: number, who: string, what: string | TraceLine): void {
+    const place = this.#ring[this.count % this.#kept];
+    if (place === undefined) this.#ring.push({ atMs, who, what });
     else {
       place.atMs = atMs;
       place.who = who;
@@ -74,18 +74,18 @@ export class Trace {
 
   /** Adds bytes to the hash without adding a line. */
   absorb(bytes: Uint8Array): void {
-    this.hash = hashBytes(this.hash, bytes);
+    this.#hash = hashBytes(this.#hash, bytes);
   }
 
   hashText(): string {
-    return (hashNumber(this.hash, this.count) >>> 0).toString(16).padStart(8, "0");
+    return (hashNumber(this.#hash, this.count) >>> 0).toString(16).padStart(8, "0");
   }
 
   lastLines(): readonly string[] {
-    const from = this.count % this.kept;
+    const from = this.count % this.#kept;
     const last = [
-      ...this.ring.slice(this.count < this.kept ? this.count : from),
-      ...this.ring.slice(0, from),
+      ...this.#ring.slice(this.count < this.#kept ? this.count : from),
+      ...this.#ring.slice(0, from),
     ];
     return last.map(textOf);
   }

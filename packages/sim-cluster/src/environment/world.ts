@@ -38,8 +38,8 @@ export class World {
   /** Runs an event of the process `owner`, or of the simulator itself. */
   execute: (event: () => void, owner: object | undefined) => void = (event) => event();
   /** The real work for which virtual time is waiting. Stays set if the work fails. */
-  private held: Promise<void> | undefined;
-  private readonly origins: DeterministicRandom;
+  #held: Promise<void> | undefined;
+  readonly #origins: DeterministicRandom;
 
   constructor(
     seed: number,
@@ -49,7 +49,7 @@ export class World {
     this.trace = new Trace(this.scheduler, options.keptLines, options.onLine);
     this.paths = new Paths(this.random("network"));
     this.network = new SimulatedNetwork(this);
-    this.origins = this.random("clock origins");
+    this.#origins = this.random("clock origins");
   }
 
   random(stream: string): DeterministicRandom {
@@ -61,7 +61,7 @@ export class World {
     const created = new SimulatedProcess(
       name,
       this.scheduler,
-      this.origins.below(1_000_000),
+      this.#origins.below(1_000_000),
       this.clockBound,
     );
     created.clock.setWall(this.epochMs + this.scheduler.nowMs);
@@ -82,17 +82,17 @@ export class World {
   /** Runs `work` after all earlier such work, and runs no event meanwhile. If `work` rejects, so does `run`. */
   hold(work: () => Promise<void> | void): void {
     // Later work still runs after a failure, because it may release resources.
-    const held = (this.held ?? Promise.resolve()).finally(work);
-    this.held = held;
+    const held = (this.#held ?? Promise.resolve()).finally(work);
+    this.#held = held;
     const release = (): void => {
-      if (this.held === held) this.held = undefined;
+      if (this.#held === held) this.#held = undefined;
     };
     held.then(release, () => {});
   }
 
   /** Resolves when no work of `hold` is left. */
   async released(): Promise<void> {
-    while (this.held !== undefined) await this.held;
+    while (this.#held !== undefined) await this.#held;
   }
 
   /** Runs events until `untilMs`, or until `isDone` returns true. */
@@ -100,7 +100,7 @@ export class World {
     return new Promise((resolve, reject) => {
       let hasEnded = false;
       const next = (): void => {
-        if (hasEnded || this.held !== undefined) return;
+        if (hasEnded || this.#held !== undefined) return;
         this.isIdle = false;
         try {
           const event = isDone() ? undefined : this.scheduler.next(untilMs);
@@ -120,7 +120,7 @@ export class World {
         timers.setImmediate(() => {
           this.isIdle = true;
           if (hasEnded) return;
-          if (this.held === undefined) turn();
+          if (this.#held === undefined) turn();
           else this.released().then(turn, reject);
         });
       };

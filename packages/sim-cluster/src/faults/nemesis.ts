@@ -54,21 +54,23 @@ export class Nemesis {
   /** The injected faults in order, for replay. */
   readonly injected: ScheduledFault[] = [];
   isOver = false;
-  private readonly cluster: SimulatedCluster;
-  private readonly profile: Profile;
-  private readonly random: DeterministicRandom;
-  private readonly unhealed = new Set<Fault>();
-  private readonly holds = new Set<Hold>();
+  readonly #cluster: SimulatedCluster;
+  readonly #profile: Profile;
+  readonly #random: DeterministicRandom;
+  readonly #unhealed = new Set<Fault>();
+  readonly #holds = new Set<Hold>();
 
   constructor(cluster: SimulatedCluster, profile: Profile) {
-    this.cluster = cluster;
-    this.profile = profile;
-    this.random = cluster.world.random("faults");
+    this.#cluster = cluster;
+    this.#profile = profile;
+    this.#random = cluster.world.random("faults");
   }
 
   /** Injects the profile's faults at random times, until the returned function is called or the cluster is lost. */
   generate(): Cancel {
-    const { cluster, profile, random } = this;
+    const cluster = this.#cluster;
+    const profile = this.#profile;
+    const random = this.#random;
     let isCancelled = Object.keys(profile.faults).length === 0;
     const next = (): void => {
       cluster.world.scheduler.script(0, random.exponential(profile.meanFaultGapMs), () => {
@@ -86,21 +88,22 @@ export class Nemesis {
 
   inject(fault: Fault): void {
     if (this.isOver) return;
-    const { cluster, profile } = this;
+    const cluster = this.#cluster;
+    const profile = this.#profile;
     const { checks, world } = cluster;
     this.injected.push({ atMs: world.scheduler.nowMs, fault });
-    this.unhealed.add(fault);
+    this.#unhealed.add(fault);
     world.trace.fault(faultLabel(fault), describeFault(fault));
     checks.history.probe(`fault ${fault.kind}`);
-    const isActive = (): boolean => !this.isOver && this.unhealed.has(fault);
+    const isActive = (): boolean => !this.isOver && this.#unhealed.has(fault);
     const later = (delayMs: number, run: () => void): void => {
       if (Number.isFinite(delayMs)) world.scheduler.schedule(delayMs, undefined, () => isActive() && run());
     };
     const hold: FaultContext["hold"] = (key, forMs, set) => {
       const held = { fault, key, set };
-      this.holds.add(held);
+      this.#holds.add(held);
       set(true);
-      later(forMs, () => this.release(held));
+      later(forMs, () => this.#release(held));
     };
     const inject = injectors[fault.kind] as (context: FaultContext, fault: Fault) => void;
     inject({ cluster, healthyLatencyMs: profile.meanDiskLatencyMs, isActive, later, hold }, fault);
@@ -108,19 +111,19 @@ export class Nemesis {
 
   /** Ends the faults for which `isChosen` returns true. */
   heal(isChosen: (fault: Fault) => boolean = () => true): void {
-    for (const fault of this.unhealed) if (isChosen(fault)) this.unhealed.delete(fault);
-    for (const held of this.holds) if (!this.unhealed.has(held.fault)) this.release(held);
+    for (const fault of this.#unhealed) if (isChosen(fault)) this.#unhealed.delete(fault);
+    for (const held of this.#holds) if (!this.#unhealed.has(held.fault)) this.#release(held);
   }
 
-  private release(held: Hold): void {
-    this.holds.delete(held);
-    const newest = [...this.holds].findLast(({ key }) => key === held.key);
+  #release(held: Hold): void {
+    this.#holds.delete(held);
+    const newest = [...this.#holds].findLast(({ key }) => key === held.key);
     (newest ?? held).set(newest !== undefined);
   }
 
   /** Stops injecting faults, heals all paths and disks, and resumes or restarts all nodes. */
   end(): void {
-    const { cluster } = this;
+    const cluster = this.#cluster;
     cluster.world.paths.healAll();
     this.freeze(cluster.hosts);
   }
@@ -131,7 +134,7 @@ export class Nemesis {
    */
   freeze(hosts: readonly SimulatedHost[]): void {
     this.isOver = true;
-    const { cluster } = this;
+    const cluster = this.#cluster;
     const { history } = cluster.checks;
     history.onPhase = undefined;
     history.onSnapshot = undefined;
@@ -146,12 +149,13 @@ export class Nemesis {
       host.diskProfile.failsNext = false;
       host.process?.cancelCrash();
       host.crashOnNextStart = undefined;
-      if (healthy.has(host.name)) this.healHost(host);
+      if (healthy.has(host.name)) this.#healHost(host);
     }
   }
 
-  private healHost(host: SimulatedHost): void {
-    const { cluster, profile } = this;
+  #healHost(host: SimulatedHost): void {
+    const cluster = this.#cluster;
+    const profile = this.#profile;
     const { diskProfile } = host;
     setHanging(diskProfile, false);
     const { hasFailed, hasSnapshotFailed } = diskProfile;

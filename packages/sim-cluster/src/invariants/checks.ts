@@ -58,7 +58,7 @@ export class Checks {
   /** Called when a member's process has opened its log. */
   opened(lifecycle: Lifecycle, member: MemberId, damage: Damage): MemberHistory {
     const known = this.history.of(member);
-    if (lifecycle.kind === "initialized") this.joined(known, lifecycle.bootstrap.clusterId);
+    if (lifecycle.kind === "initialized") this.#joined(known, lifecycle.bootstrap.clusterId);
     if (!this.history.isInLaterCluster(known)) reopened(this.history, known, lifecycle, damage);
     known.state = undefined;
     known.seenTerm = known.term;
@@ -71,7 +71,7 @@ export class Checks {
     return known;
   }
 
-  private joined(member: MemberHistory, clusterId: string): void {
+  #joined(member: MemberHistory, clusterId: string): void {
     const { clusterIds } = this.history;
     member.clusterId = clusterId;
     if (!clusterIds.includes(clusterId) && clusterIds.push(clusterId) > 1) this.onLaterCluster?.(member);
@@ -136,7 +136,7 @@ export class Checks {
       ruleOutBootstrap: () => inner.ruleOutBootstrap(),
       initialize: async (bootstrap) => {
         const restored = await inner.initialize(bootstrap);
-        this.joined(member, bootstrap.clusterId);
+        this.#joined(member, bootstrap.clusterId);
         initialized(history, member, restored);
         return restored;
       },
@@ -181,7 +181,7 @@ export class Checks {
       challenge: (address) => inner.challenge(address),
       brokenLinks: () => inner.brokenLinks(),
       send: (to, messages) => {
-        for (const message of messages) this.sending(member, to, message);
+        for (const message of messages) this.#sending(member, to, message);
         inner.send(to, messages);
       },
       close: () => inner.close(),
@@ -189,7 +189,7 @@ export class Checks {
   }
 
   /** Called for every message sent, even if it is lost later. */
-  private sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
+  #sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
     if (!this.history.isInLaterCluster(member)) checkSending(this.history, member, to, message);
     this.history.trace.observer?.sent(member.member, to, message);
   }

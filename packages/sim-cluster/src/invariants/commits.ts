@@ -185,8 +185,8 @@ export interface AppliedEntry {
 
 /** Checks state machine safety: every member applies the same entries once, in order, with the same results. */
 export class Application {
-  private readonly applied: AppliedEntry[] = [];
-  private readonly history: History;
+  readonly #applied: AppliedEntry[] = [];
+  readonly #history: History;
   /**
    * Called for each entry, in log order, the first time that any member applies the entry. `state` is that member's
    * resulting state.
@@ -194,11 +194,11 @@ export class Application {
   onFirst: ((entry: Entry, result: unknown, state: unknown) => void) | undefined;
 
   constructor(history: History) {
-    this.history = history;
+    this.#history = history;
   }
 
   applies(member: MemberHistory, entry: Entry, result: unknown, state?: unknown): void {
-    const { history } = this;
+    const history = this.#history;
     if (entry.index !== member.appliedIndex + 1) {
       history.fail(
         "state machine safety",
@@ -218,9 +218,9 @@ export class Application {
     }
     const dataHash = hashBytes(hashText(7, entry.kind), entry.data);
     const resultHash = isUnknown(result) ? undefined : hashValue(11, result);
-    const first = this.applied[entry.index - 1];
+    const first = this.#applied[entry.index - 1];
     if (first === undefined) {
-      this.applied[entry.index - 1] = { term: entry.term, dataHash, resultHash };
+      this.#applied[entry.index - 1] = { term: entry.term, dataHash, resultHash };
       this.onFirst?.(entry, result, state);
       return;
     }

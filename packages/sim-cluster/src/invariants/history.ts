@@ -122,7 +122,7 @@ export class History {
   /** The newest committed configuration, or undefined before bootstrap. */
   configuration: ConfigurationAt | undefined;
   /** The committed configurations, in order. */
-  private readonly settled: ConfigurationAt[] = [];
+  readonly #settled: ConfigurationAt[] = [];
   /** Called at each phase of a joint change. `member` is the first member to reach that phase. */
   onPhase: ((phase: MemberPhase, member: MemberId) => void) | undefined;
   /** Called when a member enters a snapshot phase. */
@@ -131,8 +131,8 @@ export class History {
   onRemoval: ((leader: RaftState, member: MemberId) => void) | undefined;
   /** The ids of the clusters that were bootstrapped, in order. All other fields describe the first cluster. */
   readonly clusterIds: string[] = [];
-  private readonly configurations = new Map<ChainLink, Configuration>();
-  private readonly chain = new Map<number, SeenLink>();
+  readonly #configurations = new Map<ChainLink, Configuration>();
+  readonly #chain = new Map<number, SeenLink>();
   readonly scheduler: Scheduler;
   readonly trace: Trace;
 
@@ -206,7 +206,7 @@ export class History {
 
   /** The link at (index, term), if any log or message ever held it. */
   link(index: number, term: number): ChainLink | undefined {
-    return index === 0 ? origin : this.chain.get(entryKey(index, term));
+    return index === 0 ? origin : this.#chain.get(entryKey(index, term));
   }
 
   /**
@@ -217,11 +217,11 @@ export class History {
     const position = hashNumber(hashNumber(before.hash, before.term), entry.term);
     const hash = hashBytes(hashName(position, entry.kind), entry.data);
     const key = entryKey(entry.index, entry.term);
-    const known = this.chain.get(key);
+    const known = this.#chain.get(key);
     if (known === undefined) {
       const link = { index: entry.index, term: entry.term, hash, heldBy: 0n };
-      this.chain.set(key, link);
-      if (entry.kind === "configuration") this.sawConfiguration(link, entry.data);
+      this.#chain.set(key, link);
+      if (entry.kind === "configuration") this.#sawConfiguration(link, entry.data);
       return link;
     }
     if (known.hash !== hash) {
@@ -237,24 +237,24 @@ export class History {
   /** Records the next committed configuration. */
   settle(configuration: ConfigurationAt): void {
     this.configuration = configuration;
-    this.settled.push(configuration);
+    this.#settled.push(configuration);
   }
 
   /** Returns the newest configuration committed at or before `index`. */
   configurationAt(index: number): ConfigurationAt | undefined {
-    return this.settled.findLast((one) => one.index <= index);
+    return this.#settled.findLast((one) => one.index <= index);
   }
 
-  private sawConfiguration(link: ChainLink, data: Uint8Array): void {
+  #sawConfiguration(link: ChainLink, data: Uint8Array): void {
     const configuration = decodeConfiguration(data);
-    if (configuration !== undefined) this.configurations.set(link, configuration);
+    if (configuration !== undefined) this.#configurations.set(link, configuration);
   }
 
   /** Returns the configurations after `index` in the member's log, whether durable or not. */
   configurationsAfter(member: MemberHistory, index: number): readonly Configuration[] {
     const found = new Set<Configuration>();
     for (const link of member.log.slice(index)) {
-      const configuration = this.configurations.get(link);
+      const configuration = this.#configurations.get(link);
       if (configuration !== undefined) found.add(configuration);
     }
     for (const one of member.state?.log.configurations ?? []) {
@@ -264,13 +264,13 @@ export class History {
   }
 
   held(member: MemberHistory, link: ChainLink): void {
-    const seen = this.chain.get(entryKey(link.index, link.term));
+    const seen = this.#chain.get(entryKey(link.index, link.term));
     if (seen !== undefined) seen.heldBy |= member.bit;
   }
 
   /** Returns true if the member has ever stored the entry durably. */
   hasHeld(member: MemberHistory, index: number, term: number): boolean {
-    return ((this.chain.get(entryKey(index, term))?.heldBy ?? 0n) & member.bit) !== 0n;
+    return ((this.#chain.get(entryKey(index, term))?.heldBy ?? 0n) & member.bit) !== 0n;
   }
 }
 

@@ -13,18 +13,18 @@ import type {
 import type { History, MemberHistory } from "./history.ts";
 
 export class SnapshotChecks {
-  private readonly history: History;
+  readonly #history: History;
   /** Maps the log index of each snapshot to a hash of the state at that index. */
-  private readonly states = new Map<number, string>();
+  readonly #states = new Map<number, string>();
 
   constructor(history: History) {
-    this.history = history;
+    this.#history = history;
   }
 
   /** Wraps a snapshot store with checks. */
   store(inner: SnapshotStore, member: MemberHistory): SnapshotStore {
-    const { history } = this;
-    const finished = (header: SnapshotHeader): void => this.taken(member, header);
+    const history = this.#history;
+    const finished = (header: SnapshotHeader): void => this.#taken(member, header);
     return {
       get kept() {
         return inner.kept;
@@ -82,12 +82,12 @@ export class SnapshotChecks {
    * that has no recorded digest.
    */
   viewed(member: MemberHistory, digest: string): void {
-    if (this.history.isInLaterCluster(member)) return;
+    if (this.#history.isInLaterCluster(member)) return;
     const index = member.appliedIndex;
-    const known = this.states.get(index);
-    if (known === undefined) this.states.set(index, digest);
+    const known = this.#states.get(index);
+    if (known === undefined) this.#states.set(index, digest);
     else if (known !== digest) {
-      this.history.fail(
+      this.#history.fail(
         "snapshot equivalence",
         `${member.member} takes a snapshot at entry ${index} that differs from another member's state at that entry`,
       );
@@ -95,14 +95,14 @@ export class SnapshotChecks {
   }
 
   /** Called when a snapshot is durable. */
-  private taken(member: MemberHistory, header: SnapshotHeader): void {
-    const { history } = this;
+  #taken(member: MemberHistory, header: SnapshotHeader): void {
+    const history = this.#history;
     if (history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;
     history.probe("snapshot taken");
     member.hasOlderSnapshot = member.newestSnapshot > 0;
     member.newestSnapshot = index;
-    this.checkHeader(member, header);
+    this.#checkHeader(member, header);
     history.require(
       member.log.length >= index,
       "snapshot equivalence",
@@ -112,15 +112,15 @@ export class SnapshotChecks {
 
   /** Called when a state machine has been restored, at startup or after an install. */
   restored(member: MemberHistory, digest: string): void {
-    const { history } = this;
+    const history = this.#history;
     const header = member.restoring;
     member.restoring = undefined;
     if (header === undefined || history.isInLaterCluster(member)) return;
     const { index } = header.lastIncluded;
     history.probe("machine restored from a snapshot");
-    this.checkHeader(member, header);
+    this.#checkHeader(member, header);
     history.require(
-      this.states.get(index) === digest,
+      this.#states.get(index) === digest,
       "snapshot equivalence",
       () =>
         `${member.member} restores a snapshot at entry ${index} to a state that no member had at that entry`,
@@ -136,8 +136,8 @@ export class SnapshotChecks {
     member.hasOlderSnapshot = false;
   }
 
-  private checkHeader(member: MemberHistory, { lastIncluded, configuration }: SnapshotHeader): void {
-    const { history } = this;
+  #checkHeader(member: MemberHistory, { lastIncluded, configuration }: SnapshotHeader): void {
+    const history = this.#history;
     const committed = history.committed[lastIncluded.index - 1];
     history.require(
       committed?.term === lastIncluded.term,

@@ -13,10 +13,10 @@ export class CoreStep implements TraceLine {
   readonly commitIndex: number;
   readonly durableIndex: number;
   readonly lastIndex: number;
-  private readonly event: Event;
+  readonly #event: Event;
 
   constructor(event: Event, state: RaftState) {
-    this.event = event;
+    this.#event = event;
     this.role = state.role;
     this.term = state.currentTerm;
     this.vote = state.vote;
@@ -28,7 +28,7 @@ export class CoreStep implements TraceLine {
   }
 
   hash(hash: number): number {
-    let mixed = hashName(hashValue(hash, this.event), this.role);
+    let mixed = hashName(hashValue(hash, this.#event), this.role);
     if (this.vote !== undefined) mixed = hashName(mixed, this.vote);
     mixed = hashNumber(mixed, this.isRecovering ? -this.term : this.term);
     mixed = hashNumber(hashNumber(mixed, this.appliedIndex), this.commitIndex);
@@ -36,7 +36,7 @@ export class CoreStep implements TraceLine {
   }
 
   format(): string {
-    return `${describeEvent(this.event)} ⇒ ${describeState(this)}`;
+    return `${describeEvent(this.#event)} ⇒ ${describeState(this)}`;
   }
 }
 

@@ -9,28 +9,28 @@ import type { PreparedPart } from "./preparedHistory.ts";
  * memory needed for the history itself is not counted.
  */
 export class MemoryBudget {
-  private readonly limit: number;
-  private taken = 0;
-  private highest = 0;
+  readonly #limit: number;
+  #taken = 0;
+  #highest = 0;
 
   constructor(limitBytes: number) {
-    this.limit = limitBytes;
+    this.#limit = limitBytes;
   }
 
   /** Reserves `bytes`, or returns false if that would exceed the limit. */
   reserve(bytes: number): boolean {
-    if (this.taken + bytes > this.limit) return false;
-    this.taken += bytes;
-    this.highest = Math.max(this.highest, this.taken);
+    if (this.#taken + bytes > this.#limit) return false;
+    this.#taken += bytes;
+    this.#highest = Math.max(this.#highest, this.#taken);
     return true;
   }
 
   release(bytes: number): void {
-    this.taken -= bytes;
+    this.#taken -= bytes;
   }
 
   get peakBytes(): number {
-    return this.highest;
+    return this.#highest;
   }
 }
 
@@ -48,77 +48,77 @@ const firstWords = 256;
  * object per key, millions of keys would not fit in memory.
  */
 export class ConfigurationCache {
-  private readonly budget: MemoryBudget;
+  readonly #budget: MemoryBudget;
   /** The key's offset in the arena plus 1, or 0 for a free slot. */
-  private slots: Int32Array;
-  private arena: Int32Array;
-  private used = 0;
-  private entries = 0;
+  #slots: Int32Array;
+  #arena: Int32Array;
+  #used = 0;
+  #entries = 0;
 
   constructor(budget: MemoryBudget) {
-    this.budget = budget;
-    this.slots = new Int32Array(firstSlots);
-    this.arena = new Int32Array(firstWords);
+    this.#budget = budget;
+    this.#slots = new Int32Array(firstSlots);
+    this.#arena = new Int32Array(firstWords);
   }
 
   /** Adds the first `length` words of `key`. `key[0]` is the hash. Returns `full` if the memory budget is used up. */
   add(key: Int32Array, length: number): "new" | "seen" | "full" {
     const hash = key[0] as number;
-    let slot = hash & (this.slots.length - 1);
-    for (let start = this.slots[slot]; start !== 0; start = this.slots[slot]) {
-      if (this.isAt((start as number) - 1, key, length)) return "seen";
-      slot = (slot + 1) & (this.slots.length - 1);
+    let slot = hash & (this.#slots.length - 1);
+    for (let start = this.#slots[slot]; start !== 0; start = this.#slots[slot]) {
+      if (this.#isAt((start as number) - 1, key, length)) return "seen";
+      slot = (slot + 1) & (this.#slots.length - 1);
     }
-    if (this.used + length > this.arena.length && !this.growArena(length)) return "full";
-    if (this.entries * 5 >= this.slots.length * 3) {
-      if (!this.growSlots()) return "full";
-      slot = this.freeSlot(hash);
+    if (this.#used + length > this.#arena.length && !this.#growArena(length)) return "full";
+    if (this.#entries * 5 >= this.#slots.length * 3) {
+      if (!this.#growSlots()) return "full";
+      slot = this.#freeSlot(hash);
     }
-    for (let word = 0; word < length; word++) this.arena[this.used + word] = key[word] as number;
-    this.slots[slot] = this.used + 1;
-    this.used += length;
-    this.entries += 1;
+    for (let word = 0; word < length; word++) this.#arena[this.#used + word] = key[word] as number;
+    this.#slots[slot] = this.#used + 1;
+    this.#used += length;
+    this.#entries += 1;
     return "new";
   }
 
   /** Clears the cache and returns its memory to the budget. */
   release(): void {
     const first = firstSlots + firstWords;
-    this.budget.release((this.slots.length + this.arena.length - first) * bytesPerWord);
-    this.slots = new Int32Array(firstSlots);
-    this.arena = new Int32Array(firstWords);
-    this.used = 0;
-    this.entries = 0;
+    this.#budget.release((this.#slots.length + this.#arena.length - first) * bytesPerWord);
+    this.#slots = new Int32Array(firstSlots);
+    this.#arena = new Int32Array(firstWords);
+    this.#used = 0;
+    this.#entries = 0;
   }
 
-  private isAt(start: number, key: Int32Array, length: number): boolean {
-    const { arena } = this;
+  #isAt(start: number, key: Int32Array, length: number): boolean {
+    const arena = this.#arena;
     for (let word = 0; word < length; word++) if (arena[start + word] !== key[word]) return false;
     return true;
   }
 
-  private freeSlot(hash: number): number {
-    const mask = this.slots.length - 1;
+  #freeSlot(hash: number): number {
+    const mask = this.#slots.length - 1;
     let slot = hash & mask;
-    while (this.slots[slot] !== 0) slot = (slot + 1) & mask;
+    while (this.#slots[slot] !== 0) slot = (slot + 1) & mask;
     return slot;
   }
 
-  private growArena(needed: number): boolean {
-    const size = Math.max(this.arena.length * 2, this.arena.length + needed);
-    if (!this.budget.reserve((size - this.arena.length) * bytesPerWord)) return false;
+  #growArena(needed: number): boolean {
+    const size = Math.max(this.#arena.length * 2, this.#arena.length + needed);
+    if (!this.#budget.reserve((size - this.#arena.length) * bytesPerWord)) return false;
     const arena = new Int32Array(size);
-    arena.set(this.arena);
-    this.arena = arena;
+    arena.set(this.#arena);
+    this.#arena = arena;
     return true;
   }
 
-  private growSlots(): boolean {
-    if (!this.budget.reserve(this.slots.length * bytesPerWord)) return false;
-    const old = this.slots;
-    this.slots = new Int32Array(old.length * 2);
+  #growSlots(): boolean {
+    if (!this.#budget.reserve(this.#slots.length * bytesPerWord)) return false;
+    const old = this.#slots;
+    this.#slots = new Int32Array(old.length * 2);
     for (const start of old) {
-      if (start !== 0) this.slots[this.freeSlot(this.arena[start - 1] as number)] = start;
+      if (start !== 0) this.#slots[this.#freeSlot(this.#arena[start - 1] as number)] = start;
     }
     return true;
   }
@@ -138,26 +138,26 @@ const mostRemembered = 1 << 15;
  * cheaply and revisit them without calling the model.
  */
 export class Transitions<S, I, O> {
-  private readonly model: Model<S, I, O>;
-  private readonly part: PreparedPart<I, O>;
-  private readonly budget: MemoryBudget;
-  private readonly states: S[] = [];
-  private readonly idByKey = new Map<string | number, number>();
-  private takenBytes = 0;
+  readonly #model: Model<S, I, O>;
+  readonly #part: PreparedPart<I, O>;
+  readonly #budget: MemoryBudget;
+  readonly #states: S[] = [];
+  readonly #idByKey = new Map<string | number, number>();
+  #takenBytes = 0;
   /** A direct-mapped cache from a step (state and operation class) to the resulting state. */
-  private readonly rememberedSteps: Float64Array;
-  private readonly rememberedStates: Int32Array;
+  readonly #rememberedSteps: Float64Array;
+  readonly #rememberedStates: Int32Array;
 
   constructor(model: Model<S, I, O>, part: PreparedPart<I, O>, budget: MemoryBudget) {
-    this.model = model;
-    this.part = part;
-    this.budget = budget;
+    this.#model = model;
+    this.#part = part;
+    this.#budget = budget;
     let size = fewestRemembered;
     while (size < part.operations.length * 16 && size < mostRemembered) size *= 2;
-    this.rememberedSteps = new Float64Array(size).fill(-1);
-    this.rememberedStates = new Int32Array(size);
-    this.states.push(model.initial);
-    this.idByKey.set(model.key(model.initial), 0);
+    this.#rememberedSteps = new Float64Array(size).fill(-1);
+    this.#rememberedStates = new Int32Array(size);
+    this.#states.push(model.initial);
+    this.#idByKey.set(model.key(model.initial), 0);
   }
 
   /**
@@ -165,63 +165,64 @@ export class Transitions<S, I, O> {
    * state has id 0.
    */
   next(state: number, operation: number): number {
-    const step = state * this.part.operations.length + (this.part.operationClass[operation] as number);
-    const slot = (Math.imul(step % 0x7fffffff, 0x9e3779b1) >>> 8) & (this.rememberedSteps.length - 1);
-    if (this.rememberedSteps[slot] === step) return this.rememberedStates[slot] as number;
-    const next = this.step(state, operation);
+    const step = state * this.#part.operations.length + (this.#part.operationClass[operation] as number);
+    const slot = (Math.imul(step % 0x7fffffff, 0x9e3779b1) >>> 8) & (this.#rememberedSteps.length - 1);
+    if (this.#rememberedSteps[slot] === step) return this.#rememberedStates[slot] as number;
+    const next = this.#step(state, operation);
     if (next === noMemory) return next;
-    this.rememberedSteps[slot] = step;
-    this.rememberedStates[slot] = next;
+    this.#rememberedSteps[slot] = step;
+    this.#rememberedStates[slot] = next;
     return next;
   }
 
   stateOf(id: number): S {
-    return this.states[id] as S;
+    return this.#states[id] as S;
   }
 
   release(): void {
-    this.budget.release(this.takenBytes);
-    this.takenBytes = 0;
-    this.states.length = 1;
-    this.idByKey.clear();
+    this.#budget.release(this.#takenBytes);
+    this.#takenBytes = 0;
+    this.#states.length = 1;
+    this.#idByKey.clear();
   }
 
-  private step(state: number, operation: number): number {
-    const { model, part } = this;
+  #step(state: number, operation: number): number {
+    const model = this.#model;
+    const part = this.#part;
     const { input } = part.operations[operation] as { input: I };
     const output = part.outputs[operation] as O | typeof noResponse;
     const after = requireSynchronous(model.step(this.stateOf(state), input, output), "The model's step()");
     if (after === undefined) {
       if (output === noResponse)
-        throw this.wrongModel(
+        throw this.#wrongModel(
           input,
           "rejected an operation that has no response, but step() must accept every such operation",
         );
       return illegalStep;
     }
-    const next = this.idOf(after);
+    const next = this.#idOf(after);
     if (part.isRead[operation] && next !== state && next !== noMemory) {
-      throw this.wrongModel(input, "changed the state for an input that isRead() reports as a read");
+      throw this.#wrongModel(input, "changed the state for an input that isRead() reports as a read");
     }
     return next;
   }
 
-  private idOf(state: S): number {
-    const key = this.model.key(state);
-    const known = this.idByKey.get(key);
+  #idOf(state: S): number {
+    const key = this.#model.key(state);
+    const known = this.#idByKey.get(key);
     if (known !== undefined) return known;
     const bytes = bytesPerState + (typeof key === "string" ? key.length * 4 : 0);
-    if (!this.budget.reserve(bytes)) return noMemory;
-    this.takenBytes += bytes;
-    this.states.push(state);
-    this.idByKey.set(key, this.states.length - 1);
-    return this.states.length - 1;
+    if (!this.#budget.reserve(bytes)) return noMemory;
+    this.#takenBytes += bytes;
+    this.#states.push(state);
+    this.#idByKey.set(key, this.#states.length - 1);
+    return this.#states.length - 1;
   }
 
-  private wrongModel(input: I, problem: string): QuorateError {
+  #wrongModel(input: I, problem: string): QuorateError {
     return new QuorateError(
       "INVALID_ARGUMENT",
-      `The model "${this.model.name}" ${problem}. Input: ${inspect(input)}`,
+      `The model "${this.#model.name}" ${problem}. Input: ${inspect(input)}`,
     );
   }
 }

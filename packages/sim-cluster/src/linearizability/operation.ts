@@ -89,14 +89,14 @@ export interface OpenOperation<O> {
  * memory. An operation that never ends has an unknown outcome.
  */
 export class OperationRecorder<I, O> {
-  private readonly recorded: { client: string; input: I; calledAt: number; end: OperationEnd<O> }[] = [];
-  private readonly effects: (KnownEffect<O> | undefined)[] = [];
-  private events = 0;
+  readonly #recorded: { client: string; input: I; calledAt: number; end: OperationEnd<O> }[] = [];
+  readonly #effects: (KnownEffect<O> | undefined)[] = [];
+  #events = 0;
 
   /** Records the start of an operation. */
   call(client: string, input: I): OpenOperation<O> {
-    const operation = { client, input, calledAt: this.tick(), end: { kind: "unknown" } as OperationEnd<O> };
-    const position = this.recorded.push(operation) - 1;
+    const operation = { client, input, calledAt: this.#tick(), end: { kind: "unknown" } as OperationEnd<O> };
+    const position = this.#recorded.push(operation) - 1;
     let open = true;
     const end = (how: OperationEnd<O>): void => {
       if (!open) throw invalidArgument(`An operation of client ${client} ended twice.`);
@@ -104,18 +104,18 @@ export class OperationRecorder<I, O> {
       operation.end = how;
     };
     return {
-      ok: (output) => end({ kind: "ok", output, at: this.tick() }),
+      ok: (output) => end({ kind: "ok", output, at: this.#tick() }),
       failed: () => end({ kind: "failed" }),
       unknown: () => end({ kind: "unknown" }),
       tookEffect: (output) => {
-        this.effects[position] ??= { output, at: this.tick() };
+        this.#effects[position] ??= { output, at: this.#tick() };
       },
     };
   }
 
   /** Returns the recorded operations in call order. */
   operations(): readonly Operation<I, O>[] {
-    return this.recorded.map((operation) => ({ ...operation }));
+    return this.#recorded.map((operation) => ({ ...operation }));
   }
 
   /**
@@ -123,11 +123,11 @@ export class OperationRecorder<I, O> {
    * entry that changed the state. No further entries may be applied after this call.
    */
   settled(): readonly Operation<I, O>[] {
-    return resolveOutcomes(this.operations(), (_operation, position) => this.effects[position]);
+    return resolveOutcomes(this.operations(), (_operation, position) => this.#effects[position]);
   }
 
-  private tick(): number {
-    this.events += 1;
-    return this.events;
+  #tick(): number {
+    this.#events += 1;
+    return this.#events;
   }
 }

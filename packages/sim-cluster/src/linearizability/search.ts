@@ -39,55 +39,55 @@ const keyHeaderWords = 4;
 export class Search<S, I, O> {
   readonly part: PreparedPart<I, O>;
   readonly transitions: Transitions<S, I, O>;
-  private readonly cache: ConfigurationCache;
+  readonly #cache: ConfigurationCache;
   /**
    * A doubly linked list of the events of completed operations: 2i + 1 is the call of operation i, 2i + 2 is
    * its return, and 0 is the sentinel.
    */
-  private readonly next: Int32Array;
-  private readonly previous: Int32Array;
+  readonly #next: Int32Array;
+  readonly #previous: Int32Array;
   /** One bit per placed operation. Operations with an unknown outcome start at word `completedWords`. */
-  private readonly placedBits: Int32Array;
-  private readonly completedWords: number;
+  readonly #placedBits: Int32Array;
+  readonly #completedWords: number;
   /** For each operation with an unknown outcome, the most recent earlier operation with the same `operationClass`. */
-  private readonly olderTwin: Int32Array;
-  private readonly key: Int32Array;
+  readonly #olderTwin: Int32Array;
+  readonly #key: Int32Array;
   /** The placed operations in order. The parallel arrays below hold the data needed to undo each placement. */
-  private readonly stack: Int32Array;
-  private readonly stateBefore: Int32Array;
-  private readonly hashBefore: Int32Array;
-  private readonly highestCompleted: Int32Array;
-  private readonly highestUnknown: Int32Array;
-  private depth = 0;
-  private state = 0;
-  private hash = 0;
-  private unplaced: number;
+  readonly #stack: Int32Array;
+  readonly #stateBefore: Int32Array;
+  readonly #hashBefore: Int32Array;
+  readonly #highestCompleted: Int32Array;
+  readonly #highestUnknown: Int32Array;
+  #depth = 0;
+  #state = 0;
+  #hash = 0;
+  #unplaced: number;
   /** The event that the search handles next. If `unknownAt` is set, the search tries operation `unknownAt` instead. */
-  private cursor: number;
-  private unknownAt: number = none;
-  private best: Farthest = { placed: [], state: 0, blocked: none };
+  #cursor: number;
+  #unknownAt: number = none;
+  #best: Farthest = { placed: [], state: 0, blocked: none };
 
   constructor(model: Model<S, I, O>, part: PreparedPart<I, O>, budget: MemoryBudget) {
     const { completed, operations } = part;
     const count = operations.length;
     this.part = part;
     this.transitions = new Transitions(model, part, budget);
-    this.cache = new ConfigurationCache(budget);
-    this.next = new Int32Array(2 * completed + 1);
-    this.previous = new Int32Array(2 * completed + 1);
-    this.completedWords = (completed + 31) >>> wordBits;
-    const words = this.completedWords + ((count - completed + 31) >>> wordBits);
-    this.placedBits = new Int32Array(words);
-    this.key = new Int32Array(keyHeaderWords + words);
-    this.olderTwin = olderTwins(part);
-    this.stack = new Int32Array(count);
-    this.stateBefore = new Int32Array(count);
-    this.hashBefore = new Int32Array(count);
-    this.highestCompleted = new Int32Array(count + 1).fill(none);
-    this.highestUnknown = new Int32Array(count + 1).fill(none);
-    this.unplaced = completed;
-    this.linkEvents();
-    this.cursor = this.next[0] as number;
+    this.#cache = new ConfigurationCache(budget);
+    this.#next = new Int32Array(2 * completed + 1);
+    this.#previous = new Int32Array(2 * completed + 1);
+    this.#completedWords = (completed + 31) >>> wordBits;
+    const words = this.#completedWords + ((count - completed + 31) >>> wordBits);
+    this.#placedBits = new Int32Array(words);
+    this.#key = new Int32Array(keyHeaderWords + words);
+    this.#olderTwin = olderTwins(part);
+    this.#stack = new Int32Array(count);
+    this.#stateBefore = new Int32Array(count);
+    this.#hashBefore = new Int32Array(count);
+    this.#highestCompleted = new Int32Array(count + 1).fill(none);
+    this.#highestUnknown = new Int32Array(count + 1).fill(none);
+    this.#unplaced = completed;
+    this.#linkEvents();
+    this.#cursor = this.#next[0] as number;
   }
 
   /** Makes at most `steps` attempts to place an operation. `taken` is the number of attempts made. */
@@ -95,11 +95,11 @@ export class Search<S, I, O> {
     let outcome: SearchState = "running";
     let taken = 0;
     while (outcome === "running") {
-      if (this.unplaced === 0) outcome = "linearizable";
+      if (this.#unplaced === 0) outcome = "linearizable";
       else if (taken === steps) break;
-      else if (this.unknownAt !== none) outcome = this.tryUnknown(this.unknownAt);
-      else if (this.cursor % 2 === 1) outcome = this.tryCompleted((this.cursor - 1) >>> 1);
-      else outcome = this.atReturn((this.cursor - 2) >>> 1);
+      else if (this.#unknownAt !== none) outcome = this.#tryUnknown(this.#unknownAt);
+      else if (this.#cursor % 2 === 1) outcome = this.#tryCompleted((this.#cursor - 1) >>> 1);
+      else outcome = this.#atReturn((this.#cursor - 2) >>> 1);
       taken += 1;
     }
     return { state: outcome, taken };
@@ -107,33 +107,33 @@ export class Search<S, I, O> {
 
   /** The operations that are currently placed, in order. */
   get order(): number[] {
-    return [...this.stack.subarray(0, this.depth)];
+    return [...this.#stack.subarray(0, this.#depth)];
   }
 
   get farthest(): Farthest {
-    return this.best;
+    return this.#best;
   }
 
   /** Frees the search's memory. `order` and `farthest` remain valid. */
   release(): void {
-    this.cache.release();
+    this.#cache.release();
     this.transitions.release();
   }
 
-  private tryCompleted(operation: number): SearchState {
-    const next = this.transitions.next(this.state, operation);
+  #tryCompleted(operation: number): SearchState {
+    const next = this.transitions.next(this.#state, operation);
     if (next === noMemory) return "out of memory";
-    if (next !== illegalStep && !this.makesLastRedundant(operation, next)) {
-      this.place(operation, next);
-      const added = this.remember();
+    if (next !== illegalStep && !this.#makesLastRedundant(operation, next)) {
+      this.#place(operation, next);
+      const added = this.#remember();
       if (added === "full") return "out of memory";
-      if (added === "new") return this.restartScan();
-      this.undo();
+      if (added === "new") return this.#restartScan();
+      this.#undo();
       // A matching read is always placed next. The resulting configuration was already searched and has no legal order,
       // so the current configuration has none either.
-      if (this.part.isRead[operation]) return this.backtrack();
+      if (this.part.isRead[operation]) return this.#backtrack();
     }
-    this.cursor = this.next[2 * operation + 1] as number;
+    this.#cursor = this.#next[2 * operation + 1] as number;
     return "running";
   }
 
@@ -141,122 +141,122 @@ export class Search<S, I, O> {
    * Tries the operations with an unknown outcome. Called when no completed operation can be placed before the return of
    * `operation`.
    */
-  private atReturn(operation: number): SearchState {
-    if (this.depth > this.best.placed.length || this.best.blocked === none) {
-      this.best = { placed: this.order, state: this.state, blocked: operation };
+  #atReturn(operation: number): SearchState {
+    if (this.#depth > this.#best.placed.length || this.#best.blocked === none) {
+      this.#best = { placed: this.order, state: this.#state, blocked: operation };
     }
-    return this.seekUnknown(this.part.completed) ? "running" : this.backtrack();
+    return this.#seekUnknown(this.part.completed) ? "running" : this.#backtrack();
   }
 
-  private tryUnknown(operation: number): SearchState {
-    const twin = this.olderTwin[operation] as number;
-    if (twin === none || this.isPlaced(twin)) {
-      const next = this.transitions.next(this.state, operation);
+  #tryUnknown(operation: number): SearchState {
+    const twin = this.#olderTwin[operation] as number;
+    if (twin === none || this.#isPlaced(twin)) {
+      const next = this.transitions.next(this.#state, operation);
       if (next === noMemory) return "out of memory";
-      if (next !== this.state && !this.makesLastRedundant(operation, next)) {
-        this.place(operation, next);
-        const added = this.remember();
+      if (next !== this.#state && !this.#makesLastRedundant(operation, next)) {
+        this.#place(operation, next);
+        const added = this.#remember();
         if (added === "full") return "out of memory";
-        if (added === "new") return this.restartScan();
-        this.undo();
+        if (added === "new") return this.#restartScan();
+        this.#undo();
       }
     }
-    return this.seekUnknown(operation + 1) ? "running" : this.backtrack();
+    return this.#seekUnknown(operation + 1) ? "running" : this.#backtrack();
   }
 
   /**
    * Moves to the next unplaced operation that has an unknown outcome and was called before the return event at
    * `cursor`.
    */
-  private seekUnknown(from: number): boolean {
+  #seekUnknown(from: number): boolean {
     const { callPosition, operations, returnPosition } = this.part;
-    const limit = returnPosition[(this.cursor - 2) >>> 1] as number;
+    const limit = returnPosition[(this.#cursor - 2) >>> 1] as number;
     let operation = from;
-    while (operation < operations.length && this.isPlaced(operation)) operation += 1;
+    while (operation < operations.length && this.#isPlaced(operation)) operation += 1;
     if (operation === operations.length || (callPosition[operation] as number) > limit) return false;
-    this.unknownAt = operation;
+    this.#unknownAt = operation;
     return true;
   }
 
   /** Returns true if the last placed operation is optional, and omitting it still lets `operation` reach `next`. */
-  private makesLastRedundant(operation: number, next: number): boolean {
-    const before = this.depth - 1;
-    if (before < 0 || (this.stack[before] as number) < this.part.completed) return false;
-    return this.transitions.next(this.stateBefore[before] as number, operation) === next;
+  #makesLastRedundant(operation: number, next: number): boolean {
+    const before = this.#depth - 1;
+    if (before < 0 || (this.#stack[before] as number) < this.part.completed) return false;
+    return this.transitions.next(this.#stateBefore[before] as number, operation) === next;
   }
 
   /** Returns the call event of a candidate that is a matching read, even if a write was called before it. */
-  private matchingRead(): number | undefined {
-    const { state } = this;
-    for (let event = this.next[0] as number; event % 2 === 1; event = this.next[event] as number) {
+  #matchingRead(): number | undefined {
+    const state = this.#state;
+    for (let event = this.#next[0] as number; event % 2 === 1; event = this.#next[event] as number) {
       const operation = (event - 1) >>> 1;
       const matches = this.part.isRead[operation] && this.transitions.next(state, operation) === state;
-      if (matches && !this.makesLastRedundant(operation, state)) return event;
+      if (matches && !this.#makesLastRedundant(operation, state)) return event;
     }
     return undefined;
   }
 
-  private restartScan(): SearchState {
-    this.cursor = this.matchingRead() ?? (this.next[0] as number);
-    this.unknownAt = none;
+  #restartScan(): SearchState {
+    this.#cursor = this.#matchingRead() ?? (this.#next[0] as number);
+    this.#unknownAt = none;
     return "running";
   }
 
   /** Backtracks past the last placed write, and continues with the next candidate. */
-  private backtrack(): SearchState {
-    this.unknownAt = none;
-    while (this.depth > 0) {
-      const operation = this.undo();
+  #backtrack(): SearchState {
+    this.#unknownAt = none;
+    while (this.#depth > 0) {
+      const operation = this.#undo();
       if (this.part.isRead[operation]) continue;
       if (operation < this.part.completed) {
-        this.cursor = this.next[2 * operation + 1] as number;
+        this.#cursor = this.#next[2 * operation + 1] as number;
         return "running";
       }
-      this.cursor = this.firstReturn();
-      if (this.seekUnknown(operation + 1)) return "running";
+      this.#cursor = this.#firstReturn();
+      if (this.#seekUnknown(operation + 1)) return "running";
     }
     return "illegal";
   }
 
-  private firstReturn(): number {
-    let event = this.next[0] as number;
-    while (event % 2 === 1) event = this.next[event] as number;
+  #firstReturn(): number {
+    let event = this.#next[0] as number;
+    while (event % 2 === 1) event = this.#next[event] as number;
     return event;
   }
 
-  private place(operation: number, next: number): void {
-    const { depth } = this;
-    this.stack[depth] = operation;
-    this.stateBefore[depth] = this.state;
-    this.hashBefore[depth] = this.hash;
+  #place(operation: number, next: number): void {
+    const depth = this.#depth;
+    this.#stack[depth] = operation;
+    this.#stateBefore[depth] = this.#state;
+    this.#hashBefore[depth] = this.#hash;
     const isCompleted = operation < this.part.completed;
-    const completedBefore = this.highestCompleted[depth] as number;
-    const unknownBefore = this.highestUnknown[depth] as number;
-    this.highestCompleted[depth + 1] = isCompleted ? Math.max(completedBefore, operation) : completedBefore;
-    this.highestUnknown[depth + 1] = isCompleted
+    const completedBefore = this.#highestCompleted[depth] as number;
+    const unknownBefore = this.#highestUnknown[depth] as number;
+    this.#highestCompleted[depth + 1] = isCompleted ? Math.max(completedBefore, operation) : completedBefore;
+    this.#highestUnknown[depth + 1] = isCompleted
       ? unknownBefore
       : Math.max(unknownBefore, operation - this.part.completed);
-    this.depth = depth + 1;
-    this.state = next;
-    this.hash ^= mixed(operation);
-    this.flip(operation);
+    this.#depth = depth + 1;
+    this.#state = next;
+    this.#hash ^= mixed(operation);
+    this.#flip(operation);
     if (!isCompleted) return;
-    this.unlink(2 * operation + 1);
-    this.unlink(2 * operation + 2);
-    this.unplaced -= 1;
+    this.#unlink(2 * operation + 1);
+    this.#unlink(2 * operation + 2);
+    this.#unplaced -= 1;
   }
 
-  private undo(): number {
-    this.depth -= 1;
-    const { depth } = this;
-    const operation = this.stack[depth] as number;
-    this.state = this.stateBefore[depth] as number;
-    this.hash = this.hashBefore[depth] as number;
-    this.flip(operation);
+  #undo(): number {
+    this.#depth -= 1;
+    const depth = this.#depth;
+    const operation = this.#stack[depth] as number;
+    this.#state = this.#stateBefore[depth] as number;
+    this.#hash = this.#hashBefore[depth] as number;
+    this.#flip(operation);
     if (operation < this.part.completed) {
-      this.relink(2 * operation + 2);
-      this.relink(2 * operation + 1);
-      this.unplaced += 1;
+      this.#relink(2 * operation + 2);
+      this.#relink(2 * operation + 1);
+      this.#unplaced += 1;
     }
     return operation;
   }
@@ -266,45 +266,46 @@ export class Search<S, I, O> {
    * all ones and the trailing words that are all zeros. Few words remain, because operations are placed roughly in
    * index order: only overlapping operations can be reordered, and their indexes are close together.
    */
-  private remember(): "new" | "seen" | "full" {
-    if (this.unplaced === 0) return "new";
-    const { key, placedBits } = this;
-    const full = ((this.next[0] as number) - 1) >>> (wordBits + 1);
-    const completed = ((this.highestCompleted[this.depth] as number) >> wordBits) + 1;
-    const unknownWords = ((this.highestUnknown[this.depth] as number) >> wordBits) + 1;
-    key[0] = mixed(this.hash ^ Math.imul(this.state, 0x9e3779b1));
-    key[1] = this.state;
+  #remember(): "new" | "seen" | "full" {
+    if (this.#unplaced === 0) return "new";
+    const key = this.#key;
+    const placedBits = this.#placedBits;
+    const full = ((this.#next[0] as number) - 1) >>> (wordBits + 1);
+    const completed = ((this.#highestCompleted[this.#depth] as number) >> wordBits) + 1;
+    const unknownWords = ((this.#highestUnknown[this.#depth] as number) >> wordBits) + 1;
+    key[0] = mixed(this.#hash ^ Math.imul(this.#state, 0x9e3779b1));
+    key[1] = this.#state;
     key[2] = full;
     key[3] = (Math.max(completed - full, 0) << 16) | unknownWords;
     let length = keyHeaderWords;
     for (let word = full; word < completed; word++) key[length++] = placedBits[word] as number;
     for (let word = 0; word < unknownWords; word++) {
-      key[length++] = placedBits[this.completedWords + word] as number;
+      key[length++] = placedBits[this.#completedWords + word] as number;
     }
-    return this.cache.add(key, length);
+    return this.#cache.add(key, length);
   }
 
-  private flip(operation: number): void {
-    const word = this.wordOf(operation);
-    this.placedBits[word] = (this.placedBits[word] as number) ^ this.bitOf(operation);
+  #flip(operation: number): void {
+    const word = this.#wordOf(operation);
+    this.#placedBits[word] = (this.#placedBits[word] as number) ^ this.#bitOf(operation);
   }
 
-  private isPlaced(operation: number): boolean {
-    return ((this.placedBits[this.wordOf(operation)] as number) & this.bitOf(operation)) !== 0;
+  #isPlaced(operation: number): boolean {
+    return ((this.#placedBits[this.#wordOf(operation)] as number) & this.#bitOf(operation)) !== 0;
   }
 
-  private wordOf(operation: number): number {
+  #wordOf(operation: number): number {
     const { completed } = this.part;
     if (operation < completed) return operation >>> wordBits;
-    return this.completedWords + ((operation - completed) >>> wordBits);
+    return this.#completedWords + ((operation - completed) >>> wordBits);
   }
 
-  private bitOf(operation: number): number {
+  #bitOf(operation: number): number {
     const { completed } = this.part;
     return 1 << ((operation < completed ? operation : operation - completed) & 31);
   }
 
-  private linkEvents(): void {
+  #linkEvents(): void {
     const { completed, callPosition, returnPosition } = this.part;
     const events: { event: number; position: number }[] = [];
     for (let operation = 0; operation < completed; operation++) {
@@ -314,22 +315,22 @@ export class Search<S, I, O> {
     events.sort((left, right) => left.position - right.position);
     let last = 0;
     for (const { event } of events) {
-      this.next[last] = event;
-      this.previous[event] = last;
+      this.#next[last] = event;
+      this.#previous[event] = last;
       last = event;
     }
-    this.next[last] = 0;
-    this.previous[0] = last;
+    this.#next[last] = 0;
+    this.#previous[0] = last;
   }
 
-  private unlink(event: number): void {
-    this.next[this.previous[event] as number] = this.next[event] as number;
-    this.previous[this.next[event] as number] = this.previous[event] as number;
+  #unlink(event: number): void {
+    this.#next[this.#previous[event] as number] = this.#next[event] as number;
+    this.#previous[this.#next[event] as number] = this.#previous[event] as number;
   }
 
-  private relink(event: number): void {
-    this.next[this.previous[event] as number] = event;
-    this.previous[this.next[event] as number] = event;
+  #relink(event: number): void {
+    this.#next[this.#previous[event] as number] = event;
+    this.#previous[this.#next[event] as number] = event;
   }
 }
 

@@ -92,94 +92,96 @@ const fewOperations = 12;
 const runsPerSeed = 12;
 
 class Search {
-  private best: Schedule;
-  private violation: Violation;
-  private readonly invariant: InvariantName;
-  private runs = 1;
-  private stopped = false;
-  private readonly fails: Fails;
-  private readonly options: MinimizeOptions;
-  private readonly maxRuns: number;
-  private readonly endsAtMs: number;
+  #best: Schedule;
+  #violation: Violation;
+  readonly #invariant: InvariantName;
+  #runs = 1;
+  #stopped = false;
+  readonly #fails: Fails;
+  readonly #options: MinimizeOptions;
+  readonly #maxRuns: number;
+  readonly #endsAtMs: number;
 
   constructor(schedule: Schedule, violation: Violation, fails: Fails, options: MinimizeOptions) {
-    this.best = schedule;
-    this.violation = violation;
-    this.invariant = violation.invariant;
-    this.fails = fails;
-    this.options = options;
-    this.maxRuns = options.maxRuns ?? 1_000;
-    this.endsAtMs = performance.now() + (options.maxMs ?? 120_000);
+    this.#best = schedule;
+    this.#violation = violation;
+    this.#invariant = violation.invariant;
+    this.#fails = fails;
+    this.#options = options;
+    this.#maxRuns = options.maxRuns ?? 1_000;
+    this.#endsAtMs = performance.now() + (options.maxMs ?? 120_000);
   }
 
   result(): Minimized {
     return {
-      schedule: this.best,
-      violation: this.violation,
-      runs: this.runs,
-      isComplete: !this.stopped,
+      schedule: this.#best,
+      violation: this.#violation,
+      runs: this.#runs,
+      isComplete: !this.#stopped,
     };
   }
 
   async run(): Promise<void> {
-    for (let round = 0; round < rounds && !this.isExhausted(); round += 1) {
-      const before = this.best;
-      await this.attempt(cutAfter(this.best, this.violation));
-      await this.classes();
-      await this.list("faults");
-      await this.list("randomFaults");
-      await this.manyOperations();
-      await this.list("operations");
-      await this.nodes();
-      await this.times();
-      if (isDeepStrictEqual(this.best, before) && !this.isExhausted()) return;
+    for (let round = 0; round < rounds && !this.#isExhausted(); round += 1) {
+      const before = this.#best;
+      await this.#attempt(cutAfter(this.#best, this.#violation));
+      await this.#classes();
+      await this.#list("faults");
+      await this.#list("randomFaults");
+      await this.#manyOperations();
+      await this.#list("operations");
+      await this.#nodes();
+      await this.#times();
+      if (isDeepStrictEqual(this.#best, before) && !this.#isExhausted()) return;
     }
     // The search reached a limit while the schedule could still shrink.
-    this.stopped = true;
+    this.#stopped = true;
   }
 
-  private isExhausted(): boolean {
+  #isExhausted(): boolean {
     return (
-      this.runs >= this.maxRuns || performance.now() >= this.endsAtMs || this.options.signal?.aborted === true
+      this.#runs >= this.#maxRuns ||
+      performance.now() >= this.#endsAtMs ||
+      this.#options.signal?.aborted === true
     );
   }
 
   /** Keeps the candidate if it violates the same invariant. */
-  private async attempt(candidate: Schedule, seeds: number = 1): Promise<boolean> {
-    const most = Math.min(seeds, this.options.maxSeeds ?? seedsForLargeStep);
+  async #attempt(candidate: Schedule, seeds: number = 1): Promise<boolean> {
+    const most = Math.min(seeds, this.#options.maxSeeds ?? seedsForLargeStep);
     for (let other = 0; other < most; other += 1) {
       const seed = (candidate.seed + other) >>> 0;
-      if (await this.attemptOnce({ ...candidate, seed })) return true;
+      if (await this.#attemptOnce({ ...candidate, seed })) return true;
     }
     return false;
   }
 
-  private async attemptOnce(candidate: Schedule): Promise<boolean> {
-    if (this.isExhausted()) {
-      this.stopped = true;
+  async #attemptOnce(candidate: Schedule): Promise<boolean> {
+    if (this.#isExhausted()) {
+      this.#stopped = true;
       return false;
     }
-    this.runs += 1;
-    const violation = await this.fails(candidate);
-    if (violation?.invariant !== this.invariant) return false;
-    this.best = cutAfter(candidate, violation);
-    this.violation = violation;
-    this.options.onStep?.(this.best, this.runs);
+    this.#runs += 1;
+    const violation = await this.#fails(candidate);
+    if (violation?.invariant !== this.#invariant) return false;
+    this.#best = cutAfter(candidate, violation);
+    this.#violation = violation;
+    this.#options.onStep?.(this.#best, this.#runs);
     return true;
   }
 
-  private async classes(): Promise<void> {
-    if (sizeOf(this.best) > 0) {
-      if (this.best.faults.length > 0) await this.attempt({ ...this.best, faults: [] }, seedsForLargeStep);
-      if (this.best.operations?.length !== 0)
-        await this.attempt({ ...this.best, operations: [] }, seedsForLargeStep);
+  async #classes(): Promise<void> {
+    if (sizeOf(this.#best) > 0) {
+      if (this.#best.faults.length > 0) await this.#attempt({ ...this.#best, faults: [] }, seedsForLargeStep);
+      if (this.#best.operations?.length !== 0)
+        await this.#attempt({ ...this.#best, operations: [] }, seedsForLargeStep);
     }
-    for (const kind of new Set(this.best.faults.map(({ fault }) => fault.kind))) {
-      await this.attempt(withoutKind(this.best, kind));
+    for (const kind of new Set(this.#best.faults.map(({ fault }) => fault.kind))) {
+      await this.#attempt(withoutKind(this.#best, kind));
     }
     for (const simpler of simplerProfiles) {
-      const profile = simpler(this.best.profile);
-      if (profile !== this.best.profile) await this.attempt({ ...this.best, profile }, seedsForSmallStep);
+      const profile = simpler(this.#best.profile);
+      if (profile !== this.#best.profile) await this.#attempt({ ...this.#best, profile }, seedsForSmallStep);
     }
   }
 
@@ -187,42 +189,42 @@ class Search {
    * If a violation needs a rare order of messages, removing one operation hides it as often as removing most of them.
    * So if no large chunk can be removed, this tries only the last operations, at many different times.
    */
-  private async manyOperations(): Promise<void> {
-    await this.list("operations", fewOperations);
-    const seeds = Math.min(seedsForLargeStep, this.options.maxSeeds ?? seedsForLargeStep);
-    for (let at = 0; at < seeds * runsPerSeed && !this.isExhausted(); at += 1) {
-      if ((this.best.operations?.length ?? 0) <= fewOperations) return;
-      await this.attempt(withLastOperations(this.best, fewOperations - (at % 5), at * 2));
+  async #manyOperations(): Promise<void> {
+    await this.#list("operations", fewOperations);
+    const seeds = Math.min(seedsForLargeStep, this.#options.maxSeeds ?? seedsForLargeStep);
+    for (let at = 0; at < seeds * runsPerSeed && !this.#isExhausted(); at += 1) {
+      if ((this.#best.operations?.length ?? 0) <= fewOperations) return;
+      await this.#attempt(withLastOperations(this.#best, fewOperations - (at % 5), at * 2));
     }
   }
 
   /** Delta debugging: removes chunks of decreasing size. */
-  private async list(name: "faults" | "randomFaults" | "operations", minSize: number = 1): Promise<void> {
-    let size = Math.ceil((this.best[name]?.length ?? 0) / 2);
-    while (size >= minSize && !this.isExhausted()) {
+  async #list(name: "faults" | "randomFaults" | "operations", minSize: number = 1): Promise<void> {
+    let size = Math.ceil((this.#best[name]?.length ?? 0) / 2);
+    while (size >= minSize && !this.#isExhausted()) {
       let from = 0;
-      while (from < (this.best[name]?.length ?? 0) && !this.isExhausted()) {
-        const rest = this.best[name]?.toSpliced(from, size);
+      while (from < (this.#best[name]?.length ?? 0) && !this.#isExhausted()) {
+        const rest = this.#best[name]?.toSpliced(from, size);
         const seeds = size > 1 ? seedsForSmallStep : 1;
-        if (!(await this.attempt({ ...this.best, [name]: rest }, seeds))) from += size;
+        if (!(await this.#attempt({ ...this.#best, [name]: rest }, seeds))) from += size;
       }
       if (size === 1) return;
       size = Math.ceil(size / 2);
     }
   }
 
-  private async nodes(): Promise<void> {
-    for (let nodes = 1; nodes < this.best.nodes; nodes += 1) {
-      if (await this.attempt(withFewerNodes(this.best, nodes), seedsForSmallStep)) return;
+  async #nodes(): Promise<void> {
+    for (let nodes = 1; nodes < this.#best.nodes; nodes += 1) {
+      if (await this.#attempt(withFewerNodes(this.#best, nodes), seedsForSmallStep)) return;
     }
   }
 
-  private async times(): Promise<void> {
-    for (let at = 0; at < this.best.faults.length; at += 1) {
-      const plain = withPlainCrash(this.best, at);
-      if (plain !== undefined) await this.attempt(plain);
-      while ((this.best.faults[at]?.fault.forMs ?? 0) >= 2) {
-        if (!(await this.attempt(withShorterFaults(this.best, at)))) break;
+  async #times(): Promise<void> {
+    for (let at = 0; at < this.#best.faults.length; at += 1) {
+      const plain = withPlainCrash(this.#best, at);
+      if (plain !== undefined) await this.#attempt(plain);
+      while ((this.#best.faults[at]?.fault.forMs ?? 0) >= 2) {
+        if (!(await this.#attempt(withShorterFaults(this.#best, at)))) break;
       }
     }
   }

@@ -29,34 +29,34 @@ const maxMemoryBytes = 128 * 1024 * 1024;
 export type ClientCall = OpenOperation<KeyValueOutput>;
 
 export class ClientHistory {
-  private readonly recorder = new OperationRecorder<KeyValueInput, KeyValueOutput>();
-  private readonly writes = new Map<number, ClientCall>();
+  readonly #recorder = new OperationRecorder<KeyValueInput, KeyValueOutput>();
+  readonly #writes = new Map<number, ClientCall>();
 
   get(client: string, key: string): ClientCall {
-    return this.recorder.call(client, { kind: "get", key });
+    return this.#recorder.call(client, { kind: "get", key });
   }
 
   put(client: string, key: string, value: number): ClientCall {
-    return this.write(client, { kind: "put", key, value });
+    return this.#write(client, { kind: "put", key, value });
   }
 
   /** Records a conditional put. `expected` is the value at the required revision. */
   replace(client: string, key: string, expected: number | undefined, value: number): ClientCall {
-    return this.write(client, { kind: "cas", key, expected, value });
+    return this.#write(client, { kind: "cas", key, expected, value });
   }
 
   /** Called when the write of `value` changes the store for the first time on any node. */
   tookEffect(value: number): void {
-    this.writes.get(value)?.tookEffect({ kind: "done" });
+    this.#writes.get(value)?.tookEffect({ kind: "done" });
   }
 
   check(history: History): number {
-    return checkRecorded(history, keyValueModel(), this.recorder);
+    return checkRecorded(history, keyValueModel(), this.#recorder);
   }
 
-  private write(client: string, input: KeyValueInput & { readonly value: number }): ClientCall {
-    const call = this.recorder.call(client, input);
-    this.writes.set(input.value, call);
+  #write(client: string, input: KeyValueInput & { readonly value: number }): ClientCall {
+    const call = this.#recorder.call(client, input);
+    this.#writes.set(input.value, call);
     return call;
   }
 }

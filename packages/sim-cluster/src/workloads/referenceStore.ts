@@ -33,11 +33,11 @@ const refusals: readonly CommandResult["kind"][] = ["denied", "outOfOrder", "res
  */
 export class ReferenceStore {
   readonly store: StoreState = createStore();
-  private readonly history: History;
-  private readonly executed = new Set<string>();
+  readonly #history: History;
+  readonly #executed = new Set<string>();
 
   constructor(history: History) {
-    this.history = history;
+    this.#history = history;
   }
 
   /** Called for each command, the first time that any node applies it. Returns undefined for a retry. */
@@ -45,7 +45,7 @@ export class ReferenceStore {
     const { result: repeated, leases } = applyWithEffects(this.store, entry);
     // Compare the encodings, because a stored response from a snapshot has its properties in another order. This store
     // runs no machines.
-    this.history.require(
+    this.#history.require(
       repeated.kind === "machineResult"
         ? result.kind === repeated.kind
         : isDeepStrictEqual(toBytes(resultField, repeated), toBytes(resultField, result)),
@@ -57,9 +57,9 @@ export class ReferenceStore {
     if (decoded.kind !== "proposal") return undefined;
     const { command, origin, timeMs = 0 } = decoded.proposal;
     const { session = 0, sequence = 0 } = origin.kind === "session" ? origin : {};
-    if (session !== 0 && this.executed.has(`${session} ${sequence}`)) return undefined;
-    if (!refusals.includes(result.kind)) this.executed.add(`${session} ${sequence}`);
-    this.history.probe(`command ${command.kind}`);
+    if (session !== 0 && this.#executed.has(`${session} ${sequence}`)) return undefined;
+    if (!refusals.includes(result.kind)) this.#executed.add(`${session} ${sequence}`);
+    this.#history.probe(`command ${command.kind}`);
     return { command, result, session, timeMs, principal: decoded.principal, leases };
   }
 }

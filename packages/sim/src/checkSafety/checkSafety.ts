@@ -150,28 +150,28 @@ class Search {
   runsUntilFound = 0;
   attempts = 0;
   wasStopped = false;
-  private events = 0;
-  private acknowledged = 0;
-  private hasChangedState = false;
-  private readonly machine: AnyMachineUnderTest;
-  private maxAttempts: number;
-  private readonly signal: AbortSignal | undefined;
+  #events = 0;
+  #acknowledged = 0;
+  #hasChangedState = false;
+  readonly #machine: AnyMachineUnderTest;
+  #maxAttempts: number;
+  readonly #signal: AbortSignal | undefined;
 
-  private readonly nodes: readonly number[];
+  readonly #nodes: readonly number[];
 
   // biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own command type.
   constructor(options: SafetyOptions<any, any>, nodes: readonly number[]) {
-    this.nodes = nodes;
+    this.#nodes = nodes;
     // Runs on real files are so slow that a test would time out while a failure is shrunk.
     const get = (start: object, key: string | symbol): unknown => {
-      if (key === "directory") this.maxAttempts = options.maxAttempts ?? 50;
+      if (key === "directory") this.#maxAttempts = options.maxAttempts ?? 50;
       return Reflect.get(start, key);
     };
-    this.machine = Object.create(options, {
+    this.#machine = Object.create(options, {
       machine: { value: (start: MachineStart) => options.machine(new Proxy<MachineStart>(start, { get })) },
     });
-    this.maxAttempts = options.maxAttempts ?? 500;
-    this.signal = options.signal;
+    this.#maxAttempts = options.maxAttempts ?? 500;
+    this.#signal = options.signal;
   }
 
   /**
@@ -180,13 +180,13 @@ class Search {
    */
   async passes(schedule: Schedule): Promise<boolean> {
     if (this.thrown !== undefined) return true;
-    if (this.signal?.aborted === true || (this.found !== undefined && this.attempts >= this.maxAttempts)) {
+    if (this.#signal?.aborted === true || (this.found !== undefined && this.attempts >= this.#maxAttempts)) {
       this.wasStopped = true;
       return true;
     }
     if (this.found === undefined) this.runsUntilFound += 1;
     else this.attempts += 1;
-    const result = await this.attempt(schedule);
+    const result = await this.#attempt(schedule);
     const violation = result?.violations[0];
     if (result === undefined || violation === undefined) return true;
     if (this.found !== undefined && this.found.violation.invariant !== violation.invariant) return true;
@@ -196,17 +196,17 @@ class Search {
 
   /** Shrinks the counterexample further with the remaining attempts. */
   async minimize(): Promise<void> {
-    const left = this.maxAttempts - this.attempts;
+    const left = this.#maxAttempts - this.attempts;
     if (this.found === undefined || this.thrown !== undefined || this.wasStopped || left < 2) return;
     const fails = async (schedule: Schedule): Promise<Violation | undefined> => {
-      if (this.thrown !== undefined || !this.nodes.includes(schedule.nodes)) return undefined;
-      return (await this.attempt(schedule))?.violations[0];
+      if (this.thrown !== undefined || !this.#nodes.includes(schedule.nodes)) return undefined;
+      return (await this.#attempt(schedule))?.violations[0];
     };
     const small = await minimize(this.found.schedule, fails, {
       maxRuns: left,
       maxMs: Number.POSITIVE_INFINITY,
       maxSeeds: seedsForEach,
-      signal: this.signal,
+      signal: this.#signal,
     });
     // `small` is undefined if the failure did not occur again. `CounterexampleError` reports such unrepeatable cases.
     this.attempts += small?.runs ?? 1;
@@ -216,14 +216,14 @@ class Search {
   }
 
   async run(schedule: Schedule): Promise<SimulationResult> {
-    const result = await simulate({ schedule, machine: this.machine, keptLines: 1 });
-    this.events += result.events;
-    this.acknowledged += result.stats.acknowledged;
-    this.hasChangedState ||= result.probes.has(stateChangedProbe);
+    const result = await simulate({ schedule, machine: this.#machine, keptLines: 1 });
+    this.#events += result.events;
+    this.#acknowledged += result.stats.acknowledged;
+    this.#hasChangedState ||= result.probes.has(stateChangedProbe);
     return result;
   }
 
-  private attempt(schedule: Schedule): Promise<SimulationResult | undefined> {
+  #attempt(schedule: Schedule): Promise<SimulationResult | undefined> {
     return this.run(schedule).catch((error: unknown) => {
       this.thrown = { error };
       return undefined;
@@ -231,14 +231,16 @@ class Search {
   }
 
   report(): SafetyReport {
-    const { acknowledged, events, runsUntilFound } = this;
+    const { runsUntilFound } = this;
+    const acknowledged = this.#acknowledged;
+    const events = this.#events;
     if (acknowledged === 0 && runsUntilFound > 1) {
       throw invalidArgument(
         `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` +
           "Raise maxCommands or durationMs, or lower maxFaults.",
       );
     }
-    if (!this.hasChangedState && acknowledged > 0) {
+    if (!this.#hasChangedState && acknowledged > 0) {
       throw invalidArgument(
         `None of ${acknowledged} commands changed the state, so only the initial state was tested. ` +
           "apply() must change the state in place, not return or assign a new one. " +

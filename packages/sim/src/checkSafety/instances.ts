@@ -40,13 +40,13 @@ export class CheckedInstances {
   /** Disposes of the instances whose processes are alive. */
   readonly disposals: Set<() => Promise<void>> = new Set();
   /** The hashes of the snapshots during which the state changed. */
-  private readonly overlaps = new Set<number>();
+  readonly #overlaps = new Set<number>();
   /** The original commands, keyed by their encoded bytes. */
-  private readonly sent = new Map<string, unknown>();
+  readonly #sent = new Map<string, unknown>();
   /** Has holes for the entries that are not commands. */
-  private readonly seen: FirstOutcome[] = [];
+  readonly #seen: FirstOutcome[] = [];
   /** The state before any entry is applied. */
-  private initial: Pick<FirstOutcome, "by" | "state"> | undefined;
+  #initial: Pick<FirstOutcome, "by" | "state"> | undefined;
 
   constructor(subject: AnyMachineUnderTest, world: World, history: History) {
     requireFunction("machine", subject.machine);
@@ -61,38 +61,38 @@ export class CheckedInstances {
 
   encode(command: unknown): Uint8Array {
     const bytes = this.subject.encode?.(command) ?? encodeAsJson(command);
-    this.sent.set(keyOf(bytes), command);
+    this.#sent.set(keyOf(bytes), command);
     return bytes;
   }
 
   /** Returns the original command for these bytes. */
   sentAs(bytes: Uint8Array): unknown {
-    return this.sent.get(keyOf(bytes));
+    return this.#sent.get(keyOf(bytes));
   }
 
   /** Returns true if the command encoded as `bytes` was applied at `index`. */
   isAppliedAt(index: number, bytes: Uint8Array): boolean {
-    return this.seen[index - 1]?.command === keyOf(bytes);
+    return this.#seen[index - 1]?.command === keyOf(bytes);
   }
 
   /** Returns the applied entries that contain these bytes. */
   entriesOf(bytes: Uint8Array): readonly AppliedAt[] {
     const key = keyOf(bytes);
-    return this.seen.flatMap(({ atMs, by, command }, at) =>
+    return this.#seen.flatMap(({ atMs, by, command }, at) =>
       command === key ? [{ index: at + 1, by, atMs }] : [],
     );
   }
 
   commandsUpTo(index: number): readonly unknown[] {
-    return this.seen.slice(0, index).flatMap(({ command }) => [this.sent.get(command)]);
+    return this.#seen.slice(0, index).flatMap(({ command }) => [this.#sent.get(command)]);
   }
 
   describe({ data, index }: CommandEntry): string {
     return `entry ${index} (${formatCommand(this.sentAs(data))})`;
   }
 
-  private stateAt(index: number): Pick<FirstOutcome, "by" | "state"> | undefined {
-    return this.seen.slice(0, index).findLast(Boolean) ?? this.initial;
+  #stateAt(index: number): Pick<FirstOutcome, "by" | "state"> | undefined {
+    return this.#seen.slice(0, index).findLast(Boolean) ?? this.#initial;
   }
 
   /** Checks that a machine starts with the state that belongs to its position. */
@@ -100,8 +100,8 @@ export class CheckedInstances {
     const index = position ? this.positions.get(position) : 0;
     // The adapter refuses a position that it has not given out.
     if (index === undefined) return;
-    this.initial ??= { by: node, state };
-    const first = this.stateAt(index);
+    this.#initial ??= { by: node, state };
+    const first = this.#stateAt(index);
     const interruption = this.interruptions.get(node);
     this.interruptions.delete(node);
     this.history.require(first?.state === state, "replica equality", () =>
@@ -118,7 +118,7 @@ export class CheckedInstances {
   /** Records that commands changed the state while this snapshot was read. */
   overlapped(index: number, content: Uint8Array): void {
     this.history.probe("command applied during a machine's snapshot");
-    this.overlaps.add(hashBytes(index, content));
+    this.#overlaps.add(hashBytes(index, content));
   }
 
   /** Checks that a snapshot has brought back the state of its entry. */
@@ -128,12 +128,12 @@ export class CheckedInstances {
     before: string,
     state: string,
   ): void {
-    const first = this.stateAt(index);
+    const first = this.#stateAt(index);
     const over =
-      before === this.initial?.state
+      before === this.#initial?.state
         ? ""
         : ` over ${before ? `the state ${before}` : "an interrupted restore"}`;
-    const overlap = this.overlaps.has(hashBytes(index, content))
+    const overlap = this.#overlaps.has(hashBytes(index, content))
       ? "Commands were applied while the snapshot was read, so check that snapshot() copies the state before it calls resume(). "
       : "";
     this.history.require(
@@ -150,10 +150,10 @@ export class CheckedInstances {
     const { history } = this;
     const command = keyOf(entry.data);
     this.positions.set(entry.position, entry.index);
-    const first = this.seen[entry.index - 1];
+    const first = this.#seen[entry.index - 1];
     if (first === undefined) {
-      if (state !== this.initial?.state) history.probe(stateChangedProbe);
-      this.seen[entry.index - 1] = { by: node, atMs: history.scheduler.nowMs, result, state, command };
+      if (state !== this.#initial?.state) history.probe(stateChangedProbe);
+      this.#seen[entry.index - 1] = { by: node, atMs: history.scheduler.nowMs, result, state, command };
       return;
     }
     const where = this.describe(entry);

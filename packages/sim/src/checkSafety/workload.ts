@@ -38,24 +38,24 @@ const pauseMs = 50;
 
 export class CommandWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
-  private readonly cluster: SimulatedCluster;
-  private readonly history: History;
-  private readonly subject: AnyMachineUnderTest;
-  private readonly instances: CheckedInstances;
-  private readonly recorder = new OperationRecorder<unknown, unknown>();
+  readonly #cluster: SimulatedCluster;
+  readonly #history: History;
+  readonly #subject: AnyMachineUnderTest;
+  readonly #instances: CheckedInstances;
+  readonly #recorder = new OperationRecorder<unknown, unknown>();
   /** The commands that were resent after an unknown outcome. */
-  private readonly repeated: {
+  readonly #repeated: {
     readonly client: number;
     readonly data: Uint8Array;
     readonly copies: Copy[];
   }[] = [];
-  private acknowledgedIndex = 0;
+  #acknowledgedIndex = 0;
 
   constructor(cluster: SimulatedCluster, subject: AnyMachineUnderTest, instances: CheckedInstances) {
-    this.cluster = cluster;
-    this.history = cluster.checks.history;
-    this.subject = subject;
-    this.instances = instances;
+    this.#cluster = cluster;
+    this.#history = cluster.checks.history;
+    this.#subject = subject;
+    this.#instances = instances;
   }
 
   /** Generates nothing, because custom commands come only from a schedule. */
@@ -65,9 +65,10 @@ export class CommandWorkload implements Workload {
 
   perform(operation: ClientOperation): void {
     // An error from the user's `encode` is thrown here and ends the run.
-    if (operation.kind === "command") void this.deliver(operation, this.instances.encode(operation.command));
+    if (operation.kind === "command")
+      void this.#deliver(operation, this.#instances.encode(operation.command));
     if (operation.kind !== "read") return;
-    const host = this.cluster.hosts.find(({ name }) => name === operation.node);
+    const host = this.#cluster.hosts.find(({ name }) => name === operation.node);
     if (host?.running !== undefined && !host.isPaused) void this.read(host, operation.timeoutMs);
   }
 
@@ -80,23 +81,23 @@ export class CommandWorkload implements Workload {
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
-    return readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
+    return readAt(this.#cluster, host, timeoutMs, this.#acknowledgedIndex, this.stats);
   }
 
   checkFinalState(): void {}
 
   checkHistory(): number {
-    const { model } = this.subject;
+    const { model } = this.#subject;
     if (model === undefined) return 0;
-    const verdict = checkLinearizability(model, this.recorder.operations());
-    if (verdict.kind !== "linearizable") this.history.fail("linearizability", explain(model, verdict));
-    return this.recorder.operations().length;
+    const verdict = checkLinearizability(model, this.#recorder.operations());
+    if (verdict.kind !== "linearizable") this.#history.fail("linearizability", explain(model, verdict));
+    return this.#recorder.operations().length;
   }
 
   retries(): readonly WorkloadEvent[] {
-    return this.repeated.flatMap(({ client, copies, data }) => {
-      const command = formatCommand(this.instances.sentAs(data));
-      const entries = this.instances.entriesOf(data);
+    return this.#repeated.flatMap(({ client, copies, data }) => {
+      const command = formatCommand(this.#instances.sentAs(data));
+      const entries = this.#instances.entriesOf(data);
       return [
         ...copies.map(({ atMs, isRetry, node }) => ({
           atMs,
@@ -112,22 +113,26 @@ export class CommandWorkload implements Workload {
     });
   }
 
-  private async deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<void> {
-    const { scheduler, trace } = this.cluster.world;
-    const open = this.recorder.call(`${client}`, command);
+  async #deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<void> {
+    const { scheduler, trace } = this.#cluster.world;
+    const open = this.#recorder.call(`${client}`, command);
     const ended = trace.observer?.operated(`client ${client}`, "write", formatCommand(command));
     const untilMs = scheduler.nowMs + timeoutMs;
     const copies: Copy[] = [];
     let uncertain: CommandOutcome | undefined;
     let response: CommandOutcome;
-    for (let retries = this.subject.retries ?? 0; ; ) {
-      const host = this.presumedLeader(client);
+    for (let retries = this.#subject.retries ?? 0; ; ) {
+      const host = this.#presumedLeader(client);
       const node = host?.name ?? "nobody";
       copies.push({ atMs: scheduler.nowMs, node, isRetry: uncertain !== undefined });
-      if (copies.length > 1 && uncertain !== undefined && !this.repeated.some((it) => it.copies === copies)) {
-        this.repeated.push({ client, data, copies });
+      if (
+        copies.length > 1 &&
+        uncertain !== undefined &&
+        !this.#repeated.some((it) => it.copies === copies)
+      ) {
+        this.#repeated.push({ client, data, copies });
       }
-      response = await this.request(host, client, command, data, untilMs - scheduler.nowMs);
+      response = await this.#request(host, client, command, data, untilMs - scheduler.nowMs);
       if (response.kind === "ok") {
         this.stats.acknowledged += 1;
         open.ok(response.result);
@@ -143,7 +148,7 @@ export class CommandWorkload implements Workload {
         if (retries < 0) break;
       }
       if (scheduler.nowMs + pauseMs >= untilMs) break;
-      await this.passed(pauseMs);
+      await this.#passed(pauseMs);
     }
     const outcome = uncertain === undefined ? "failed" : "unknown";
     this.stats[outcome] += 1;
@@ -152,14 +157,14 @@ export class CommandWorkload implements Workload {
   }
 
   /** Makes one attempt, which ends when the node responds, the node dies or `timeoutMs` passes. */
-  private request(
+  #request(
     host: SimulatedHost | undefined,
     client: number,
     command: unknown,
     data: Uint8Array,
     timeoutMs: number,
   ): Promise<CommandOutcome> {
-    const { scheduler, trace } = this.cluster.world;
+    const { scheduler, trace } = this.#cluster.world;
     if (host?.running === undefined) return Promise.resolve({ kind: "failed", reason: "no node is running" });
     const { raft } = host.running;
     trace.note(`c${client}`, `asks ${host.name} to apply ${formatCommand(command)}`);
@@ -167,12 +172,12 @@ export class CommandWorkload implements Workload {
       const gaveUp = (reason: string) => (): void => resolve({ kind: "unknown", reason });
       const forget = scheduler.schedule(timeoutMs, undefined, gaveUp("timed out"));
       host.process?.onExit(gaveUp(`${host.name} died`));
-      const abort = abortAfter(this.cluster, host, timeoutMs);
+      const abort = abortAfter(this.#cluster, host, timeoutMs);
       raft
         .propose(data, { signal: abort.signal })
         .then(
           ({ index, result }) => {
-            this.acknowledged(host, command, data, index);
+            this.#acknowledged(host, command, data, index);
             resolve({ kind: "ok", result });
           },
           (error: unknown) => {
@@ -192,26 +197,26 @@ export class CommandWorkload implements Workload {
    * Returns the node that `client` believes is the leader. If several nodes claim leadership, different clients choose
    * different nodes.
    */
-  private presumedLeader(client: number): SimulatedHost | undefined {
-    const there = this.cluster.up().filter((host) => host.running !== undefined);
+  #presumedLeader(client: number): SimulatedHost | undefined {
+    const there = this.#cluster.up().filter((host) => host.running !== undefined);
     const leaders = there.filter((host) => host.member?.state?.role === "leader");
     const known = leaders.length > 0 ? leaders : there;
     return known[client % known.length];
   }
 
-  private acknowledged(host: SimulatedHost, command: unknown, data: Uint8Array, index: number): void {
-    this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
-    this.history.require(
-      this.history.commitIndex >= index && this.instances.isAppliedAt(index, data),
+  #acknowledged(host: SimulatedHost, command: unknown, data: Uint8Array, index: number): void {
+    this.#acknowledgedIndex = Math.max(this.#acknowledgedIndex, index);
+    this.#history.require(
+      this.#history.commitIndex >= index && this.#instances.isAppliedAt(index, data),
       "durability",
       () =>
         `${host.name} acknowledges ${formatCommand(command)} at index ${index}, but that command was not committed and applied at that index`,
     );
   }
 
-  private passed(delayMs: number): Promise<void> {
+  #passed(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      this.cluster.world.scheduler.schedule(delayMs, undefined, resolve);
+      this.#cluster.world.scheduler.schedule(delayMs, undefined, resolve);
     });
   }
 }

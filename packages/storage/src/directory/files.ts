@@ -172,30 +172,30 @@ const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constant
  * block, so a torn write cannot affect another slot. If a sync fails, it is never retried, and the log store stops.
  */
 export class DiskSlotFile implements SlotFile {
-  private readonly path: string;
-  private handle: FileHandle | undefined;
+  readonly #path: string;
+  #handle: FileHandle | undefined;
 
   constructor(path: string) {
-    this.path = path;
+    this.#path = path;
   }
 
   async read(): Promise<SlotContents | undefined> {
-    const content = await readIfPresent(this.path);
+    const content = await readIfPresent(this.#path);
     return content && slotsOf(content);
   }
 
   async write(first: Slot, content: Uint8Array): Promise<void> {
     assertFits(first, content);
-    this.handle ??= await openSlotFile(this.path);
-    const bytesWritten = await naming(this.path, writeAt(this.handle, content, first * slotBytes));
+    this.#handle ??= await openSlotFile(this.#path);
+    const bytesWritten = await naming(this.#path, writeAt(this.#handle, content, first * slotBytes));
     if (bytesWritten !== content.length)
-      throw new Error(`${this.path}: ${bytesWritten} of ${content.length} bytes written`);
-    if (!writesAreSynced) await naming(this.path, syncFile(this.handle, "fdatasync"));
+      throw new Error(`${this.#path}: ${bytesWritten} of ${content.length} bytes written`);
+    if (!writesAreSynced) await naming(this.#path, syncFile(this.#handle, "fdatasync"));
   }
 
   async close(): Promise<void> {
-    const { handle } = this;
-    this.handle = undefined;
+    const handle = this.#handle;
+    this.#handle = undefined;
     await handle?.close();
   }
 }
@@ -232,81 +232,81 @@ async function openSlotFile(path: string): Promise<FileHandle> {
  * written, so one sync covers all appends to that file.
  */
 export class DiskSnapshotFiles implements SnapshotFiles {
-  private readonly folder: string;
-  private readonly handles: Map<string, FileHandle> = new Map();
-  private closed = false;
+  readonly #folder: string;
+  readonly #handles: Map<string, FileHandle> = new Map();
+  #closed = false;
 
   constructor(folder: string) {
-    this.folder = folder;
+    this.#folder = folder;
   }
 
   async list(): Promise<readonly SnapshotFile[]> {
-    const files = await Promise.all((await filesIn(this.folder)).map((name) => this.find(name)));
+    const files = await Promise.all((await filesIn(this.#folder)).map((name) => this.find(name)));
     return files.filter((file) => file !== undefined);
   }
 
   /** Returns undefined if the file does not exist. */
   async find(name: string): Promise<SnapshotFile | undefined> {
-    const stats = await retryTransient(() => stat(this.path(name))).catch(ignoreMissing);
+    const stats = await retryTransient(() => stat(this.#path(name))).catch(ignoreMissing);
     return stats && { name, bytes: stats.size };
   }
 
   async create(name: string): Promise<void> {
-    if (this.closed) throw new QuorateError("CLOSED", `The snapshot files in ${this.folder} are closed.`);
-    await this.release(name);
-    await createDirectory(this.folder);
-    this.handles.set(name, await openFile(this.path(name), "w"));
+    if (this.#closed) throw new QuorateError("CLOSED", `The snapshot files in ${this.#folder} are closed.`);
+    await this.#release(name);
+    await createDirectory(this.#folder);
+    this.#handles.set(name, await openFile(this.#path(name), "w"));
   }
 
   async append(name: string, bytes: Uint8Array): Promise<void> {
-    await writeAll(this.handleOf(name), bytes);
+    await writeAll(this.#handleOf(name), bytes);
   }
 
   async sync(name: string): Promise<void> {
-    await syncFile(this.handleOf(name), "fdatasync");
+    await syncFile(this.#handleOf(name), "fdatasync");
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await this.release(from);
-    await retryTransient(() => rename(this.path(from), this.path(to)));
+    await this.#release(from);
+    await retryTransient(() => rename(this.#path(from), this.#path(to)));
   }
 
   async remove(name: string): Promise<void> {
-    await this.release(name);
-    await retryTransient(() => unlink(this.path(name))).catch(ignoreMissing);
+    await this.#release(name);
+    await retryTransient(() => unlink(this.#path(name))).catch(ignoreMissing);
   }
 
   async syncNames(): Promise<void> {
-    await syncDirectory(this.folder);
+    await syncDirectory(this.#folder);
   }
 
   read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
-    return withFile(this.path(name), "r", (handle) => readAt(handle, offset, maxBytes));
+    return withFile(this.#path(name), "r", (handle) => readAt(handle, offset, maxBytes));
   }
 
   /** Measures the parent, because the folder may not exist yet. */
   space(): Promise<VolumeSpace> {
-    return spaceOf(dirname(this.folder));
+    return spaceOf(dirname(this.#folder));
   }
 
   async close(): Promise<void> {
-    this.closed = true;
-    for (const name of [...this.handles.keys()]) await this.release(name);
+    this.#closed = true;
+    for (const name of [...this.#handles.keys()]) await this.#release(name);
   }
 
-  private path(name: string): string {
-    return join(this.folder, name);
+  #path(name: string): string {
+    return join(this.#folder, name);
   }
 
-  private handleOf(name: string): FileHandle {
-    const handle = this.handles.get(name);
-    if (handle === undefined) throw new Error(`${this.path(name)} is not open for writing.`);
+  #handleOf(name: string): FileHandle {
+    const handle = this.#handles.get(name);
+    if (handle === undefined) throw new Error(`${this.#path(name)} is not open for writing.`);
     return handle;
   }
 
-  private async release(name: string): Promise<void> {
-    const handle = this.handles.get(name);
-    this.handles.delete(name);
+  async #release(name: string): Promise<void> {
+    const handle = this.#handles.get(name);
+    this.#handles.delete(name);
     await handle?.close();
   }
 }

@@ -81,12 +81,12 @@ export async function openLevelBatchStore(
 }
 
 export class LevelBatchStore implements BatchStore {
-  private readonly database: Database;
+  readonly #database: Database;
   /** Bytes written since the last `reclaim`. `approximateSize` does not count the write-ahead log. */
-  private writtenBytes = 0;
+  #writtenBytes = 0;
 
   constructor(database: Database) {
-    this.database = database;
+    this.#database = database;
   }
 
   /**
@@ -107,31 +107,27 @@ export class LevelBatchStore implements BatchStore {
       );
       const size = operation.kind === "put" ? operation.value.length : key.length;
       bytes += size;
-      this.writtenBytes += size;
+      this.#writtenBytes += size;
     }
     // A retry is safe, because it happens only if LevelDB cannot open a new file. In that case, no part of the batch
     // has been written.
-    await retryTransient(() => this.database.batch(batch, { sync: true }));
+    await retryTransient(() => this.#database.batch(batch, { sync: true }));
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return retryTransient(() => this.database.get(key));
+    return retryTransient(() => this.#database.get(key));
   }
 
   async getMany(keys: Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
-    return retryTransient(() => this.database.getMany(keys));
+    return retryTransient(() => this.#database.getMany(keys));
   }
 
   async range(from: Uint8Array, to: Uint8Array, limit: number): Promise<[Uint8Array, Uint8Array][]> {
-    return retryTransient(() => this.readRange(from, to, limit));
+    return retryTransient(() => this.#readRange(from, to, limit));
   }
 
-  private async readRange(
-    from: Uint8Array,
-    to: Uint8Array,
-    limit: number,
-  ): Promise<[Uint8Array, Uint8Array][]> {
-    const iterator = this.database.iterator({
+  async #readRange(from: Uint8Array, to: Uint8Array, limit: number): Promise<[Uint8Array, Uint8Array][]> {
+    const iterator = this.#database.iterator({
       gte: from,
       lt: to,
       limit: limit + 1,
@@ -159,13 +155,13 @@ export class LevelBatchStore implements BatchStore {
    * keys of a log only increase, so such merges are rare, and gigabytes of deleted entries would stay on disk.
    */
   async reclaim(from: Uint8Array, to: Uint8Array): Promise<void> {
-    const database = this.database as Database & NativeMethods;
-    if (this.writtenBytes + (await database.approximateSize(from, to)) < minReclaimedBytes) return;
-    this.writtenBytes = 0;
+    const database = this.#database as Database & NativeMethods;
+    if (this.#writtenBytes + (await database.approximateSize(from, to)) < minReclaimedBytes) return;
+    this.#writtenBytes = 0;
     if (database.status === "open") await database.compactRange(from, to);
   }
 
   async close(): Promise<void> {
-    await this.database.close();
+    await this.#database.close();
   }
 }

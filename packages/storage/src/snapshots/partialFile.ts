@@ -13,16 +13,16 @@ import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./f
 const syncBytes = 4 * 1024 * 1024;
 
 export class PartialFile {
-  private readonly files: SnapshotFiles;
-  private readonly name: string;
-  private unsynced = 0;
-  private length = 0;
-  private sum = 0;
-  private failed = false;
+  readonly #files: SnapshotFiles;
+  readonly #name: string;
+  #unsynced = 0;
+  #length = 0;
+  #sum = 0;
+  #failed = false;
 
   private constructor(files: SnapshotFiles, name: string) {
-    this.files = files;
-    this.name = name;
+    this.#files = files;
+    this.#name = name;
   }
 
   static async begin(files: SnapshotFiles, name: string): Promise<PartialFile> {
@@ -33,28 +33,28 @@ export class PartialFile {
 
   /** The size of the content so far. */
   get bytes(): number {
-    return this.length;
+    return this.#length;
   }
 
   /** CRC-32 of the content. */
   get checksum(): number {
-    return this.sum;
+    return this.#sum;
   }
 
   /** True if a write failed or the file was removed. The file's content is then unknown. */
   get isBroken(): boolean {
-    return this.failed;
+    return this.#failed;
   }
 
   async append(chunk: Uint8Array): Promise<void> {
-    await this.guard(async () => {
-      await this.files.append(this.name, chunk);
-      this.length += chunk.length;
-      this.sum = extendChecksum(this.sum, chunk);
-      this.unsynced += chunk.length;
-      if (this.unsynced < syncBytes) return;
-      await this.files.sync(this.name);
-      this.unsynced = 0;
+    await this.#guard(async () => {
+      await this.#files.append(this.#name, chunk);
+      this.#length += chunk.length;
+      this.#sum = extendChecksum(this.#sum, chunk);
+      this.#unsynced += chunk.length;
+      if (this.#unsynced < syncBytes) return;
+      await this.#files.sync(this.#name);
+      this.#unsynced = 0;
     });
   }
 
@@ -63,25 +63,25 @@ export class PartialFile {
     described: DescribedSnapshot,
     finalName: string = fileNameOf(described.header),
   ): Promise<string> {
-    await this.guard(async () => {
-      await this.files.append(this.name, encodeTrailer(described));
-      await this.files.sync(this.name);
-      await this.files.rename(this.name, finalName);
-      await this.files.syncNames();
+    await this.#guard(async () => {
+      await this.#files.append(this.#name, encodeTrailer(described));
+      await this.#files.sync(this.#name);
+      await this.#files.rename(this.#name, finalName);
+      await this.#files.syncNames();
     });
     return finalName;
   }
 
   async remove(): Promise<void> {
-    this.failed = true;
-    await this.files.remove(this.name);
+    this.#failed = true;
+    await this.#files.remove(this.#name);
   }
 
-  private async guard(step: () => Promise<void>): Promise<void> {
+  async #guard(step: () => Promise<void>): Promise<void> {
     try {
       await step();
     } catch (error) {
-      this.failed = true;
+      this.#failed = true;
       throw error;
     }
   }

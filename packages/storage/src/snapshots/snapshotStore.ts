@@ -55,95 +55,96 @@ interface Receiving {
 
 export class FileSnapshotStore implements SnapshotStore {
   readonly space: SnapshotStore["space"];
-  private readonly context: SnapshotContext;
-  private stored: readonly StoredSnapshot[];
+  readonly #context: SnapshotContext;
+  #stored: readonly StoredSnapshot[];
   /** True from `dropOlder` until the next snapshot. */
-  private hasDroppedOlder = false;
-  private writing: (SnapshotWriter & { bytes(): number }) | undefined;
-  private receiving: Receiving | undefined;
+  #hasDroppedOlder = false;
+  #writing: (SnapshotWriter & { bytes(): number }) | undefined;
+  #receiving: Receiving | undefined;
   /** A complete and durable snapshot that is not installed yet. */
-  private received: StoredSnapshot | undefined;
+  #received: StoredSnapshot | undefined;
   /** The number of readers of each file. */
-  private readonly readers = new Map<string, number>();
+  readonly #readers = new Map<string, number>();
   /** Obsolete files that still have readers. */
-  private readonly obsolete = new Map<string, SnapshotHeader>();
-  private removals: Promise<void> = Promise.resolve();
+  readonly #obsolete = new Map<string, SnapshotHeader>();
+  #removals: Promise<void> = Promise.resolve();
   /** File operations that have not completed. */
-  private readonly inFlight = new TaskSet();
-  private isClosed = false;
+  readonly #inFlight = new TaskSet();
+  #isClosed = false;
 
   constructor(context: SnapshotContext, kept: readonly StoredSnapshot[]) {
-    this.context = context;
-    this.stored = kept;
+    this.#context = context;
+    this.#stored = kept;
     const volume = context.files.space?.bind(context.files);
-    this.space = volume && (() => this.measure(volume));
+    this.space = volume && (() => this.#measure(volume));
   }
 
   get kept(): readonly SnapshotHeader[] {
-    return this.stored.map(({ header }) => header);
+    return this.#stored.map(({ header }) => header);
   }
 
   get compactableTo(): Index | undefined {
-    return this.stored[this.hasDroppedOlder ? 0 : maxKept - 1]?.header.lastIncluded.index;
+    return this.#stored[this.#hasDroppedOlder ? 0 : maxKept - 1]?.header.lastIncluded.index;
   }
 
   dropOlder(): void {
-    for (const one of this.stored.slice(1)) this.release(one);
-    this.stored = this.stored.slice(0, 1);
-    this.hasDroppedOlder = true;
+    for (const one of this.#stored.slice(1)) this.#release(one);
+    this.#stored = this.#stored.slice(0, 1);
+    this.#hasDroppedOlder = true;
   }
 
-  private async measure(volume: () => Promise<VolumeSpace>): Promise<DiskSpace> {
-    const fallbackBytes = this.stored[1]?.header.bytes ?? 0;
-    const receivedBytes = this.receiving?.file.bytes ?? this.received?.header.bytes ?? 0;
-    const partialBytes = (this.writing?.bytes() ?? 0) + receivedBytes;
-    await this.removals;
+  async #measure(volume: () => Promise<VolumeSpace>): Promise<DiskSpace> {
+    const fallbackBytes = this.#stored[1]?.header.bytes ?? 0;
+    const receivedBytes = this.#receiving?.file.bytes ?? this.#received?.header.bytes ?? 0;
+    const partialBytes = (this.#writing?.bytes() ?? 0) + receivedBytes;
+    await this.#removals;
     return { ...(await volume()), partialBytes, fallbackBytes };
   }
 
   /** Discards a download that the log has overtaken. The leader never resumes such a download. */
-  private async discardDownloadUpTo(index: Index): Promise<void> {
-    const { received, receiving } = this;
+  async #discardDownloadUpTo(index: Index): Promise<void> {
+    const received = this.#received;
+    const receiving = this.#receiving;
     if (received !== undefined && received.header.lastIncluded.index <= index) {
-      this.received = undefined;
-      this.release(received);
+      this.#received = undefined;
+      this.#release(received);
       // The next local snapshot may get the same name.
-      await this.removals;
+      await this.#removals;
     }
     if (receiving !== undefined && receiving.header.lastIncluded.index <= index)
-      await this.receiverOf(receiving).abort();
+      await this.#receiverOf(receiving).abort();
   }
 
   async write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter> {
-    invariant(this.writing === undefined, "one snapshot is written at a time");
-    const newest = this.stored[0]?.header.lastIncluded.index ?? 0;
+    invariant(this.#writing === undefined, "one snapshot is written at a time");
+    const newest = this.#stored[0]?.header.lastIncluded.index ?? 0;
     invariant(lastIncluded.index > newest, "a snapshot is newer than those before it", {
       lastIncluded,
       newest,
     });
-    const writer = this.writerAt(lastIncluded, configuration);
-    this.writing = writer;
+    const writer = this.#writerAt(lastIncluded, configuration);
+    this.#writing = writer;
     try {
       await writer.begin();
     } catch (error) {
-      this.writing = undefined;
-      throw this.failed("Creating", error);
+      this.#writing = undefined;
+      throw this.#failed("Creating", error);
     }
     return writer;
   }
 
-  private writerAt(
+  #writerAt(
     lastIncluded: LastIncluded,
     configuration: ConfigurationAt,
   ): SnapshotWriter & { begin(): Promise<void>; bytes(): number } {
     let file: PartialFile | undefined;
     let chain = 0;
     const ended = (): void => {
-      if (this.writing === writer) this.writing = undefined;
+      if (this.#writing === writer) this.#writing = undefined;
     };
     const open = (): PartialFile => {
       invariant(
-        file !== undefined && this.writing === writer,
+        file !== undefined && this.#writing === writer,
         "a snapshot writer is not used after finish or abort",
       );
       return file;
@@ -152,55 +153,55 @@ export class FileSnapshotStore implements SnapshotStore {
       lastIncluded,
       bytes: (): number => file?.bytes ?? 0,
       begin: async (): Promise<void> => {
-        await this.discardDownloadUpTo(lastIncluded.index);
-        chain = await this.context.chainAt(lastIncluded);
-        file = await this.runIo(() => PartialFile.begin(this.context.files, writingName));
+        await this.#discardDownloadUpTo(lastIncluded.index);
+        chain = await this.#context.chainAt(lastIncluded);
+        file = await this.#runIo(() => PartialFile.begin(this.#context.files, writingName));
       },
-      write: (chunk: Uint8Array): Promise<void> => this.runIo(() => open().append(chunk)),
+      write: (chunk: Uint8Array): Promise<void> => this.#runIo(() => open().append(chunk)),
       finish: async (): Promise<SnapshotHeader> => {
         const { bytes, checksum } = open();
         const header: SnapshotHeader = { lastIncluded, chain, configuration, bytes, checksum };
-        if (lastIncluded.index < this.context.logStart().index) throw this.obsoleteError(lastIncluded);
-        await this.runIo(async () => {
-          const name = await open().commit({ header, membership: this.context.membership() });
+        if (lastIncluded.index < this.#context.logStart().index) throw this.#obsoleteError(lastIncluded);
+        await this.#runIo(async () => {
+          const name = await open().commit({ header, membership: this.#context.membership() });
           ended();
-          this.keep({ header, name });
+          this.#keep({ header, name });
         });
         return header;
       },
       abort: async (): Promise<void> => {
-        if (this.writing !== writer) return;
+        if (this.#writing !== writer) return;
         ended();
         // If the store is closed, leave the file. The node removes it at the next startup.
         const left = file;
-        if (left !== undefined && !this.isClosed) await this.runIo(() => left.remove());
+        if (left !== undefined && !this.#isClosed) await this.#runIo(() => left.remove());
       },
     };
     return writer;
   }
 
   async receive(header: SnapshotHeader): Promise<SnapshotReceiver> {
-    if (this.received !== undefined && sameSnapshot(this.received.header, header))
+    if (this.#received !== undefined && sameSnapshot(this.#received.header, header))
       return completedReceiver(header);
-    const unfinished = this.receiving;
+    const unfinished = this.#receiving;
     const resumes =
       unfinished !== undefined && sameSnapshot(unfinished.header, header) && !unfinished.file.isBroken;
     if (resumes) {
       // Create a new `Receiving` object, so that the previous receiver can no longer write to the file.
-      this.receiving = { header, file: unfinished.file };
+      this.#receiving = { header, file: unfinished.file };
     } else {
-      const file = await this.runIo(() => PartialFile.begin(this.context.files, receivingName));
-      this.receiving = { header, file };
+      const file = await this.#runIo(() => PartialFile.begin(this.#context.files, receivingName));
+      this.#receiving = { header, file };
     }
-    return this.receiverOf(this.receiving);
+    return this.#receiverOf(this.#receiving);
   }
 
-  private receiverOf(receiving: Receiving): SnapshotReceiver {
+  #receiverOf(receiving: Receiving): SnapshotReceiver {
     const { header, file } = receiving;
     const discard = async (): Promise<void> => {
-      if (this.receiving !== receiving) return;
-      this.receiving = undefined;
-      if (!this.isClosed) await this.runIo(() => file.remove());
+      if (this.#receiving !== receiving) return;
+      this.#receiving = undefined;
+      if (!this.#isClosed) await this.#runIo(() => file.remove());
     };
     const rejectCorrupt = async (what: string): Promise<never> => {
       await discard();
@@ -210,7 +211,7 @@ export class FileSnapshotStore implements SnapshotStore {
       );
     };
     const assertCurrent = (): void => {
-      if (this.receiving === receiving) return;
+      if (this.#receiving === receiving) return;
       throw invalidArgument("This snapshot receiver has ended or was replaced.");
     };
     return {
@@ -225,26 +226,26 @@ export class FileSnapshotStore implements SnapshotStore {
           throw new QuorateError("INVALID_ARGUMENT", detail);
         }
         if (offset + chunk.length > header.bytes) await rejectCorrupt("exceeds the size in its header");
-        await this.runIo(() => file.append(chunk));
+        await this.#runIo(() => file.append(chunk));
       },
       finish: async () => {
         assertCurrent();
         if (file.bytes !== header.bytes) await rejectCorrupt(`has ${file.bytes} bytes, not ${header.bytes}`);
         if (file.checksum !== header.checksum)
           await rejectCorrupt("does not match the checksum in its header");
-        const name = await this.runIo(() => file.commit({ header, membership: this.context.membership() }));
-        this.receiving = undefined;
-        this.release(this.received);
-        this.received = { header, name };
+        const name = await this.#runIo(() => file.commit({ header, membership: this.#context.membership() }));
+        this.#receiving = undefined;
+        this.#release(this.#received);
+        this.#received = { header, name };
       },
       abort: discard,
     };
   }
 
   async read(header: SnapshotHeader, offset: number, maxBytes: number): Promise<Uint8Array> {
-    const name = this.nameOf(header);
+    const name = this.#nameOf(header);
     const wanted = Math.min(maxBytes, maxReadBytes, Math.max(0, header.bytes - offset));
-    const piece = await this.runIo(() => this.context.files.read(name, preamble.length + offset, wanted));
+    const piece = await this.#runIo(() => this.#context.files.read(name, preamble.length + offset, wanted));
     if (piece.length === wanted) return piece;
     throw new QuorateError(
       "SNAPSHOT_CORRUPT",
@@ -253,22 +254,22 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   retain(header: SnapshotHeader): () => void {
-    const name = this.nameOf(header);
-    this.readers.set(name, (this.readers.get(name) ?? 0) + 1);
+    const name = this.#nameOf(header);
+    this.#readers.set(name, (this.#readers.get(name) ?? 0) + 1);
     let released = false;
     return () => {
       if (released) return;
       released = true;
-      const left = this.readers.get(name)! - 1;
-      if (left > 0) this.readers.set(name, left);
-      else this.readers.delete(name);
-      if (left === 0 && this.obsolete.delete(name)) this.removeFile(name);
+      const left = this.#readers.get(name)! - 1;
+      if (left > 0) this.#readers.set(name, left);
+      else this.#readers.delete(name);
+      if (left === 0 && this.#obsolete.delete(name)) this.#removeFile(name);
     };
   }
 
   /** Returns the completely received snapshot with this header. Throws if there is none. */
   receivedOf(header: SnapshotHeader): StoredSnapshot {
-    if (this.received !== undefined && sameSnapshot(this.received.header, header)) return this.received;
+    if (this.#received !== undefined && sameSnapshot(this.#received.header, header)) return this.#received;
     throw invalidArgument(
       `Cannot install the snapshot at entry ${header.lastIncluded.index}, because it was not received completely.`,
     );
@@ -276,37 +277,37 @@ export class FileSnapshotStore implements SnapshotStore {
 
   /** Records that the log now starts at `snapshot`, and discards all other snapshots. */
   installed(snapshot: StoredSnapshot): void {
-    this.received = undefined;
-    const before = this.stored;
-    this.stored = [snapshot];
-    this.hasDroppedOlder = false;
-    for (const one of before) if (one.name !== snapshot.name) this.release(one);
+    this.#received = undefined;
+    const before = this.#stored;
+    this.#stored = [snapshot];
+    this.#hasDroppedOlder = false;
+    for (const one of before) if (one.name !== snapshot.name) this.#release(one);
   }
 
   /** Waits for operations in flight. The store does not access the directory afterwards. */
   async close(): Promise<void> {
-    this.isClosed = true;
-    await this.inFlight.settled();
-    await this.removals;
-    await this.context.files.close();
+    this.#isClosed = true;
+    await this.#inFlight.settled();
+    await this.#removals;
+    await this.#context.files.close();
   }
 
-  private keep(snapshot: StoredSnapshot): void {
-    const all = [snapshot, ...this.stored];
-    this.stored = all.slice(0, maxKept);
-    this.hasDroppedOlder = false;
-    for (const one of all.slice(maxKept)) this.release(one);
+  #keep(snapshot: StoredSnapshot): void {
+    const all = [snapshot, ...this.#stored];
+    this.#stored = all.slice(0, maxKept);
+    this.#hasDroppedOlder = false;
+    for (const one of all.slice(maxKept)) this.#release(one);
   }
 
-  private release(snapshot: StoredSnapshot | undefined): void {
+  #release(snapshot: StoredSnapshot | undefined): void {
     if (snapshot === undefined) return;
-    if (this.readers.has(snapshot.name)) this.obsolete.set(snapshot.name, snapshot.header);
-    else this.removeFile(snapshot.name);
+    if (this.#readers.has(snapshot.name)) this.#obsolete.set(snapshot.name, snapshot.header);
+    else this.#removeFile(snapshot.name);
   }
 
   /** Removes a file in the background. If that fails, the file only wastes space until the node restarts. */
-  private removeFile(name: string): void {
-    const { files, logger, location } = this.context;
+  #removeFile(name: string): void {
+    const { files, logger, location } = this.#context;
     const remove = async (): Promise<void> => {
       try {
         await files.remove(name);
@@ -317,39 +318,39 @@ export class FileSnapshotStore implements SnapshotStore {
         );
       }
     };
-    this.removals = this.removals.then(remove);
+    this.#removals = this.#removals.then(remove);
   }
 
-  private nameOf(header: SnapshotHeader): string {
-    const held = this.stored.find((one) => sameSnapshot(one.header, header));
+  #nameOf(header: SnapshotHeader): string {
+    const held = this.#stored.find((one) => sameSnapshot(one.header, header));
     if (held !== undefined) return held.name;
-    for (const [name, obsolete] of this.obsolete) if (sameSnapshot(obsolete, header)) return name;
+    for (const [name, obsolete] of this.#obsolete) if (sameSnapshot(obsolete, header)) return name;
     throw new QuorateError(
       "UNAVAILABLE",
       `The snapshot at entry ${header.lastIncluded.index} is no longer kept.`,
     );
   }
 
-  private obsoleteError({ index }: LastIncluded): QuorateError {
+  #obsoleteError({ index }: LastIncluded): QuorateError {
     return new QuorateError(
       "UNAVAILABLE",
       `The snapshot at entry ${index} is obsolete, because the log now starts after it.`,
     );
   }
 
-  private async runIo<T>(begin: () => Promise<T>): Promise<T> {
-    if (this.isClosed)
-      throw new QuorateError("CLOSED", `The snapshot store in ${this.context.location} is closed.`);
-    return this.inFlight.run(undefined, begin).catch((cause: unknown) => {
-      throw this.failed("Reading or writing", cause);
+  async #runIo<T>(begin: () => Promise<T>): Promise<T> {
+    if (this.#isClosed)
+      throw new QuorateError("CLOSED", `The snapshot store in ${this.#context.location} is closed.`);
+    return this.#inFlight.run(undefined, begin).catch((cause: unknown) => {
+      throw this.#failed("Reading or writing", cause);
     });
   }
 
-  private failed(what: string, cause: unknown): QuorateError {
+  #failed(what: string, cause: unknown): QuorateError {
     if (cause instanceof QuorateError) return cause;
     return new QuorateError(
       "STORAGE_FAILED",
-      `${what} a snapshot in ${this.context.location} failed (${errorText(cause)}). The log is not affected.`,
+      `${what} a snapshot in ${this.#context.location} failed (${errorText(cause)}). The log is not affected.`,
       { cause },
     );
   }

@@ -62,7 +62,7 @@ export class ByteWriter implements Sink {
   }
 
   byte(value: number): void {
-    const at = this.reserve(1);
+    const at = this.#reserve(1);
     this.bytes[at] = value;
   }
 
@@ -77,7 +77,7 @@ export class ByteWriter implements Sink {
 
   byteString(value: string): void {
     this.varint(value.length);
-    const at = this.reserve(value.length);
+    const at = this.#reserve(value.length);
     writeByteString(this.bytes, at, value);
   }
 
@@ -92,12 +92,12 @@ export class ByteWriter implements Sink {
 
   /** Writes bytes without their length. */
   append(value: Uint8Array): void {
-    const at = this.reserve(value.length);
+    const at = this.#reserve(value.length);
     this.bytes.set(value, at);
   }
 
   /** Returns the offset of `count` new bytes. It may replace `bytes`. */
-  private reserve(count: number): number {
+  #reserve(count: number): number {
     const at = this.length;
     this.length += count;
     if (this.length > this.bytes.length) {
@@ -118,16 +118,16 @@ function writeCodeUnits(sink: Sink, text: string): void {
 export class ByteReader implements Source {
   problem: string | undefined;
   version = 1;
-  private readonly bytes: Uint8Array;
-  private at: number;
+  readonly #bytes: Uint8Array;
+  #at: number;
 
   constructor(bytes: Uint8Array, from: number = 0) {
-    this.bytes = bytes;
-    this.at = from;
+    this.#bytes = bytes;
+    this.#at = from;
   }
 
   get isAtEnd(): boolean {
-    return this.at >= this.bytes.length;
+    return this.#at >= this.#bytes.length;
   }
 
   fail(problem: string): void {
@@ -135,12 +135,12 @@ export class ByteReader implements Source {
   }
 
   byte(name: string): number {
-    const value = this.bytes[this.at];
+    const value = this.#bytes[this.#at];
     if (value === undefined || this.problem !== undefined) {
       this.fail(`it ends before its ${name}`);
       return 0;
     }
-    this.at += 1;
+    this.#at += 1;
     return value;
   }
 
@@ -161,8 +161,8 @@ export class ByteReader implements Source {
   }
 
   byteString(name: string, maxLength: number): string {
-    const from = this.runStart(name, maxLength);
-    return byteStringOf(this.bytes, from, this.at);
+    const from = this.#runStart(name, maxLength);
+    return byteStringOf(this.#bytes, from, this.#at);
   }
 
   text(name: string, maxLength: number): string {
@@ -178,21 +178,21 @@ export class ByteReader implements Source {
   }
 
   view(name: string, maxLength: number): Uint8Array {
-    const from = this.runStart(name, maxLength);
-    return this.bytes.subarray(from, this.at);
+    const from = this.#runStart(name, maxLength);
+    return this.#bytes.subarray(from, this.#at);
   }
 
   end(): void {
-    if (this.at < this.bytes.length) this.fail("it has trailing bytes");
+    if (this.#at < this.#bytes.length) this.fail("it has trailing bytes");
   }
 
   /** Skips a length-prefixed byte array and returns its start offset. After an error, the array is empty. */
-  private runStart(name: string, maxLength: number): number {
+  #runStart(name: string, maxLength: number): number {
     const length = this.varint(name);
-    const from = this.at;
+    const from = this.#at;
     if (length > maxLength) this.fail(`its ${name} is longer than ${maxLength} bytes`);
-    else if (length > this.bytes.length - from) this.fail(`it ends before its ${name}`);
-    if (this.problem === undefined) this.at = from + length;
+    else if (length > this.#bytes.length - from) this.fail(`it ends before its ${name}`);
+    if (this.problem === undefined) this.#at = from + length;
     return from;
   }
 }

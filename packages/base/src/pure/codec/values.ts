@@ -131,33 +131,33 @@ class ValueReader implements Source {
 
   byte(name: string): number {
     const value = this.varint(name);
-    return value <= 0xff ? value : this.reject(name, 0);
+    return value <= 0xff ? value : this.#reject(name, 0);
   }
 
   varint(name: string): number {
     const value = this.values[this.at++];
     // MessagePack can carry -0, which `Math.abs` turns into 0.
     const isValid = typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
-    return isValid ? Math.abs(value) : this.reject(name, 0);
+    return isValid ? Math.abs(value) : this.#reject(name, 0);
   }
 
   byteString(name: string, maxLength: number): string {
     const value = this.text(name, maxLength);
-    return isByteString(value) ? value : this.reject(name, "");
+    return isByteString(value) ? value : this.#reject(name, "");
   }
 
   text(name: string, maxLength: number): string {
     const value = this.values[this.at++];
-    return typeof value === "string" && value.length <= maxLength ? value : this.reject(name, "");
+    return typeof value === "string" && value.length <= maxLength ? value : this.#reject(name, "");
   }
 
   view(name: string, maxLength: number): Uint8Array {
     const value = this.values[this.at++];
     const isValid = isBytes(value) && value.length <= maxLength;
-    return isValid ? value : this.reject(name, new Uint8Array(0));
+    return isValid ? value : this.#reject(name, new Uint8Array(0));
   }
 
-  private reject<Value>(name: string, placeholder: Value): Value {
+  #reject<Value>(name: string, placeholder: Value): Value {
     this.fail(`its ${name} is missing, too large or of the wrong type`);
     return placeholder;
   }

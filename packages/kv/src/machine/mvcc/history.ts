@@ -63,26 +63,26 @@ interface Packed {
 class PackedChange implements Change {
   readonly revision: number;
   readonly key: ByteString;
-  private readonly packed: Packed;
-  private readonly at: number;
+  readonly #packed: Packed;
+  readonly #at: number;
 
   constructor(revision: number, packed: Packed, at: number) {
     this.revision = revision;
-    this.packed = packed;
-    this.at = at;
-    this.key = this.source(0).byteString("key", packed.bytes.length);
+    this.#packed = packed;
+    this.#at = at;
+    this.key = this.#source(0).byteString("key", packed.bytes.length);
   }
 
   get before(): PairRecord | undefined {
-    return unpackRecord(this.source(1), this.key);
+    return unpackRecord(this.#source(1), this.key);
   }
 
   get after(): PairRecord | undefined {
-    return unpackRecord(this.source(2), this.key);
+    return unpackRecord(this.#source(2), this.key);
   }
 
-  private source(field: number): ByteReader {
-    return new ByteReader(this.packed.bytes, this.packed.offsets[3 * this.at + field]);
+  #source(field: number): ByteReader {
+    return new ByteReader(this.#packed.bytes, this.#packed.offsets[3 * this.#at + field]);
   }
 }
 

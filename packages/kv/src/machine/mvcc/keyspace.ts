@@ -27,46 +27,46 @@ const packingLimit = { burst: 2_048, perWrite: 16 };
 
 export class Keyspace {
   size = 0;
-  private owner: object = {};
-  private pages: KeyPage[] = [copyPage(this.owner)];
+  #owner: object = {};
+  #pages: KeyPage[] = [copyPage(this.#owner)];
   /** The highest key that belongs in each page, except for the last page. */
-  private bounds: ByteString[] = [];
+  #bounds: ByteString[] = [];
   /** The number of keys in each page. A count adds these up, and visits only the two pages at its ends. */
-  private lengths: number[] = [0];
-  private packingCredit = packingLimit.burst;
-  private readonly maxUnpacked: number;
-  private readonly maxPageKeys: number;
+  #lengths: number[] = [0];
+  #packingCredit = packingLimit.burst;
+  readonly #maxUnpacked: number;
+  readonly #maxPageKeys: number;
 
   /** See `StoreThresholds`. */
   constructor(
     maxUnpacked: number = defaultThresholds.maxUnpackedKeys,
     maxPageKeys: number = defaultThresholds.maxPageKeys,
   ) {
-    this.maxUnpacked = maxUnpacked;
-    this.maxPageKeys = maxPageKeys;
+    this.#maxUnpacked = maxUnpacked;
+    this.#maxPageKeys = maxPageKeys;
   }
 
   get isLarge(): boolean {
-    return this.size > this.maxUnpacked;
+    return this.size > this.#maxUnpacked;
   }
 
   /** Returns an independent, writable copy. It shares the pages, so no record is visited. */
   clone(): Keyspace {
-    const copy = new Keyspace(this.maxUnpacked, this.maxPageKeys);
+    const copy = new Keyspace(this.#maxUnpacked, this.#maxPageKeys);
     copy.size = this.size;
-    copy.pages = this.pages.slice();
-    copy.bounds = this.bounds.slice();
-    copy.lengths = this.lengths.slice();
-    this.owner = {};
+    copy.#pages = this.#pages.slice();
+    copy.#bounds = this.#bounds.slice();
+    copy.#lengths = this.#lengths.slice();
+    this.#owner = {};
     return copy;
   }
 
   has(key: ByteString): boolean {
-    return slotIn(this.page(lowerBound(this.bounds, key)), key) >= 0;
+    return slotIn(this.#page(lowerBound(this.#bounds, key)), key) >= 0;
   }
 
   record(key: ByteString): PairRecord | undefined {
-    const page = this.page(lowerBound(this.bounds, key));
+    const page = this.#page(lowerBound(this.#bounds, key));
     const at = slotIn(page, key);
     return at < 0 ? undefined : recordAt(page, at);
   }
@@ -78,41 +78,41 @@ export class Keyspace {
   }
 
   set(record: PairRecord): void {
-    const number = lowerBound(this.bounds, record.key);
-    const page = this.writablePage(number);
+    const number = lowerBound(this.#bounds, record.key);
+    const page = this.#writablePage(number);
     const hasRoom = setIn(page, record, this.isLarge);
-    const length = this.recount(number);
-    this.packingCredit = Math.min(packingLimit.burst, this.packingCredit + packingLimit.perWrite);
-    if (length > this.maxPageKeys) {
+    const length = this.#recount(number);
+    this.#packingCredit = Math.min(packingLimit.burst, this.#packingCredit + packingLimit.perWrite);
+    if (length > this.#maxPageKeys) {
       const half = length >> 1;
-      this.bounds.splice(number, 0, keyAt(page, half - 1));
-      this.replace(number, 1, this.rebuilt([page], 0, half), this.rebuilt([page], half));
-    } else if ((!hasRoom && this.packingCredit > 0) || isWasteful(page)) {
-      this.pages[number] = this.rebuilt([page]);
-      if (!hasRoom) this.packingCredit = Math.max(this.packingCredit - length, -this.maxPageKeys);
+      this.#bounds.splice(number, 0, keyAt(page, half - 1));
+      this.#replace(number, 1, this.#rebuilt([page], 0, half), this.#rebuilt([page], half));
+    } else if ((!hasRoom && this.#packingCredit > 0) || isWasteful(page)) {
+      this.#pages[number] = this.#rebuilt([page]);
+      if (!hasRoom) this.#packingCredit = Math.max(this.#packingCredit - length, -this.#maxPageKeys);
     }
   }
 
   delete(key: ByteString): void {
-    const number = lowerBound(this.bounds, key);
-    const at = slotIn(this.page(number), key);
+    const number = lowerBound(this.#bounds, key);
+    const at = slotIn(this.#page(number), key);
     if (at < 0) return;
-    const page = this.writablePage(number);
+    const page = this.#writablePage(number);
     deleteAt(page, at);
-    this.recount(number);
-    const first = this.mergesWithNext(number - 1) ? number - 1 : number;
-    if (this.mergesWithNext(first)) {
-      this.bounds.splice(first, 1);
-      this.replace(first, 2, this.rebuilt(this.pages.slice(first, first + 2)));
-    } else if (isWasteful(page)) this.pages[number] = this.rebuilt([page]);
+    this.#recount(number);
+    const first = this.#mergesWithNext(number - 1) ? number - 1 : number;
+    if (this.#mergesWithNext(first)) {
+      this.#bounds.splice(first, 1);
+      this.#replace(first, 2, this.#rebuilt(this.#pages.slice(first, first + 2)));
+    } else if (isWasteful(page)) this.#pages[number] = this.#rebuilt([page]);
   }
 
   /** Yields the records of a range in key order. The keyspace must not change during iteration. */
   *records(range: KeyRange = allKeys, reverse = false): Generator<PairRecord, void> {
-    const { first, from, last, to } = this.locate(range);
+    const { first, from, last, to } = this.#locate(range);
     for (let step = first; step <= last; step += 1) {
       const number = reverse ? first + last - step : step;
-      const page = this.page(number);
+      const page = this.#page(number);
       const [low, high] = [number === first ? from : 0, number === last ? to : page.items.length];
       for (let at = low; at < high; at += 1) yield recordAt(page, reverse ? low + high - 1 - at : at);
     }
@@ -120,13 +120,14 @@ export class Keyspace {
 
   /** Like `records()`, but yields a packed record as the bytes that a snapshot has for it. */
   *stored(): Generator<PairRecord | Uint8Array, void> {
-    for (const page of this.pages) for (let at = 0; at < page.items.length; at += 1) yield storedAt(page, at);
+    for (const page of this.#pages)
+      for (let at = 0; at < page.items.length; at += 1) yield storedAt(page, at);
   }
 
   count(range: KeyRange): number {
-    const { first, from, last, to } = this.locate(range);
+    const { first, from, last, to } = this.#locate(range);
     let count = to - from;
-    for (let number = first; number < last; number += 1) count += this.lengths[number] as number;
+    for (let number = first; number < last; number += 1) count += this.#lengths[number] as number;
     return last < first ? 0 : Math.max(0, count);
   }
 
@@ -150,41 +151,42 @@ export class Keyspace {
   }
 
   /** The range starts at slot `from` of page `first`, and ends before slot `to` of page `last`. */
-  private locate(range: KeyRange): { first: number; from: number; last: number; to: number } {
-    const first = lowerBound(this.bounds, range.from);
-    const last = range.to === "" ? this.bounds.length : lowerBound(this.bounds, range.to);
-    const to = range.to === "" ? this.page(last).items.length : rankIn(this.page(last), range.to);
-    return { first, from: rankIn(this.page(first), range.from), last, to };
+  #locate(range: KeyRange): { first: number; from: number; last: number; to: number } {
+    const first = lowerBound(this.#bounds, range.from);
+    const last = range.to === "" ? this.#bounds.length : lowerBound(this.#bounds, range.to);
+    const to = range.to === "" ? this.#page(last).items.length : rankIn(this.#page(last), range.to);
+    return { first, from: rankIn(this.#page(first), range.from), last, to };
   }
 
-  private page(number: number): KeyPage {
-    return this.pages[number] as KeyPage;
+  #page(number: number): KeyPage {
+    return this.#pages[number] as KeyPage;
   }
 
-  private writablePage(number: number): KeyPage {
-    if (this.page(number).owner !== this.owner) this.pages[number] = copyPage(this.owner, this.page(number));
-    return this.page(number);
+  #writablePage(number: number): KeyPage {
+    if (this.#page(number).owner !== this.#owner)
+      this.#pages[number] = copyPage(this.#owner, this.#page(number));
+    return this.#page(number);
   }
 
   /** Updates the counts after a page has changed, and returns the page's length. */
-  private recount(number: number): number {
-    const { length } = this.page(number).items;
-    this.size += length - (this.lengths[number] as number);
-    this.lengths[number] = length;
+  #recount(number: number): number {
+    const { length } = this.#page(number).items;
+    this.size += length - (this.#lengths[number] as number);
+    this.#lengths[number] = length;
     return length;
   }
 
-  private mergesWithNext(number: number): boolean {
-    if (number < 0 || number >= this.bounds.length) return false;
-    return (this.lengths[number] as number) + (this.lengths[number + 1] as number) <= this.maxPageKeys / 2;
+  #mergesWithNext(number: number): boolean {
+    if (number < 0 || number >= this.#bounds.length) return false;
+    return (this.#lengths[number] as number) + (this.#lengths[number + 1] as number) <= this.#maxPageKeys / 2;
   }
 
-  private rebuilt(pages: readonly KeyPage[], from?: number, to?: number): KeyPage {
-    return rebuild(this.owner, this.isLarge, pages, from, to);
+  #rebuilt(pages: readonly KeyPage[], from?: number, to?: number): KeyPage {
+    return rebuild(this.#owner, this.isLarge, pages, from, to);
   }
 
-  private replace(number: number, count: number, ...pages: KeyPage[]): void {
-    this.pages.splice(number, count, ...pages);
-    this.lengths.splice(number, count, ...pages.map(({ items }) => items.length));
+  #replace(number: number, count: number, ...pages: KeyPage[]): void {
+    this.#pages.splice(number, count, ...pages);
+    this.#lengths.splice(number, count, ...pages.map(({ items }) => items.length));
   }
 }

@@ -174,29 +174,29 @@ function frameReader(state: StoreState): (frame: Frame) => void {
 }
 
 class ByteQueue {
-  private bytes: Uint8Array = new Uint8Array(0);
-  private from = 0;
+  #bytes: Uint8Array = new Uint8Array(0);
+  #from = 0;
 
   get length(): number {
-    return this.bytes.length - this.from;
+    return this.#bytes.length - this.#from;
   }
 
   add(chunk: Uint8Array): void {
     const joined = new Uint8Array(this.length + chunk.length);
-    joined.set(this.bytes.subarray(this.from), 0);
+    joined.set(this.#bytes.subarray(this.#from), 0);
     joined.set(chunk, this.length);
-    this.bytes = joined;
-    this.from = 0;
+    this.#bytes = joined;
+    this.#from = 0;
   }
 
   /** Returns undefined if fewer than `length` bytes are buffered. */
   peek(length: number): Uint8Array | undefined {
-    return length > this.length ? undefined : this.bytes.subarray(this.from, this.from + length);
+    return length > this.length ? undefined : this.#bytes.subarray(this.#from, this.#from + length);
   }
 
   take(length: number): Uint8Array | undefined {
     const taken = this.peek(length);
-    if (taken !== undefined) this.from += length;
+    if (taken !== undefined) this.#from += length;
     return taken;
   }
 }

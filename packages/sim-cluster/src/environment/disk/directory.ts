@@ -33,133 +33,133 @@ export class SimulatedDirectory {
   /** Called when a write begins. */
   onWrite: (() => void) | undefined;
   readonly snapshots: SimulatedFolder;
-  private readonly random: DeterministicRandom;
-  private batches: Batch[] = [];
-  private slots: SlotContents | undefined;
-  private batchesInFlight: Batch[] = [];
-  private slotInFlight: SlotWrite | undefined;
+  readonly #random: DeterministicRandom;
+  #batches: Batch[] = [];
+  #slots: SlotContents | undefined;
+  #batchesInFlight: Batch[] = [];
+  #slotInFlight: SlotWrite | undefined;
 
   constructor(random: DeterministicRandom) {
-    this.random = random;
+    this.#random = random;
     this.snapshots = new SimulatedFolder(random);
   }
 
   get isEmpty(): boolean {
-    return this.batches.length === 0 && this.slots === undefined;
+    return this.#batches.length === 0 && this.#slots === undefined;
   }
 
   get hasWriteInFlight(): boolean {
-    return this.batchesInFlight.length > 0 || this.slotInFlight !== undefined;
+    return this.#batchesInFlight.length > 0 || this.#slotInFlight !== undefined;
   }
 
   get batchCount(): number {
-    return this.batches.length;
+    return this.#batches.length;
   }
 
   durableBatches(): readonly Batch[] {
-    return this.batches;
+    return this.#batches;
   }
 
   durableSlots(): SlotContents | undefined {
-    return this.slots;
+    return this.#slots;
   }
 
   beginBatch(batch: Batch): void {
-    this.batchesInFlight.push(batch);
+    this.#batchesInFlight.push(batch);
     this.onWrite?.();
   }
 
   /** Makes the oldest batch in flight durable. */
   finishBatch(): Batch {
-    const batch = this.batchesInFlight.shift() as Batch;
-    this.batches.push(batch);
+    const batch = this.#batchesInFlight.shift() as Batch;
+    this.#batches.push(batch);
     return batch;
   }
 
   /** Fails all batches in flight. A random number of them, starting with the oldest, still reach the disk. */
   failBatches(): void {
-    this.settleBatches();
+    this.#settleBatches();
   }
 
   beginSlot(write: SlotWrite): void {
-    this.slotInFlight = write;
+    this.#slotInFlight = write;
     this.onWrite?.();
   }
 
   finishSlot(): void {
-    const write = this.slotInFlight;
+    const write = this.#slotInFlight;
     if (write === undefined) return;
-    this.slotInFlight = undefined;
-    this.placeSlots(write.first, write.content);
+    this.#slotInFlight = undefined;
+    this.#placeSlots(write.first, write.content);
   }
 
   /** Loses some or all unsynced data. */
   crash(): void {
-    this.settleBatches();
-    this.tearSlots();
+    this.#settleBatches();
+    this.#tearSlots();
     this.snapshots.crash();
   }
 
   copy(): DirectoryCopy {
-    return { batches: [...this.batches], slots: this.slots, snapshots: this.snapshots.copy() };
+    return { batches: [...this.#batches], slots: this.#slots, snapshots: this.snapshots.copy() };
   }
 
   restore(copy: DirectoryCopy): void {
-    this.batches = [...copy.batches];
-    this.slots = copy.slots;
+    this.#batches = [...copy.batches];
+    this.#slots = copy.slots;
     this.snapshots.restore(copy.snapshots);
   }
 
   wipe(): void {
-    this.batches = [];
-    this.slots = undefined;
+    this.#batches = [];
+    this.#slots = undefined;
     this.snapshots.wipe();
   }
 
   /** Silently loses the batches `from` to `to` (exclusive), as LevelDB does when it opens a corrupt log. */
   rot(from: number, to: number): void {
-    this.batches.splice(from, to - from);
+    this.#batches.splice(from, to - from);
   }
 
-  private settleBatches(): void {
-    const survivors = this.random.below(this.batchesInFlight.length + 1);
-    this.batches.push(...this.batchesInFlight.slice(0, survivors));
-    this.batchesInFlight = [];
+  #settleBatches(): void {
+    const survivors = this.#random.below(this.#batchesInFlight.length + 1);
+    this.#batches.push(...this.#batchesInFlight.slice(0, survivors));
+    this.#batchesInFlight = [];
   }
 
   /** The slots of one write reach the disk independently. */
-  private tearSlots(): void {
-    const write = this.slotInFlight;
+  #tearSlots(): void {
+    const write = this.#slotInFlight;
     if (write === undefined) return;
-    this.slotInFlight = undefined;
+    this.#slotInFlight = undefined;
     const slots = slotsOf(write.content, write.content.length / slotBytes);
-    for (const [at, content] of slots.entries()) this.tearSlot(write.first + at, content);
+    for (const [at, content] of slots.entries()) this.#tearSlot(write.first + at, content);
   }
 
-  private tearSlot(slot: Slot, content: Uint8Array): void {
-    const kind = this.random.below(5);
+  #tearSlot(slot: Slot, content: Uint8Array): void {
+    const kind = this.#random.below(5);
     if (kind === 0) return;
     if (kind === 1) {
-      this.placeSlots(slot, content);
+      this.#placeSlots(slot, content);
       return;
     }
     const torn = new Uint8Array(content.length);
-    if (kind !== 3) torn.set((this.slots ?? emptySlots())[slot]!);
+    if (kind !== 3) torn.set((this.#slots ?? emptySlots())[slot]!);
     // Tear within the data, because the padding is most of a short write.
     const length = content.findLastIndex((byte) => byte !== 0) + 1;
-    if (kind === 4) this.mixPieces(torn, content);
-    else torn.set(content.subarray(0, this.random.below(length + 1)));
-    this.placeSlots(slot, torn);
+    if (kind === 4) this.#mixPieces(torn, content);
+    else torn.set(content.subarray(0, this.#random.below(length + 1)));
+    this.#placeSlots(slot, torn);
   }
 
   /** Mixes old and new pieces, because the pieces of one write can reach the disk in any order. */
-  private mixPieces(slot: Uint8Array, whole: Uint8Array): void {
+  #mixPieces(slot: Uint8Array, whole: Uint8Array): void {
     for (let at = 0; at < whole.length; at += pieceBytes) {
-      if (this.random.happens(0.5)) slot.set(whole.subarray(at, at + pieceBytes), at);
+      if (this.#random.happens(0.5)) slot.set(whole.subarray(at, at + pieceBytes), at);
     }
   }
 
-  private placeSlots(first: Slot, content: Uint8Array): void {
-    this.slots = withSlots(this.slots, first, content);
+  #placeSlots(first: Slot, content: Uint8Array): void {
+    this.#slots = withSlots(this.#slots, first, content);
   }
 }

@@ -24,65 +24,65 @@ type NameChange =
 export type FolderCopy = ReadonlyMap<string, Uint8Array>;
 
 export class SimulatedFolder {
-  private readonly random: DeterministicRandom;
-  private names: Names = new Map();
+  readonly #random: DeterministicRandom;
+  #names: Names = new Map();
   /** The directory entries as of the last sync. */
-  private durableNames: Names = new Map();
-  private unsynced: NameChange[] = [];
+  #durableNames: Names = new Map();
+  #unsynced: NameChange[] = [];
 
   constructor(random: DeterministicRandom) {
-    this.random = random;
+    this.#random = random;
   }
 
   list(): SnapshotFile[] {
-    return [...this.names].map(([name, { length }]) => ({ name, bytes: length }));
+    return [...this.#names].map(([name, { length }]) => ({ name, bytes: length }));
   }
 
   create(name: string): void {
-    this.change({ kind: "create", name, content: { pieces: [], length: 0, syncedLength: 0 } });
+    this.#change({ kind: "create", name, content: { pieces: [], length: 0, syncedLength: 0 } });
   }
 
   append(name: string, bytes: Uint8Array): void {
-    const content = this.contentOf(name);
+    const content = this.#contentOf(name);
     content.pieces.push(bytes);
     content.length += bytes.length;
   }
 
   sync(name: string): void {
-    const content = this.contentOf(name);
+    const content = this.#contentOf(name);
     content.syncedLength = content.length;
   }
 
   rename(from: string, to: string): void {
-    this.contentOf(from);
-    this.change({ kind: "rename", from, to });
+    this.#contentOf(from);
+    this.#change({ kind: "rename", from, to });
   }
 
   remove(name: string): void {
-    if (this.names.has(name)) this.change({ kind: "remove", name });
+    if (this.#names.has(name)) this.#change({ kind: "remove", name });
   }
 
   syncNames(): void {
-    this.durableNames = new Map(this.names);
-    this.unsynced = [];
+    this.#durableNames = new Map(this.#names);
+    this.#unsynced = [];
   }
 
   /** Returns a copy of the bytes. */
   read(name: string, offset: number, maxBytes: number): Uint8Array {
-    return wholeOf(this.contentOf(name)).slice(offset, offset + maxBytes);
+    return wholeOf(this.#contentOf(name)).slice(offset, offset + maxBytes);
   }
 
   crash(): void {
-    const survivors = this.upTo(this.unsynced.length);
-    for (const change of this.unsynced.slice(0, survivors)) apply(this.durableNames, change);
-    this.unsynced = [];
-    for (const content of this.durableNames.values()) this.cut(content);
-    this.names = new Map(this.durableNames);
+    const survivors = this.#upTo(this.#unsynced.length);
+    for (const change of this.#unsynced.slice(0, survivors)) apply(this.#durableNames, change);
+    this.#unsynced = [];
+    for (const content of this.#durableNames.values()) this.#cut(content);
+    this.#names = new Map(this.#durableNames);
   }
 
   copy(): FolderCopy {
     return new Map(
-      [...this.durableNames].map(([name, content]) => [
+      [...this.#durableNames].map(([name, content]) => [
         name,
         wholeOf(content).slice(0, content.syncedLength),
       ]),
@@ -90,14 +90,14 @@ export class SimulatedFolder {
   }
 
   restore(copy: FolderCopy): void {
-    this.durableNames = new Map(
+    this.#durableNames = new Map(
       [...copy].map(([name, bytes]) => [
         name,
         { pieces: [bytes], length: bytes.length, syncedLength: bytes.length },
       ]),
     );
-    this.names = new Map(this.durableNames);
-    this.unsynced = [];
+    this.#names = new Map(this.#durableNames);
+    this.#unsynced = [];
   }
 
   wipe(): void {
@@ -106,35 +106,35 @@ export class SimulatedFolder {
 
   /** Flips one bit. `which` selects the file, and `at` selects the byte. Values that are too large wrap around. */
   rot(which: number, at: number): void {
-    const contents = [...this.names.values()];
+    const contents = [...this.#names.values()];
     flip(contents[which % Math.max(1, contents.length)], at);
   }
 
   /** Flips one bit of the newest snapshot, whose name sorts last. */
   rotNewest(at: number): void {
-    const names = [...this.names.keys()].filter((name) => !name.endsWith(".partial")).toSorted();
-    flip(this.names.get(names.at(-1) ?? ""), at);
+    const names = [...this.#names.keys()].filter((name) => !name.endsWith(".partial")).toSorted();
+    flip(this.#names.get(names.at(-1) ?? ""), at);
   }
 
-  private change(change: NameChange): void {
-    apply(this.names, change);
-    this.unsynced.push(change);
+  #change(change: NameChange): void {
+    apply(this.#names, change);
+    this.#unsynced.push(change);
   }
 
-  private cut(content: Content): void {
-    const kept = content.syncedLength + this.upTo(content.length - content.syncedLength);
+  #cut(content: Content): void {
+    const kept = content.syncedLength + this.#upTo(content.length - content.syncedLength);
     content.pieces = [wholeOf(content).slice(0, kept)];
     content.length = kept;
     content.syncedLength = kept;
   }
 
   /** Returns a random integer from 0 to `most`. Consumes no randomness if `most` is 0. */
-  private upTo(most: number): number {
-    return most === 0 ? 0 : this.random.below(most + 1);
+  #upTo(most: number): number {
+    return most === 0 ? 0 : this.#random.below(most + 1);
   }
 
-  private contentOf(name: string): Content {
-    const content = this.names.get(name);
+  #contentOf(name: string): Content {
+    const content = this.#names.get(name);
     if (content === undefined) throw new Error(`ENOENT: no such file: ${name}`);
     return content;
   }

@@ -13,57 +13,57 @@ interface Lifeline {
 const delayMs = 0.125;
 
 export class SimulatedLifelines {
-  private readonly scheduler: Scheduler;
-  private readonly byProcess = new Map<SimulatedProcess, Lifeline>();
-  private readonly byName = new Map<string, Lifeline>();
+  readonly #scheduler: Scheduler;
+  readonly #byProcess = new Map<SimulatedProcess, Lifeline>();
+  readonly #byName = new Map<string, Lifeline>();
   /** What each node has reached. It survives a restart. */
-  private readonly reached = new Map<string, Set<string>>();
-  private count = 0;
+  readonly #reached = new Map<string, Set<string>>();
+  #count = 0;
 
   constructor(scheduler: Scheduler) {
-    this.scheduler = scheduler;
+    this.#scheduler = scheduler;
   }
 
   /** Returns the name of a process's lifeline, and opens it on first use. */
   open(process: SimulatedProcess, witnesses: readonly string[]): string {
-    const lifeline = this.byProcess.get(process) ?? {
-      name: String(++this.count),
+    const lifeline = this.#byProcess.get(process) ?? {
+      name: String(++this.#count),
       witnesses,
       connections: new Set(),
     };
-    this.byProcess.set(process, lifeline);
-    this.byName.set(lifeline.name, lifeline);
+    this.#byProcess.set(process, lifeline);
+    this.#byName.set(lifeline.name, lifeline);
     return lifeline.name;
   }
 
   /** Closes the connections to a lifeline, as a process without free descriptors does. */
   disconnect(process: SimulatedProcess): void {
-    for (const close of this.byProcess.get(process)?.connections ?? []) close();
+    for (const close of this.#byProcess.get(process)?.connections ?? []) close();
   }
 
   /** If `isSilent` is true, the process's host has lost power, so no witness ever has proof. */
   processEnded(process: SimulatedProcess, isSilent: boolean): void {
-    const name = this.byProcess.get(process)?.name ?? "";
-    if (isSilent) for (const reached of this.reached.values()) reached.delete(name);
+    const name = this.#byProcess.get(process)?.name ?? "";
+    if (isSilent) for (const reached of this.#reached.values()) reached.delete(name);
     this.disconnect(process);
-    this.byProcess.delete(process);
-    this.byName.delete(name);
+    this.#byProcess.delete(process);
+    this.#byName.delete(name);
   }
 
   /** Returns the `Lifelines` implementation for the node `host`, which runs in `process`. */
   portOf(process: SimulatedProcess, host: string): Lifelines {
-    const reached = this.reached.get(host) ?? new Set();
-    this.reached.set(host, reached);
+    const reached = this.#reached.get(host) ?? new Set();
+    this.#reached.set(host, reached);
     return {
       capacity: 256,
       wasReached: (name) => reached.has(name),
       connect: (name, closed) => {
-        const lifeline = this.byName.get(name);
+        const lifeline = this.#byName.get(name);
         if (!lifeline?.witnesses.includes(host))
-          return this.scheduler.schedule(delayMs, process, () => closed(true));
+          return this.#scheduler.schedule(delayMs, process, () => closed(true));
         const close = (): void => {
           lifeline.connections.delete(close);
-          this.scheduler.schedule(delayMs, process, () => closed(false));
+          this.#scheduler.schedule(delayMs, process, () => closed(false));
         };
         reached.add(name);
         lifeline.connections.add(close);

@@ -37,17 +37,17 @@ export class SimulatedNetwork {
   readonly lifelines: SimulatedLifelines;
   /** Called whenever a process tries to connect. */
   onDial: (() => void) | undefined;
-  private readonly wire: NetworkContext;
-  private readonly listeners = new Map<string, Listening>();
-  private ends: ChannelEnd[] = [];
-  private nextPort = 40_000;
+  readonly #wire: NetworkContext;
+  readonly #listeners = new Map<string, Listening>();
+  #ends: ChannelEnd[] = [];
+  #nextPort = 40_000;
 
   constructor(wire: NetworkContext) {
-    this.wire = wire;
+    this.#wire = wire;
     this.lifelines = new SimulatedLifelines(wire.scheduler);
     wire.paths.onHeal((from, to) => {
       wire.trace.observer?.ended("cut", from, to);
-      for (const end of this.ends) {
+      for (const end of this.#ends) {
         if (end.host === from && end.peer.host === to) end.healed();
       }
     });
@@ -56,41 +56,41 @@ export class SimulatedNetwork {
 
   /** Returns the number of open channel ends, for leak checks. */
   openEnds(): number {
-    this.prune();
-    return this.ends.length;
+    this.#prune();
+    return this.#ends.length;
   }
 
   cut(from: string, to: string): void {
-    const { scheduler, paths, trace } = this.wire;
+    const { scheduler, paths, trace } = this.#wire;
     if (paths.isCut(from, to)) return;
     trace.observer?.began("cut", from, to);
     paths.cut(from, to, scheduler.nowMs);
-    scheduler.schedule(paths.link.silenceMs, undefined, () => this.breakSilent(from, to));
+    scheduler.schedule(paths.link.silenceMs, undefined, () => this.#breakSilent(from, to));
   }
 
   heal(from: string, to: string): void {
-    this.wire.paths.heal(from, to);
+    this.#wire.paths.heal(from, to);
   }
 
   /** Holds back all frames on the path until `unclog` is called. */
   clog(from: string, to: string): void {
-    const { paths, trace } = this.wire;
+    const { paths, trace } = this.#wire;
     if (paths.isClogged(from, to)) return;
     trace.observer?.began("clogged", from, to);
     paths.clog(from, to);
   }
 
   unclog(from: string, to: string): void {
-    this.wire.paths.unclog(from, to);
+    this.#wire.paths.unclog(from, to);
   }
 
   /** Resets the far side of each connection of a live process, as a proxy can. The process itself is not told. */
   resetPeersOf(process: SimulatedProcess): void {
     this.lifelines.disconnect(process);
-    for (const end of this.ends) {
+    for (const end of this.#ends) {
       if (end.process !== process) continue;
       end.peer.break("BROKEN", "the connection was reset");
-      this.wire.scheduler.schedule(this.wire.paths.link.silenceMs, undefined, () =>
+      this.#wire.scheduler.schedule(this.#wire.paths.link.silenceMs, undefined, () =>
         end.break("TIMED_OUT", "keep-alive timed out"),
       );
     }
@@ -100,59 +100,54 @@ export class SimulatedNetwork {
   processEnded(process: SimulatedProcess, isSilent: boolean): void {
     this.lifelines.processEnded(process, isSilent);
     if (!isSilent) process.clock.passDeadlines();
-    for (const [address, listening] of this.listeners) {
-      if (listening.process === process) this.listeners.delete(address);
+    for (const [address, listening] of this.#listeners) {
+      if (listening.process === process) this.#listeners.delete(address);
     }
-    for (const end of this.ends) {
+    for (const end of this.#ends) {
       if (end.process !== process) continue;
       end.die(isSilent);
       if (!isSilent) continue;
       const { peer } = end;
-      this.wire.scheduler.schedule(this.wire.paths.link.silenceMs, undefined, () =>
+      this.#wire.scheduler.schedule(this.#wire.paths.link.silenceMs, undefined, () =>
         peer.break("TIMED_OUT", "keep-alive timed out"),
       );
     }
-    this.prune();
+    this.#prune();
   }
 
   /** Returns the `Network` implementation for `process`, which runs on `host`. */
   portOf(process: SimulatedProcess, host: string): Network {
     return {
-      dial: (address, hello, options) => this.dial(process, host, address, hello, options),
-      listen: (address, accept) => this.listen(process, host, address, accept),
+      dial: (address, hello, options) => this.#dial(process, host, address, hello, options),
+      listen: (address, accept) => this.#listen(process, host, address, accept),
     };
   }
 
-  private listen(
-    process: SimulatedProcess,
-    host: string,
-    address: string,
-    accept: Accept,
-  ): Promise<Listener> {
+  #listen(process: SimulatedProcess, host: string, address: string, accept: Accept): Promise<Listener> {
     process.countInteraction();
     return new Promise((resolve, reject) => {
-      this.wire.scheduler.schedule(0.125, process, () => {
-        const bound = address.endsWith(":0") ? address.replace(/:0$/, `:${this.nextPort++}`) : address;
+      this.#wire.scheduler.schedule(0.125, process, () => {
+        const bound = address.endsWith(":0") ? address.replace(/:0$/, `:${this.#nextPort++}`) : address;
         const actual = bound.replace(anyHost, host);
-        if (this.listeners.has(actual)) {
+        if (this.#listeners.has(actual)) {
           reject(new QuorateError("IN_USE", `${actual} is in use: another process listens there`));
           return;
         }
         const listening: Listening = { host, process, accept };
-        this.listeners.set(actual, listening);
+        this.#listeners.set(actual, listening);
         const close = (): Promise<void> =>
           new Promise((closed) => {
-            if (this.listeners.get(actual) === listening) this.listeners.delete(actual);
-            for (const end of this.ends)
+            if (this.#listeners.get(actual) === listening) this.#listeners.delete(actual);
+            for (const end of this.#ends)
               if (end.acceptedBy === listening) end.close("CLOSING", "the listener closed");
-            this.wire.scheduler.schedule(0, process, closed);
+            this.#wire.scheduler.schedule(0, process, closed);
           });
         resolve({ address: bound, close });
       });
     });
   }
 
-  private dial(
+  #dial(
     process: SimulatedProcess,
     host: string,
     address: string,
@@ -193,22 +188,23 @@ export class SimulatedNetwork {
     });
   }
 
-  private request(attempt: Attempt, outcome: DialOutcome): void {
-    const { paths } = this.wire;
-    const target = this.listeners.get(attempt.address);
+  /** Public, because a test replaces it to drop dials as a firewall would. */
+  request(attempt: Attempt, outcome: DialOutcome): void {
+    const { paths } = this.#wire;
+    const target = this.#listeners.get(attempt.address);
     const from = attempt.host;
     // If nothing listens at the address, take the host name from the address itself.
     const to = target?.host ?? hostOf(attempt.address);
     if (paths.isCut(from, to)) return;
     const back = (run: () => void): void => {
-      if (!paths.isCut(to, from)) this.carry(to, from, attempt.process, run);
+      if (!paths.isCut(to, from)) this.#carry(to, from, attempt.process, run);
     };
     if (target === undefined || this.unresolved.has(to)) {
-      this.carry(from, to, undefined, () => back(() => outcome.failed("connection refused")));
+      this.#carry(from, to, undefined, () => back(() => outcome.failed("connection refused")));
       return;
     }
-    this.carry(from, to, target.process, () => {
-      if (this.listeners.get(attempt.address) !== target) {
+    this.#carry(from, to, target.process, () => {
+      if (this.#listeners.get(attempt.address) !== target) {
         back(() => outcome.failed("connection refused"));
         return;
       }
@@ -218,13 +214,13 @@ export class SimulatedNetwork {
         return;
       }
       const isDatagram = attempt.hello.role === "peer";
-      const near = new ChannelEnd(this.wire, attempt.process, from, isDatagram);
-      const far = new ChannelEnd(this.wire, target.process, to, isDatagram);
+      const near = new ChannelEnd(this.#wire, attempt.process, from, isDatagram);
+      const far = new ChannelEnd(this.#wire, target.process, to, isDatagram);
       near.peer = far;
       far.peer = near;
       far.acceptedBy = target;
-      this.prune();
-      this.ends.push(near, far);
+      this.#prune();
+      this.#ends.push(near, far);
       response.opened(far);
       if (!attempt.process.isAlive) near.die(false);
       else
@@ -236,28 +232,28 @@ export class SimulatedNetwork {
   }
 
   /** Delivers one handshake message. */
-  private carry(from: string, to: string, process: SimulatedProcess | undefined, run: () => void): void {
-    const { scheduler, paths } = this.wire;
+  #carry(from: string, to: string, process: SimulatedProcess | undefined, run: () => void): void {
+    const { scheduler, paths } = this.#wire;
     scheduler.schedule(paths.delayMs(), process, () => {
       if (paths.isClogged(from, to)) paths.whenUnclogged(from, to, () => scheduler.schedule(0, process, run));
       else run();
     });
   }
 
-  private breakSilent(from: string, to: string): void {
-    const { scheduler, paths } = this.wire;
+  #breakSilent(from: string, to: string): void {
+    const { scheduler, paths } = this.#wire;
     const sinceMs = paths.cutSinceMs(from, to);
     if (sinceMs === undefined || scheduler.nowMs - sinceMs < paths.link.silenceMs) return;
-    for (const end of this.ends) {
+    for (const end of this.#ends) {
       const isBetween =
         (end.host === from && end.peer.host === to) || (end.host === to && end.peer.host === from);
       if (isBetween) end.break("TIMED_OUT", "keep-alive timed out");
     }
-    this.prune();
+    this.#prune();
   }
 
-  private prune(): void {
-    this.ends = this.ends.filter((end) => !end.isClosed || !end.peer.isClosed || end.hasStuck);
+  #prune(): void {
+    this.#ends = this.#ends.filter((end) => !end.isClosed || !end.peer.isClosed || end.hasStuck);
   }
 }
 

@@ -56,47 +56,47 @@ export class Paths {
   link: LinkProfile = healthyLink;
   /** The bytes per second of each connection of a host, if they are limited. */
   readonly bandwidths: Map<string, number> = new Map();
-  private readonly cuts = new Map<string, number>();
-  private readonly extraLoss = new Map<string, number>();
+  readonly #cuts = new Map<string, number>();
+  readonly #extraLoss = new Map<string, number>();
   /** The pending deliveries of each clogged path, in order. */
-  private readonly clogs = new Map<string, (() => void)[]>();
-  private readonly random: DeterministicRandom;
-  private readonly healWatchers: ((from: string, to: string) => void)[] = [];
-  private readonly unclogWatchers: ((from: string, to: string) => void)[] = [];
+  readonly #clogs = new Map<string, (() => void)[]>();
+  readonly #random: DeterministicRandom;
+  readonly #healWatchers: ((from: string, to: string) => void)[] = [];
+  readonly #unclogWatchers: ((from: string, to: string) => void)[] = [];
 
   constructor(random: DeterministicRandom) {
-    this.random = random;
+    this.#random = random;
   }
 
   isCut(from: string, to: string): boolean {
-    return this.cuts.size > 0 && this.cuts.has(pathKey(from, to));
+    return this.#cuts.size > 0 && this.#cuts.has(pathKey(from, to));
   }
 
   /** Returns the time of the oldest cut between two hosts in either direction, or undefined if there is none. */
   cutSinceMs(one: string, other: string): number | undefined {
-    const there = this.cuts.get(pathKey(one, other));
-    const back = this.cuts.get(pathKey(other, one));
+    const there = this.#cuts.get(pathKey(one, other));
+    const back = this.#cuts.get(pathKey(other, one));
     if (there === undefined || back === undefined) return there ?? back;
     return Math.min(there, back);
   }
 
   cut(from: string, to: string, nowMs: number): void {
     const key = pathKey(from, to);
-    if (from !== to && !this.cuts.has(key)) this.cuts.set(key, nowMs);
+    if (from !== to && !this.#cuts.has(key)) this.#cuts.set(key, nowMs);
   }
 
   heal(from: string, to: string): void {
-    if (!this.cuts.delete(pathKey(from, to))) return;
-    for (const watcher of this.healWatchers) watcher(from, to);
+    if (!this.#cuts.delete(pathKey(from, to))) return;
+    for (const watcher of this.#healWatchers) watcher(from, to);
   }
 
   healAll(): void {
-    this.extraLoss.clear();
-    for (const key of [...this.cuts.keys()]) {
+    this.#extraLoss.clear();
+    for (const key of [...this.#cuts.keys()]) {
       const [from, to] = key.split(">") as [string, string];
       this.heal(from, to);
     }
-    for (const key of [...this.clogs.keys()]) {
+    for (const key of [...this.#clogs.keys()]) {
       const [from, to] = key.split(">") as [string, string];
       this.unclog(from, to);
     }
@@ -104,10 +104,10 @@ export class Paths {
 
   /** Heals every path whose two ends are both in `names`. */
   healAmong(names: ReadonlySet<string>): void {
-    for (const key of [...this.cuts.keys(), ...this.extraLoss.keys(), ...this.clogs.keys()]) {
+    for (const key of [...this.#cuts.keys(), ...this.#extraLoss.keys(), ...this.#clogs.keys()]) {
       const [from, to] = key.split(">") as [string, string];
       if (!names.has(from) || !names.has(to)) continue;
-      this.extraLoss.delete(key);
+      this.#extraLoss.delete(key);
       this.heal(from, to);
       this.unclog(from, to);
     }
@@ -116,50 +116,50 @@ export class Paths {
   /** Returns false if the path is cut, is clogged or has a loss rate from `setExtraLoss`. */
   isIntact(from: string, to: string): boolean {
     const key = pathKey(from, to);
-    return !this.cuts.has(key) && !this.extraLoss.has(key) && !this.clogs.has(key);
+    return !this.#cuts.has(key) && !this.#extraLoss.has(key) && !this.#clogs.has(key);
   }
 
   get cutCount(): number {
-    return this.cuts.size;
+    return this.#cuts.size;
   }
 
   onHeal(watcher: (from: string, to: string) => void): void {
-    this.healWatchers.push(watcher);
+    this.#healWatchers.push(watcher);
   }
 
   /** Holds back all deliveries on the path. */
   clog(from: string, to: string): void {
     const key = pathKey(from, to);
-    if (from !== to && !this.clogs.has(key)) this.clogs.set(key, []);
+    if (from !== to && !this.#clogs.has(key)) this.#clogs.set(key, []);
   }
 
   /** Ends the clog on the path, and runs the deliveries that it held back, in order. */
   unclog(from: string, to: string): void {
     const key = pathKey(from, to);
-    const waiting = this.clogs.get(key);
+    const waiting = this.#clogs.get(key);
     if (waiting === undefined) return;
-    this.clogs.delete(key);
+    this.#clogs.delete(key);
     for (const run of waiting) run();
-    for (const watcher of this.unclogWatchers) watcher(from, to);
+    for (const watcher of this.#unclogWatchers) watcher(from, to);
   }
 
   isClogged(from: string, to: string): boolean {
-    return this.clogs.size > 0 && this.clogs.has(pathKey(from, to));
+    return this.#clogs.size > 0 && this.#clogs.has(pathKey(from, to));
   }
 
   /** Calls `run` when the clog on the path ends. */
   whenUnclogged(from: string, to: string, run: () => void): void {
-    this.clogs.get(pathKey(from, to))?.push(run);
+    this.#clogs.get(pathKey(from, to))?.push(run);
   }
 
   onUnclog(watcher: (from: string, to: string) => void): void {
-    this.unclogWatchers.push(watcher);
+    this.#unclogWatchers.push(watcher);
   }
 
   /** Sets the loss rate of one path. 0 restores the default. */
   setExtraLoss(from: string, to: string, loss: number): void {
-    if (loss === 0) this.extraLoss.delete(pathKey(from, to));
-    else this.extraLoss.set(pathKey(from, to), loss);
+    if (loss === 0) this.#extraLoss.delete(pathKey(from, to));
+    else this.#extraLoss.set(pathKey(from, to), loss);
   }
 
   bytesPerMs(from: string, to: string): number {
@@ -168,41 +168,41 @@ export class Paths {
   }
 
   delayMs(): number {
-    return quantised(this.link.minDelayMs + this.random.exponential(this.link.meanDelayMs));
+    return quantised(this.link.minDelayMs + this.#random.exponential(this.link.meanDelayMs));
   }
 
   /** Decides whether a frame may overtake earlier frames. */
   overtakes(): boolean {
-    return this.link.reordering > 0 && this.random.happens(this.link.reordering);
+    return this.link.reordering > 0 && this.#random.happens(this.link.reordering);
   }
 
   /** Decides whether a frame swaps places with the next frame. */
   swaps(): boolean {
-    return this.link.swapping > 0 && this.random.happens(this.link.swapping);
+    return this.link.swapping > 0 && this.#random.happens(this.link.swapping);
   }
 
   /** Returns a corrupted frame, or undefined if the frame arrives intact. */
   damaged(withChecksum: () => Uint8Array): Uint8Array | undefined {
     const { corruption } = this.link;
-    if (corruption === 0 || !this.random.happens(corruption)) return undefined;
+    if (corruption === 0 || !this.#random.happens(corruption)) return undefined;
     const bytes = withChecksum();
-    const first = this.random.below(bytes.length);
-    const end = Math.min(bytes.length, first + this.random.between(1, 4));
-    for (let at = first; at < end; at += 1) bytes[at] = (bytes[at] as number) ^ this.random.between(1, 255);
+    const first = this.#random.below(bytes.length);
+    const end = Math.min(bytes.length, first + this.#random.between(1, 4));
+    for (let at = first; at < end; at += 1) bytes[at] = (bytes[at] as number) ^ this.#random.between(1, 255);
     return bytes;
   }
 
   /** Returns one delay for each copy of a frame that arrives. The list is empty if the frame is lost. */
   delaysMs(from: string, to: string): readonly number[] {
     const { loss, duplication, lateReplay } = this.link;
-    const extra = this.extraLoss.size === 0 ? 0 : (this.extraLoss.get(pathKey(from, to)) ?? 0);
-    const isLost = this.random.fraction() < Math.max(loss, extra);
-    const isRepeated = this.random.fraction() < duplication;
-    const isReplayed = this.random.fraction() < lateReplay;
+    const extra = this.#extraLoss.size === 0 ? 0 : (this.#extraLoss.get(pathKey(from, to)) ?? 0);
+    const isLost = this.#random.fraction() < Math.max(loss, extra);
+    const isRepeated = this.#random.fraction() < duplication;
+    const isReplayed = this.#random.fraction() < lateReplay;
     if (isLost) return never;
     const delaysMs = [this.delayMs()];
     if (isRepeated) delaysMs.push(this.delayMs() + this.delayMs());
-    if (isReplayed) delaysMs.push(1_000 + this.random.below(29_000));
+    if (isReplayed) delaysMs.push(1_000 + this.#random.below(29_000));
     return delaysMs;
   }
 }

@@ -24,28 +24,28 @@ export function timeoutsMs({ cluster, profile }: Simulation, timeouts: number): 
 /** The deadline of one step. Its time starts when it is created. */
 export class Deadline {
   readonly withinMs: number;
-  private readonly untilMs: number;
-  private readonly simulation: Simulation;
-  private readonly healthy: HealthySet;
+  readonly #untilMs: number;
+  readonly #simulation: Simulation;
+  readonly #healthy: HealthySet;
 
   constructor(simulation: Simulation, healthy: HealthySet) {
     const { history, world } = simulation;
-    this.simulation = simulation;
-    this.healthy = healthy;
+    this.#simulation = simulation;
+    this.#healthy = healthy;
     this.withinMs =
       healthy.withinMs ?? timeoutsMs(simulation, deadlineTimeouts) + perEntryMs * history.commitIndex;
-    this.untilMs = world.scheduler.nowMs + this.withinMs;
+    this.#untilMs = world.scheduler.nowMs + this.withinMs;
   }
 
   /** 0 once the deadline has passed or the run has a violation. */
   get leftMs(): number {
-    const { history, world } = this.simulation;
-    return history.violations.length > 0 ? 0 : Math.max(0, this.untilMs - world.scheduler.nowMs);
+    const { history, world } = this.#simulation;
+    return history.violations.length > 0 ? 0 : Math.max(0, this.#untilMs - world.scheduler.nowMs);
   }
 
   /** Runs until nothing is pending, and returns true. At the deadline, reports what is pending and returns false. */
   async waitFor(pending: () => Pending | undefined): Promise<boolean> {
-    if (await runFor(this.simulation, this.leftMs, () => pending() === undefined)) return true;
+    if (await runFor(this.#simulation, this.leftMs, () => pending() === undefined)) return true;
     const left = pending();
     return left !== undefined && this.miss(left);
   }
@@ -57,8 +57,8 @@ export class Deadline {
 
   miss({ invariant, message }: Pending): false {
     return failUnlessExcused(
-      this.simulation,
-      this.healthy,
+      this.#simulation,
+      this.#healthy,
       invariant,
       `after ${this.withinMs} ms, ${message}`,
     );

@@ -19,60 +19,60 @@ import { drawGaps, listStory, markStory } from "./story.ts";
 import { msOf, xOf } from "./timeScale.ts";
 
 class Page {
-  private readonly timeline = element("timeline") as HTMLCanvasElement;
-  private readonly overview = element("overview") as HTMLCanvasElement;
+  readonly #timeline = element("timeline") as HTMLCanvasElement;
+  readonly #overview = element("overview") as HTMLCanvasElement;
   /** The cached overview, redrawn only when the size or theme changes. */
-  private readonly strip: HTMLCanvasElement = document.createElement("canvas");
-  private readonly index: RunIndex;
-  private readonly state: PageState;
-  private palette: Palette = readPalette();
-  private isDue = false;
-  private hoverAt: readonly [x: number, y: number] | undefined;
+  readonly #strip: HTMLCanvasElement = document.createElement("canvas");
+  readonly #index: RunIndex;
+  readonly #state: PageState;
+  #palette: Palette = readPalette();
+  #isDue = false;
+  #hoverAt: readonly [x: number, y: number] | undefined;
 
   constructor(recording: RunRecording) {
-    this.index = new RunIndex(recording);
-    this.state = new PageState(this.index, () => this.schedule());
-    this.timeline.style.minHeight = `${this.scene().geometry.minHeight}px`;
-    new ResizeObserver(() => this.resized()).observe(this.timeline.parentElement as HTMLElement);
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.resized());
+    this.#index = new RunIndex(recording);
+    this.#state = new PageState(this.#index, () => this.#schedule());
+    this.#timeline.style.minHeight = `${this.#scene().geometry.minHeight}px`;
+    new ResizeObserver(() => this.#resized()).observe(this.#timeline.parentElement as HTMLElement);
+    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.#resized());
     listenToTimeline({
-      state: this.state,
-      canvas: this.timeline,
-      clicked: (x, y) => this.select(x, y),
-      hovered: (x, y, { clientX, clientY }) => this.hover(x, y, clientX, clientY),
+      state: this.#state,
+      canvas: this.#timeline,
+      clicked: (x, y) => this.#select(x, y),
+      hovered: (x, y, { clientX, clientY }) => this.#hover(x, y, clientX, clientY),
       left: () => showTip(undefined, 0, 0),
     });
-    listenToOverview(this.state, this.overview);
-    listStory(this.state);
-    listenToKeys(this.state);
-    listenToButtons(this.state);
-    this.resized();
+    listenToOverview(this.#state, this.#overview);
+    listStory(this.#state);
+    listenToKeys(this.#state);
+    listenToButtons(this.#state);
+    this.#resized();
   }
 
-  private schedule(): void {
+  #schedule(): void {
     showTip(undefined, 0, 0);
-    if (this.isDue) return;
-    this.isDue = true;
+    if (this.#isDue) return;
+    this.#isDue = true;
     requestAnimationFrame(() => {
-      this.isDue = false;
-      this.draw();
+      this.#isDue = false;
+      this.#draw();
     });
   }
 
-  private resized(): void {
-    this.palette = readPalette();
-    matchScreen(this.timeline);
-    matchScreen(this.overview);
-    this.strip.width = this.overview.width;
-    this.strip.height = this.overview.height;
-    const context = contextOf(this.strip, this.overview.width / Math.max(1, this.overview.clientWidth));
-    drawOverview(this.stripOf(context));
-    this.state.resize(this.scene().geometry.gutter, this.timeline.clientWidth);
+  #resized(): void {
+    this.#palette = readPalette();
+    matchScreen(this.#timeline);
+    matchScreen(this.#overview);
+    this.#strip.width = this.#overview.width;
+    this.#strip.height = this.#overview.height;
+    const context = contextOf(this.#strip, this.#overview.width / Math.max(1, this.#overview.clientWidth));
+    drawOverview(this.#stripOf(context));
+    this.#state.resize(this.#scene().geometry.gutter, this.#timeline.clientWidth);
   }
 
-  private draw(): void {
+  #draw(): void {
     const startedMs = performance.now();
-    const scene = this.scene();
+    const scene = this.#scene();
     const { context, geometry } = scene;
     context.clearRect(0, 0, geometry.width, geometry.height);
     drawBackgrounds(scene);
@@ -87,63 +87,63 @@ class Page {
     drawCursor(scene);
     drawGutter(scene);
     scene.labels.draw();
-    const strip = contextOf(this.overview, ratioOf(this.overview));
-    strip.clearRect(0, 0, this.overview.clientWidth, this.overview.clientHeight);
-    strip.drawImage(this.strip, 0, 0, this.overview.clientWidth, this.overview.clientHeight);
-    drawWindow(this.stripOf(strip), this.state.scale, this.state.cursorMs);
+    const strip = contextOf(this.#overview, ratioOf(this.#overview));
+    strip.clearRect(0, 0, this.#overview.clientWidth, this.#overview.clientHeight);
+    strip.drawImage(this.#strip, 0, 0, this.#overview.clientWidth, this.#overview.clientHeight);
+    drawWindow(this.#stripOf(strip), this.#state.scale, this.#state.cursorMs);
     markStory(scene);
-    showState(this.index, this.state.cursorMs);
-    showEvent(this.index, this.state.selected, this.state.place());
-    this.timeline.dataset.messages = String(messages);
-    this.timeline.dataset.frameMs = (performance.now() - startedMs).toFixed(1);
+    showState(this.#index, this.#state.cursorMs);
+    showEvent(this.#index, this.#state.selected, this.#state.place());
+    this.#timeline.dataset.messages = String(messages);
+    this.#timeline.dataset.frameMs = (performance.now() - startedMs).toFixed(1);
   }
 
-  private scene(): Scene {
-    const { clientWidth, clientHeight } = this.timeline;
-    const { lineCount } = this.index;
-    const { state } = this;
-    const context = contextOf(this.timeline, ratioOf(this.timeline));
+  #scene(): Scene {
+    const { clientWidth, clientHeight } = this.#timeline;
+    const { lineCount } = this.#index;
+    const state = this.#state;
+    const context = contextOf(this.#timeline, ratioOf(this.#timeline));
     return {
       context,
       labels: new Labels(context),
-      index: this.index,
+      index: this.#index,
       scale: state.scale,
-      geometry: geometryOf(clientWidth, clientHeight, this.index, state.areClientsShown ? lineCount : 0),
-      palette: this.palette,
+      geometry: geometryOf(clientWidth, clientHeight, this.#index, state.areClientsShown ? lineCount : 0),
+      palette: this.#palette,
       shown: state,
       cursorMs: state.cursorMs,
       selected: state.selected,
     };
   }
 
-  private stripOf(context: CanvasRenderingContext2D): Strip {
-    const { clientWidth, clientHeight } = this.overview;
-    return { context, width: clientWidth, height: clientHeight, index: this.index, palette: this.palette };
+  #stripOf(context: CanvasRenderingContext2D): Strip {
+    const { clientWidth, clientHeight } = this.#overview;
+    return { context, width: clientWidth, height: clientHeight, index: this.#index, palette: this.#palette };
   }
 
-  private select(x: number, y: number): void {
-    const event = this.eventAt(x, y);
-    this.state.moveCursor(event?.atMs ?? msOf(this.state.scale, x), event);
+  #select(x: number, y: number): void {
+    const event = this.#eventAt(x, y);
+    this.#state.moveCursor(event?.atMs ?? msOf(this.#state.scale, x), event);
   }
 
   /** Shows a tooltip for the event under the pointer. Looks up the event at most once per frame. */
-  private hover(x: number, y: number, clientX: number, clientY: number): void {
-    const isScheduled = this.hoverAt !== undefined;
-    this.hoverAt = [x, y];
+  #hover(x: number, y: number, clientX: number, clientY: number): void {
+    const isScheduled = this.#hoverAt !== undefined;
+    this.#hoverAt = [x, y];
     if (isScheduled) return;
     requestAnimationFrame(() => {
-      const at = this.hoverAt;
-      this.hoverAt = undefined;
+      const at = this.#hoverAt;
+      this.#hoverAt = undefined;
       if (at === undefined) return;
-      const event = this.eventAt(...at);
-      this.timeline.classList.toggle("over", event !== undefined);
-      showTip(event === undefined ? undefined : tipOf(this.index, event), clientX, clientY);
+      const event = this.#eventAt(...at);
+      this.#timeline.classList.toggle("over", event !== undefined);
+      showTip(event === undefined ? undefined : tipOf(this.#index, event), clientX, clientY);
     });
   }
 
-  private eventAt(x: number, y: number): RunEvent | undefined {
-    const scene = this.scene();
-    const { events, recording } = this.index;
+  #eventAt(x: number, y: number): RunEvent | undefined {
+    const scene = this.#scene();
+    const { events, recording } = this.#index;
     const fault = recording.faults.findIndex(
       ({ atMs }) => y < scene.geometry.replicasTop && Math.abs(xOf(scene.scale, atMs) - x) < 6,
     );

@@ -10,12 +10,12 @@ export class PageState {
   readonly groups: Set<MessageGroup> = new Set(["append", "vote", "preVote", "read"]);
   isCommitShown = true;
   areClientsShown = true;
-  private readonly changed: () => void;
-  private steppable: readonly RunEvent[] = [];
+  readonly #changed: () => void;
+  #steppable: readonly RunEvent[] = [];
 
   constructor(index: RunIndex, changed: () => void) {
     this.index = index;
-    this.changed = changed;
+    this.#changed = changed;
     const { endMs, cutBeforeMs = 0 } = index.recording;
     this.scale = {
       fromMs: cutBeforeMs,
@@ -25,7 +25,7 @@ export class PageState {
       gaps: [],
     };
     this.cursorMs = cutBeforeMs;
-    this.filter();
+    this.#filter();
     if (index.recording.violations.length > 0) this.toViolation();
     else {
       const first = index.events.find(({ kind, row }) => kind === "state" && index.roleAt(row) === "leader");
@@ -42,18 +42,18 @@ export class PageState {
   }
 
   place(): string {
-    const at = this.selected === undefined ? -1 : this.steppable.indexOf(this.selected);
+    const at = this.selected === undefined ? -1 : this.#steppable.indexOf(this.selected);
     return at < 0 ? "" : `step ${(at + 1).toLocaleString("en")}`;
   }
 
   resize(left: number, right: number): void {
     this.scale = { ...this.scale, left, right };
-    this.changed();
+    this.#changed();
   }
 
   zoom(x: number, factor: number): void {
     this.scale = zoomed(this.scale, x, factor, this.endMs);
-    this.changed();
+    this.#changed();
   }
 
   zoomAtCursor(factor: number): void {
@@ -64,7 +64,7 @@ export class PageState {
 
   pan(pixels: number): void {
     this.scale = panned(this.scale, pixels, this.endMs);
-    this.changed();
+    this.#changed();
   }
 
   centre(ms: number): void {
@@ -89,13 +89,13 @@ export class PageState {
 
   show(fromMs: number, toMs: number): void {
     this.scale = within(this.scale, fromMs, toMs, this.endMs);
-    this.changed();
+    this.#changed();
   }
 
   moveCursor(ms: number, selected?: RunEvent): void {
     this.cursorMs = Math.min(Math.max(0, ms), this.endMs);
     this.selected = selected;
-    this.changed();
+    this.#changed();
   }
 
   /**
@@ -105,10 +105,10 @@ export class PageState {
   step(direction: 1 | -1, isTransition: boolean): void {
     const { steps } = this.index.recording;
     const events = isTransition
-      ? this.steppable.filter(({ kind, row }) =>
+      ? this.#steppable.filter(({ kind, row }) =>
           kind === "step" ? steps?.[row]?.outcome === undefined : transitionKinds.has(kind),
         )
-      : this.steppable;
+      : this.#steppable;
     const current = this.selected === undefined ? -1 : events.indexOf(this.selected);
     const forwards = (): number => events.findIndex(({ atMs }) => atMs > this.cursorMs);
     const backwards = (): number => events.findLastIndex(({ atMs }) => atMs < this.cursorMs);
@@ -126,7 +126,7 @@ export class PageState {
   }
 
   toViolation(): void {
-    const violations = this.steppable.filter(({ kind }) => kind === "violation");
+    const violations = this.#steppable.filter(({ kind }) => kind === "violation");
     const violation = violations.find(({ atMs }) => atMs > this.cursorMs) ?? violations[0];
     if (violation === undefined) return;
     this.show(violation.atMs - 700, violation.atMs + 100);
@@ -145,14 +145,14 @@ export class PageState {
       isOn = !this.groups.delete(what);
       if (isOn) this.groups.add(what);
     }
-    this.filter();
-    this.changed();
+    this.#filter();
+    this.#changed();
     return isOn;
   }
 
-  private filter(): void {
+  #filter(): void {
     const { kind } = this.index.recording.messages;
-    this.steppable = this.index.events.filter((event) => {
+    this.#steppable = this.index.events.filter((event) => {
       if (event.kind === "sent" || event.kind === "arrived") {
         return this.groups.has(groupOfKind(kind[event.row] as number));
       }

@@ -18,13 +18,13 @@ interface Ttl extends Timer {
 export class Expiry implements Feature<"expiry"> {
   readonly expectedErrors: readonly string[] = [];
   /** What ends each key that exists: its TTL, the end of the session with this id, or nothing. */
-  private readonly ends = new Map<string, Ttl | number | undefined>();
+  readonly #ends = new Map<string, Ttl | number | undefined>();
   /** The value of each key that is in `ends`. */
-  private readonly counts = new Map<string, number>();
-  private readonly context: FeatureContext;
+  readonly #counts = new Map<string, number>();
+  readonly #context: FeatureContext;
 
   constructor(context: FeatureContext) {
-    this.context = context;
+    this.#context = context;
   }
 
   async put({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
@@ -45,8 +45,9 @@ export class Expiry implements Feature<"expiry"> {
   }
 
   applied({ command, result, session }: LoggedCommand): void {
-    const { isEarly, nowMs, assert, store } = this.context;
-    const { ends, counts } = this;
+    const { isEarly, nowMs, assert, store } = this.#context;
+    const ends = this.#ends;
+    const counts = this.#counts;
     const timer = (forMs?: number): Ttl | undefined =>
       forMs ? { sinceMs: nowMs(), forMs, revision: store.revision } : undefined;
     const [op] = command.kind === "transaction" ? command.onSuccess : [];
@@ -80,6 +81,6 @@ export class Expiry implements Feature<"expiry"> {
   }
 
   finish(): Promise<void> {
-    return this.context.until(() => [...this.ends.values()].every((end) => typeof end !== "object"));
+    return this.#context.until(() => [...this.#ends.values()].every((end) => typeof end !== "object"));
   }
 }

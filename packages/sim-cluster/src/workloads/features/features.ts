@@ -38,19 +38,19 @@ const meanGapMs = 80;
 const pollMs = 50;
 
 export class Features {
-  private readonly cluster: SimulatedCluster;
-  private readonly store: StoreState;
-  private readonly started = new Map<WorkloadName, Oracle>();
-  private clientsMade = 0;
+  readonly #cluster: SimulatedCluster;
+  readonly #store: StoreState;
+  readonly #started = new Map<WorkloadName, Oracle>();
+  #clientsMade = 0;
 
   constructor(cluster: SimulatedCluster, store: StoreState) {
-    this.cluster = cluster;
-    this.store = store;
+    this.#cluster = cluster;
+    this.#store = store;
   }
 
   stream(kind: WorkloadName): OperationStream {
-    this.start(kind);
-    const random = this.cluster.world.random(`${kind} workload`);
+    this.#start(kind);
+    const random = this.#cluster.world.random(`${kind} workload`);
     const generate = (): FeatureOperation => {
       const action = pickWeighted<string>(random, actionWeights[kind]) as string;
       return { kind, client: random.below(3), action, seed: random.uint32() };
@@ -62,8 +62,8 @@ export class Features {
     { kind, action, seed }: FeatureOperation,
     client: { name: string; cluster: SimulatedClient },
   ): void {
-    const { checks, world } = this.cluster;
-    const feature = this.start(kind);
+    const { checks, world } = this.#cluster;
+    const feature = this.#start(kind);
     const what = `${kind} ${action}`;
     const ended = world.trace.observer?.operated(
       client.name,
@@ -82,63 +82,64 @@ export class Features {
         const codes = [...commonErrors, ...feature.expectedErrors];
         if (error instanceof QuorateError && (error.retryable || codes.includes(error.code)))
           world.trace.note(client.name, `${what} failed with ${error.code}`);
-        else this.fail(kind, `${what} failed with ${errorMessage(error)}`, error);
+        else this.#fail(kind, `${what} failed with ${errorMessage(error)}`, error);
       },
     );
   }
 
   applied(logged: LoggedCommand): void {
-    for (const feature of this.started.values()) feature.applied(logged);
+    for (const feature of this.#started.values()) feature.applied(logged);
   }
 
   /** See `Workload.finish`. */
   finish(): ReadonlySet<WorkloadName> {
-    const unfinished = new Set(this.started.keys());
-    for (const [kind, feature] of this.started) {
-      feature.finish(this.connect()).then(
+    const unfinished = new Set(this.#started.keys());
+    for (const [kind, feature] of this.#started) {
+      feature.finish(this.#connect()).then(
         () => unfinished.delete(kind),
         (error: unknown) =>
-          this.fail(kind, `a call to a healed cluster failed with ${errorMessage(error)}`, error),
+          this.#fail(kind, `a call to a healed cluster failed with ${errorMessage(error)}`, error),
       );
     }
     return unfinished;
   }
 
-  private start(kind: WorkloadName): Oracle {
-    const known = this.started.get(kind);
+  #start(kind: WorkloadName): Oracle {
+    const known = this.#started.get(kind);
     if (known !== undefined) return known;
-    const { cluster, store } = this;
+    const cluster = this.#cluster;
+    const store = this.#store;
     const { clockBound, scheduler } = cluster.world;
     const [Feature] = features[kind];
     const feature = new Feature({
       cluster,
       store,
       nowMs: () => scheduler.nowMs,
-      assert: (holds, message) => holds || this.fail(kind, message),
+      assert: (holds, message) => holds || this.#fail(kind, message),
       // A clock within the bound gains less than 1%.
       isEarly: ({ sinceMs, forMs }) =>
         scheduler.nowMs < sinceMs + 0.99 * forMs && clockBound.holdsSince(sinceMs),
-      connect: (token) => this.connect(token),
+      connect: (token) => this.#connect(token),
       async until(condition) {
         while (!condition())
           await new Promise<void>((resolve) => scheduler.schedule(pollMs, undefined, resolve));
       },
     });
-    this.started.set(kind, feature);
+    this.#started.set(kind, feature);
     return feature;
   }
 
-  private connect(token?: string): SimulatedClient {
-    const { hosts, world } = this.cluster;
-    this.clientsMade += 1;
-    return connectClient(world, world.process(`u${this.clientsMade}`), {
+  #connect(token?: string): SimulatedClient {
+    const { hosts, world } = this.#cluster;
+    this.#clientsMade += 1;
+    return connectClient(world, world.process(`u${this.#clientsMade}`), {
       ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), sessionTtlMs: 3_000 }),
       host: clientsHost,
       token: token === undefined ? undefined : () => token,
     });
   }
 
-  private fail(kind: WorkloadName, message: string, cause?: unknown): void {
-    this.cluster.checks.history.fail(features[kind][1], message, cause);
+  #fail(kind: WorkloadName, message: string, cause?: unknown): void {
+    this.#cluster.checks.history.fail(features[kind][1], message, cause);
   }
 }

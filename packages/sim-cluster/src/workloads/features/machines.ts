@@ -26,35 +26,35 @@ const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: {
 export class Machines implements Feature<"machines"> {
   readonly expectedErrors: readonly string[] = [];
   /** The state before the first command, and after each command. */
-  private readonly hashes = [0];
-  private readonly results = new Map<number, number>();
-  private readonly context: FeatureContext;
-  private lastCommand = 0;
+  readonly #hashes = [0];
+  readonly #results = new Map<number, number>();
+  readonly #context: FeatureContext;
+  #lastCommand = 0;
 
   constructor(context: FeatureContext) {
-    this.context = context;
+    this.#context = context;
     for (const [at, host] of context.cluster.hosts.entries()) host.machines = at === 2 ? [] : [chain];
   }
 
   async propose(client: SimulatedClient): Promise<void> {
-    const command = ++this.lastCommand;
+    const command = ++this.#lastCommand;
     const result = await client.machine(chain).propose(command);
-    const expected = this.results.get(command);
-    this.context.assert(result === expected, `command ${command} returns ${result} instead of ${expected}`);
+    const expected = this.#results.get(command);
+    this.#context.assert(result === expected, `command ${command} returns ${result} instead of ${expected}`);
   }
 
   async query(client: SimulatedClient): Promise<void> {
-    const floor = this.hashes.length - 1;
+    const floor = this.#hashes.length - 1;
     const hash = await client.machine(chain).query("hash");
-    this.context.assert(
-      this.hashes.includes(hash, floor),
+    this.#context.assert(
+      this.#hashes.includes(hash, floor),
       `a query returns the stale or unknown state ${hash}`,
     );
   }
 
   /** Chooses the one node that lacks the code when it next starts. */
   async deploy(_client: SimulatedClient, random: DeterministicRandom): Promise<void> {
-    const { hosts } = this.context.cluster;
+    const { hosts } = this.#context.cluster;
     const outdated = random.pick(hosts);
     for (const host of hosts) host.machines = host === outdated ? [] : [chain];
   }
@@ -62,15 +62,15 @@ export class Machines implements Feature<"machines"> {
   applied({ command, result }: LoggedCommand): void {
     if (command.kind !== "machineCommand" || result.kind !== "machineResult") return;
     const number = Number(decodeUtf8(command.data));
-    this.context.assert(!this.results.has(number), `command ${number} is applied twice`);
-    const hash = hashNumber(this.hashes.at(-1) as number, number);
-    this.hashes.push(hash);
-    this.results.set(number, hash);
+    this.#context.assert(!this.#results.has(number), `command ${number} is applied twice`);
+    const hash = hashNumber(this.#hashes.at(-1) as number, number);
+    this.#hashes.push(hash);
+    this.#results.set(number, hash);
   }
 
   /** Every node must arrive at the right state from what it would write to a snapshot, even if it lacks the code. */
   async finish({ processClock: clock }: SimulatedClient): Promise<void> {
-    const { cluster, assert, store } = this.context;
+    const { cluster, assert, store } = this.#context;
     const code = await loadMachines([chain], silentLogger, clock);
     for (const { name, running } of cluster.hosts) {
       const own = running?.store?.host.store;
@@ -82,7 +82,7 @@ export class Machines implements Feature<"machines"> {
       const result = copy.runs.get(chain.name)?.query(0, "hash", new Uint8Array(0));
       const hash = result?.kind === "machineResult" && Number(decodeUtf8(result.data));
       assert(
-        hash === this.hashes.at(-1),
+        hash === this.#hashes.at(-1),
         `the image and the commands on ${name} do not give the current state`,
       );
     }

@@ -48,22 +48,22 @@ interface Message {
 export class Queues implements Feature<"queues"> {
   readonly expectedErrors: readonly string[] = ["LEASE_LOST", "STALE_TERM"];
   /** The messages that the queue must hold by id, in the order of their sends and redrives. */
-  private readonly messages = new Map<number, Message>();
-  private readonly bodies = new Map<number, number>();
-  private readonly acked = new Set<number>();
-  private readonly deduplicated = new Map<string, number>();
+  readonly #messages = new Map<number, Message>();
+  readonly #bodies = new Map<number, number>();
+  readonly #acked = new Set<number>();
+  readonly #deduplicated = new Map<string, number>();
   /** The newest delivery of each message that a client has seen. */
-  private readonly deliveries = new Map<
+  readonly #deliveries = new Map<
     string,
     { readonly message: QueueMessage<number>; readonly sinceMs: number }
   >();
-  private isPaused = false;
+  #isPaused = false;
   /** When the leader proposed the latest command, on its wall clock and since the start of the run. */
-  private proposedMs = 0;
-  private readonly context: FeatureContext;
+  #proposedMs = 0;
+  readonly #context: FeatureContext;
 
   constructor(context: FeatureContext) {
-    this.context = context;
+    this.#context = context;
   }
 
   async send(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
@@ -73,15 +73,18 @@ export class Queues implements Feature<"queues"> {
       ...(random.happens(0.2) && { delayMs: 600 }),
       ...(random.happens(0.4) && { ...ownId(random), replace: random.happens(0.5) }),
     });
-    this.context.assert(duplicate || this.bodies.get(Number(id)) === body, `message ${id} is not in the log`);
+    this.#context.assert(
+      duplicate || this.#bodies.get(Number(id)) === body,
+      `message ${id} is not in the log`,
+    );
   }
 
   async receive(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
-    const sinceMs = this.context.nowMs();
+    const sinceMs = this.#context.nowMs();
     const messages = await queueOf(client).receiveMany(random.between(1, 3), {
       timeoutMs: random.pick([20, 1_000]),
     });
-    for (const message of messages) this.received(message, sinceMs);
+    for (const message of messages) this.#received(message, sinceMs);
     for (const message of messages) {
       if (random.happens(0.2)) await message.extend(600);
       await sleep(client.processClock, random.pick([0, 0, 100, 700]));
@@ -96,8 +99,8 @@ export class Queues implements Feature<"queues"> {
   async get(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
     const selector = ownId(random);
     const current = (): number => {
-      const id = this.deduplicated.get(selector.deduplicationId) ?? 0;
-      return this.messages.has(id) ? id : 0;
+      const id = this.#deduplicated.get(selector.deduplicationId) ?? 0;
+      return this.#messages.has(id) ? id : 0;
     };
     const before = current();
     const found = await queueOf(client).get(selector);
@@ -105,15 +108,15 @@ export class Queues implements Feature<"queues"> {
     const isRight =
       found === undefined
         ? before === 0 || before !== current()
-        : id >= before && this.bodies.get(id) === found.body;
-    this.context.assert(
+        : id >= before && this.#bodies.get(id) === found.body;
+    this.#context.assert(
       isRight,
       `a get returns message ${id}, but message ${before} had its deduplication id`,
     );
   }
 
   async cancel(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
-    const id = formatMessageId(random.pick([1, ...this.messages.keys()]));
+    const id = formatMessageId(random.pick([1, ...this.#messages.keys()]));
     await queueOf(client).cancel(random.happens(0.5) ? id : ownId(random));
   }
 
@@ -132,15 +135,15 @@ export class Queues implements Feature<"queues"> {
   }
 
   applied(logged: LoggedCommand): void {
-    const { isEarly, assert, store } = this.context;
-    if ("name" in logged.command && logged.command.name === name) this.record(logged);
+    const { isEarly, assert, store } = this.#context;
+    if ("name" in logged.command && logged.command.name === name) this.#record(logged);
     const queue = store.queues.byName.get(name);
     const keys = new Set<string | undefined>();
-    for (const [id, message] of this.messages) {
+    for (const [id, message] of this.#messages) {
       const isDead = queue?.messages.dead.has(id) === true;
       if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
         // The deliveries of a dead process have no time left.
-        const seen = this.deliveries.get(formatMessageId(id))?.message;
+        const seen = this.#deliveries.get(formatMessageId(id))?.message;
         if (
           logged.command.kind === "endDeadSessions" &&
           !(seen?.term === message.term && seen.remainingMs() > 0)
@@ -149,7 +152,7 @@ export class Queues implements Feature<"queues"> {
         else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
         countFailure(message);
         Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
-        if (message.isReplaced && this.messages.delete(id)) continue;
+        if (message.isReplaced && this.#messages.delete(id)) continue;
       }
       assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
       if (isDead) continue;
@@ -159,50 +162,50 @@ export class Queues implements Feature<"queues"> {
       keys.add(message.orderingKey);
     }
     const size = queue ? sizeOf(queue) : 0;
-    assert(size === this.messages.size, `the queue has ${size} messages instead of ${this.messages.size}`);
+    assert(size === this.#messages.size, `the queue has ${size} messages instead of ${this.#messages.size}`);
   }
 
   /** A worker must get every message that is not a dead letter. */
   async finish(client: SimulatedClient): Promise<void> {
-    const { nowMs, until } = this.context;
+    const { nowMs, until } = this.#context;
     const sinceMs = nowMs();
     await queueOf(client).resume();
-    const worker = queueOf(client).process((message) => this.received(message, sinceMs), { concurrency: 4 });
-    await until(() => [...this.messages.values()].every(({ isDead }) => isDead));
+    const worker = queueOf(client).process((message) => this.#received(message, sinceMs), { concurrency: 4 });
+    await until(() => [...this.#messages.values()].every(({ isDead }) => isDead));
     await worker.close();
   }
 
-  private received(message: QueueMessage<number>, sinceMs: number): void {
-    const { cluster, assert } = this.context;
-    const other = this.deliveries.get(message.id);
-    assert(this.bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
+  #received(message: QueueMessage<number>, sinceMs: number): void {
+    const { cluster, assert } = this.#context;
+    const other = this.#deliveries.get(message.id);
+    assert(this.#bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
     if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs)))
       assert(
         other.message.remainingMs() * message.remainingMs() === 0,
         `two clients hold message ${message.id}`,
       );
-    if (message.term > (other?.message.term ?? 0)) this.deliveries.set(message.id, { message, sinceMs });
+    if (message.term > (other?.message.term ?? 0)) this.#deliveries.set(message.id, { message, sinceMs });
   }
 
-  private record({ command, result, session, timeMs }: LoggedCommand): void {
-    this.proposedMs = timeMs - epochMs;
-    if (command.kind === "sendMessage") this.sent(command, result);
-    if (command.kind === "pauseQueue" && result.kind === "done") this.isPaused = command.isPaused;
+  #record({ command, result, session, timeMs }: LoggedCommand): void {
+    this.#proposedMs = timeMs - epochMs;
+    if (command.kind === "sendMessage") this.#sent(command, result);
+    if (command.kind === "pauseQueue" && result.kind === "done") this.#isPaused = command.isPaused;
     if (command.kind === "receiveMessages" && result.kind === "messagesReceived")
-      for (const each of result.messages) this.delivered(each, result.term, session, command.workers ?? []);
+      for (const each of result.messages) this.#delivered(each, result.term, session, command.workers ?? []);
     if (result.kind === "messageChanged" && command.kind === "cancelMessage")
-      this.cancelled(command.message, result.outcome !== "missed");
+      this.#cancelled(command.message, result.outcome !== "missed");
     if (result.kind === "messageChanged" && "id" in command)
-      this.changed(command, result.outcome !== "missed");
-    if (result.kind === "messagesChanged") this.endDeadLetters(command.kind === "redriveMessages");
+      this.#changed(command, result.outcome !== "missed");
+    if (result.kind === "messagesChanged") this.#endDeadLetters(command.kind === "redriveMessages");
   }
 
-  private endDeadLetters(isRedrive: boolean): void {
-    const dead = [...this.messages].filter(([, { isDead }]) => isDead).sort(([one], [other]) => one - other);
+  #endDeadLetters(isRedrive: boolean): void {
+    const dead = [...this.#messages].filter(([, { isDead }]) => isDead).sort(([one], [other]) => one - other);
     for (const [id, message] of dead) {
-      this.messages.delete(id);
+      this.#messages.delete(id);
       if (isRedrive)
-        this.messages.set(id, {
+        this.#messages.set(id, {
           ...message,
           attempts: 0,
           crashes: 0,
@@ -214,53 +217,53 @@ export class Queues implements Feature<"queues"> {
     }
   }
 
-  private sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
-    const { assert } = this.context;
+  #sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
+    const { assert } = this.#context;
     const { value, orderingKey, deduplication, delayMs, replace } = command;
-    const latest = (deduplication && this.deduplicated.get(deduplication.id)) ?? 0;
-    const earlier = this.messages.get(latest);
-    const original = !replace && (earlier !== undefined || this.acked.has(latest)) ? latest : undefined;
+    const latest = (deduplication && this.#deduplicated.get(deduplication.id)) ?? 0;
+    const earlier = this.#messages.get(latest);
+    const original = !replace && (earlier !== undefined || this.#acked.has(latest)) ? latest : undefined;
     const isFull =
-      original === undefined && earlier === undefined && this.messages.size >= options.maxMessages;
+      original === undefined && earlier === undefined && this.#messages.size >= options.maxMessages;
     assert(
       result.kind !== (isFull ? "messageSent" : "queueFull"),
-      `a send to ${this.messages.size} messages returns ${result.kind}`,
+      `a send to ${this.#messages.size} messages returns ${result.kind}`,
     );
     if (result.kind !== "messageSent") return;
     const { id, duplicate } = result;
     assert(original === (duplicate ? id : undefined), `message ${id} is deduplicated wrongly`);
     if (original !== undefined) return;
     if (earlier !== undefined && earlier.term > 0) earlier.isReplaced = true;
-    else this.messages.delete(latest);
-    if (deduplication !== undefined) this.deduplicated.set(deduplication.id, id);
-    this.bodies.set(id, Number(decodeUtf8(value)));
-    this.messages.set(id, {
+    else this.#messages.delete(latest);
+    if (deduplication !== undefined) this.#deduplicated.set(deduplication.id, id);
+    this.#bodies.set(id, Number(decodeUtf8(value)));
+    this.#messages.set(id, {
       orderingKey,
       attempts: 0,
       crashes: 0,
       failedBy: [],
       newestWorker: -1,
       term: 0,
-      hidden: this.delay(delayMs),
+      hidden: this.#delay(delayMs),
       isDead: false,
     });
   }
 
-  private delivered(
+  #delivered(
     { id, attempt }: ReceivedMessage,
     term: number,
     session: number,
     workers: readonly number[],
   ): void {
-    const { isEarly, nowMs, assert } = this.context;
-    const message = this.messages.get(id);
+    const { isEarly, nowMs, assert } = this.#context;
+    const message = this.#messages.get(id);
     assert(
-      message?.isDead === false && !this.isPaused,
+      message?.isDead === false && !this.#isPaused,
       `message ${id} is delivered, but is deleted, dead or paused`,
     );
     if (message === undefined) return;
     const { orderingKey, hidden, attempts, failedBy, newestWorker } = message;
-    const first = [...this.messages.values()].find(
+    const first = [...this.#messages.values()].find(
       (each) => each.orderingKey === orderingKey && !each.isDead,
     );
     assert(
@@ -287,20 +290,20 @@ export class Queues implements Feature<"queues"> {
     });
   }
 
-  private cancelled(selector: MessageSelector, isAccepted: boolean): void {
-    const id = selector.kind === "id" ? selector.id : (this.deduplicated.get(selector.id) ?? 0);
-    const isValid = this.messages.get(id)?.term === 0;
-    this.context.assert(
+  #cancelled(selector: MessageSelector, isAccepted: boolean): void {
+    const id = selector.kind === "id" ? selector.id : (this.#deduplicated.get(selector.id) ?? 0);
+    const isValid = this.#messages.get(id)?.term === 0;
+    this.#context.assert(
       isAccepted === isValid,
       `a cancel of ${id} is wrongly ${isValid ? "refused" : "accepted"}`,
     );
-    if (isValid) this.messages.delete(id);
-    if (selector.kind === "deduplicationId") this.acked.delete(id);
+    if (isValid) this.#messages.delete(id);
+    if (selector.kind === "deduplicationId") this.#acked.delete(id);
   }
 
-  private changed(command: CommandOf<"extendMessage" | "settleMessage">, isAccepted: boolean): void {
-    const { nowMs, assert } = this.context;
-    const message = this.messages.get(command.id);
+  #changed(command: CommandOf<"extendMessage" | "settleMessage">, isAccepted: boolean): void {
+    const { nowMs, assert } = this.#context;
+    const message = this.#messages.get(command.id);
     const isValid = message?.term === command.term;
     assert(
       isAccepted === isValid,
@@ -314,16 +317,16 @@ export class Queues implements Feature<"queues"> {
     const { answer, delayMs } = command;
     const isDead =
       answer === "fail" || (answer === "nack" && message.attempts - message.crashes >= options.maxAttempts);
-    Object.assign(message, { term: 0, hidden: this.delay(delayMs), isDead });
+    Object.assign(message, { term: 0, hidden: this.#delay(delayMs), isDead });
     if (answer === "nack") countFailure(message);
     if (answer === "release") message.attempts -= 1;
-    if (answer === "ack" && this.messages.delete(command.id)) this.acked.add(command.id);
-    if (message.isReplaced) this.messages.delete(command.id);
+    if (answer === "ack" && this.#messages.delete(command.id)) this.#acked.add(command.id);
+    if (message.isReplaced) this.#messages.delete(command.id);
   }
 
   /** A delay runs on wall clocks, which keep the error of any clock fault since the start of the run. */
-  private delay(delayMs: number = 0): Timer | undefined {
-    return delayMs === 0 ? undefined : { sinceMs: 0, forMs: this.proposedMs + delayMs };
+  #delay(delayMs: number = 0): Timer | undefined {
+    return delayMs === 0 ? undefined : { sinceMs: 0, forMs: this.#proposedMs + delayMs };
   }
 }
 

@@ -17,11 +17,11 @@ interface Change {
 
 export class Ranges implements Feature<"ranges"> {
   readonly expectedErrors: readonly string[] = ["COMPACTED"];
-  private readonly changes: Change[] = [];
-  private readonly context: FeatureContext;
+  readonly #changes: Change[] = [];
+  readonly #context: FeatureContext;
 
   constructor(context: FeatureContext) {
-    this.context = context;
+    this.#context = context;
   }
 
   async fill({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
@@ -38,15 +38,16 @@ export class Ranges implements Feature<"ranges"> {
   }
 
   async list(client: ClientCluster, random: DeterministicRandom): Promise<void> {
-    const revision = random.happens(0.4) ? this.recentRevision(random) : undefined;
-    await this.checkList(client, someRange(random), revision, random.happens(0.3));
+    const revision = random.happens(0.4) ? this.#recentRevision(random) : undefined;
+    await this.#checkList(client, someRange(random), revision, random.happens(0.3));
   }
 
   /** Follows the changes from a past revision to the first change after the call. */
   async watch({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
-    const from = this.recentRevision(random);
+    const from = this.#recentRevision(random);
     if (from === undefined) return;
-    const { changes, context } = this;
+    const changes = this.#changes;
+    const context = this.#context;
     const last = changes.length;
     let next = changes.findIndex(({ revision }) => revision === from);
     for await (const event of kv.watch(all, { from })) {
@@ -58,12 +59,12 @@ export class Ranges implements Feature<"ranges"> {
   }
 
   async compact({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
-    const revision = this.recentRevision(random);
+    const revision = this.#recentRevision(random);
     if (revision !== undefined) await kv.compact(revision);
   }
 
   async raise({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
-    await kv.raiseRevision(this.context.store.revision + random.between(1, 20));
+    await kv.raiseRevision(this.#context.store.revision + random.between(1, 20));
   }
 
   applied({ command, result }: LoggedCommand): void {
@@ -71,29 +72,29 @@ export class Ranges implements Feature<"ranges"> {
     const { revision } = result;
     for (const op of command.onSuccess) {
       if (op.kind === "put" && keys.includes(op.key))
-        this.changes.push({ revision, key: op.key, value: decodeUtf8(op.value) });
+        this.#changes.push({ revision, key: op.key, value: decodeUtf8(op.value) });
       if (op.kind === "deleteRange")
-        for (const { key } of this.stateAt(revision, op.range))
-          this.changes.push({ revision, key, value: undefined });
+        for (const { key } of this.#stateAt(revision, op.range))
+          this.#changes.push({ revision, key, value: undefined });
     }
   }
 
   finish(client: ClientCluster): Promise<void> {
-    return this.checkList(client, all, undefined, false);
+    return this.#checkList(client, all, undefined, false);
   }
 
-  private async checkList(
+  async #checkList(
     { kv }: ClientCluster,
     range: typeof all,
     past: number | undefined,
     isReversed: boolean,
   ): Promise<void> {
-    const { assert, store } = this.context;
+    const { assert, store } = this.#context;
     const floor = past ?? store.revision;
     const order = isReversed ? "descending" : "ascending";
     const options = past ? { revision: past } : {};
     const { entries, revision } = await kv.list(range, { ...options, order });
-    const expected = this.stateAt(past ?? revision, range);
+    const expected = this.#stateAt(past ?? revision, range);
     if (isReversed) expected.reverse();
     const seen = format(entries.map((entry) => ({ ...entry, revision: entry.modRevision })));
     assert(revision >= floor, `a list is at revision ${revision}, but ${floor} was applied before the call`);
@@ -102,17 +103,17 @@ export class Ranges implements Feature<"ranges"> {
       `a list at revision ${revision} has ${seen} instead of ${format(expected)}`,
     );
     const { count, revision: countedAt } = await kv.count(range, options);
-    const { length } = this.stateAt(past ?? countedAt, range);
+    const { length } = this.#stateAt(past ?? countedAt, range);
     assert(count === length, `a count at revision ${countedAt} is ${count} instead of ${length}`);
   }
 
-  private recentRevision(random: DeterministicRandom): number | undefined {
-    return random.pick<Change | undefined>(this.changes.slice(-60))?.revision;
+  #recentRevision(random: DeterministicRandom): number | undefined {
+    return random.pick<Change | undefined>(this.#changes.slice(-60))?.revision;
   }
 
-  private stateAt(upTo: number, { from, to }: typeof all): Change[] {
+  #stateAt(upTo: number, { from, to }: typeof all): Change[] {
     const newest = new Map(
-      this.changes.filter(({ revision }) => revision <= upTo).map((each) => [each.key, each]),
+      this.#changes.filter(({ revision }) => revision <= upTo).map((each) => [each.key, each]),
     );
     return keys
       .flatMap((key) => newest.get(key) ?? [])

@@ -29,29 +29,29 @@ export class Users implements Feature<"users"> {
     "TOO_LARGE",
     "UNAUTHENTICATED",
   ];
-  private readonly users = new Map<string, User>();
+  readonly #users = new Map<string, User>();
   /** The access that each role gives, by prefix. */
-  private readonly roles = new Map<string, Map<string, "read" | "write">>();
+  readonly #roles = new Map<string, Map<string, "read" | "write">>();
   /** A client for each of the latest tokens, whether or not it is still valid. */
-  private readonly logins: { readonly client: ClientCluster; readonly principal: Principal }[] = [];
+  readonly #logins: { readonly client: ClientCluster; readonly principal: Principal }[] = [];
   /** Called after each change of the permissions, for the calls in flight. */
-  private readonly watchers = new Set<() => void>();
-  private sharedBytes = 0;
-  private readonly context: FeatureContext;
+  readonly #watchers = new Set<() => void>();
+  #sharedBytes = 0;
+  readonly #context: FeatureContext;
 
   constructor(context: FeatureContext) {
-    this.context = context;
+    this.#context = context;
   }
 
   async allow({ roles, users }: ClientCluster, random: DeterministicRandom): Promise<void> {
     const name = random.pick(names);
-    if (this.roles.has(name)) await roles.grant(name, { write: [random.pick(prefixes)] });
+    if (this.#roles.has(name)) await roles.grant(name, { write: [random.pick(prefixes)] });
     else await roles.add(name, { write: prefixes });
-    if (this.users.get(name)?.hasRole === false) return users.grant(name, name);
-    const token = await (this.users.has(name) ? users.rotate(name) : users.add(name, { roles: [name] }));
+    if (this.#users.get(name)?.hasRole === false) return users.grant(name, name);
+    const token = await (this.#users.has(name) ? users.rotate(name) : users.add(name, { roles: [name] }));
     const principal = parseToken(token)?.principal as Principal;
-    if (this.logins.push({ client: this.context.connect(token), principal }) > 3)
-      await this.logins.shift()?.client.close();
+    if (this.#logins.push({ client: this.#context.connect(token), principal }) > 3)
+      await this.#logins.shift()?.client.close();
   }
 
   /** A user's call races with the restriction, so that it can pass the server and still be denied in the log. */
@@ -71,57 +71,57 @@ export class Users implements Feature<"users"> {
 
   /** The outcome of a call must agree with the permissions at some time during the call. */
   async use(_admin: ClientCluster, random: DeterministicRandom): Promise<void> {
-    if (this.logins.length === 0) return;
-    const { client, principal } = random.pick(this.logins);
+    if (this.#logins.length === 0) return;
+    const { client, principal } = random.pick(this.#logins);
     const [key, access] = [
       `${random.pick(prefixes)}key`,
       random.pick(["read", "read", "write", "write", "write", "grant"] as const),
     ];
     const verdicts = new Set<boolean>();
-    const watcher = (): unknown => verdicts.add(access !== "grant" && this.permits(principal, key, access));
+    const watcher = (): unknown => verdicts.add(access !== "grant" && this.#permits(principal, key, access));
     watcher();
-    this.watchers.add(watcher);
+    this.#watchers.add(watcher);
     try {
       if (access === "grant") await client.roles.grant(principal.user, { write: [key] });
       else if (access === "read") await client.kv.get(key);
       else await client.kv.put(key, 0, { attached: random.happens(0.3) });
-      this.context.assert(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
+      this.#context.assert(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
     } catch (error) {
       if (!(error instanceof QuorateError) || !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.code))
         throw error;
-      this.context.assert(
+      this.#context.assert(
         verdicts.has(false),
         `${principal.user} may ${access} ${key}, but: ${error.message}`,
       );
     } finally {
-      this.watchers.delete(watcher);
+      this.#watchers.delete(watcher);
     }
   }
 
   async fill({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
-    if (this.logins.length === 0) return;
-    const { client } = random.pick(this.logins);
+    if (this.#logins.length === 0) return;
+    const { client } = random.pick(this.#logins);
     await kv.limit({ quotaBytes });
-    const missing = queues.filter((name) => !this.context.store.queues.byName.has(name));
+    const missing = queues.filter((name) => !this.#context.store.queues.byName.has(name));
     await Promise.all(missing.map((name) => client.queue(name).pause()));
   }
 
   applied({ command, result, principal }: LoggedCommand): void {
-    const { cluster, assert, store } = this.context;
+    const { cluster, assert, store } = this.#context;
     if (result.kind === "accessChanged") {
-      this.changed(command, result.id);
-      for (const watcher of this.watchers) watcher();
+      this.#changed(command, result.id);
+      for (const watcher of this.#watchers) watcher();
     }
-    const before = this.sharedBytes;
-    this.sharedBytes = Math.max(0, store.bytes - 0.75 * store.limits.quotaBytes);
-    for (const [name, user] of this.users) {
-      const growth = name === principal?.user ? this.sharedBytes - before : 0;
-      user.sharedBytes = Math.min(this.sharedBytes, Math.max(0, user.sharedBytes + growth));
+    const before = this.#sharedBytes;
+    this.#sharedBytes = Math.max(0, store.bytes - 0.75 * store.limits.quotaBytes);
+    for (const [name, user] of this.#users) {
+      const growth = name === principal?.user ? this.#sharedBytes - before : 0;
+      user.sharedBytes = Math.min(this.#sharedBytes, Math.max(0, user.sharedBytes + growth));
       assert(user.sharedBytes <= quotaBytes / 16, `${name} holds more than its share of the quota`);
     }
     if (principal === undefined || (command.kind !== "put" && command.kind !== "pauseQueue")) return;
     const key = command.kind === "put" ? command.key : command.name;
-    const isPermitted = this.permits(principal, key, "write");
+    const isPermitted = this.#permits(principal, key, "write");
     assert(
       isPermitted === (result.kind !== "denied"),
       `a write of ${principal.user} to ${key} returns ${result.kind}`,
@@ -129,38 +129,38 @@ export class Users implements Feature<"users"> {
     if (!isPermitted) cluster.checks.history.probe("write denied in the log");
     if (result.kind !== "quotaExceeded" || result.neededBytes > quotaBytes) return;
     cluster.checks.history.probe("share of a user reached");
-    const wanted = (this.users.get(principal.user)?.sharedBytes ?? 0) + result.neededBytes - store.bytes;
+    const wanted = (this.#users.get(principal.user)?.sharedBytes ?? 0) + result.neededBytes - store.bytes;
     assert(wanted > quotaBytes / 16, `${principal.user} is refused within its share of the quota`);
   }
 
   /** The sessions of removed users must end. */
   finish(): Promise<void> {
-    const { store, until } = this.context;
+    const { store, until } = this.#context;
     const exists = (owner: number): boolean =>
-      owner === 0 || [...this.users.values()].some(({ id }) => id === owner);
+      owner === 0 || [...this.#users.values()].some(({ id }) => id === owner);
     return until(() => [...store.sessions.values()].every(({ owner }) => exists(owner)));
   }
 
-  private permits({ user: name, id }: Principal, key: string, wanted: "read" | "write"): boolean {
-    const user = this.users.get(name);
-    const access = this.roles.get(name)?.get(key.slice(0, "u/a/".length));
+  #permits({ user: name, id }: Principal, key: string, wanted: "read" | "write"): boolean {
+    const user = this.#users.get(name);
+    const access = this.#roles.get(name)?.get(key.slice(0, "u/a/".length));
     return user?.hasRole === true && user.tokens.has(id) && (access === "write" || access === wanted);
   }
 
-  private changed(command: Command, id: number): void {
+  #changed(command: Command, id: number): void {
     const { kind } = command;
     const name = "name" in command ? command.name : "";
-    const user = this.users.get(name);
+    const user = this.#users.get(name);
     if (kind === "addUser")
-      this.users.set(name, { id, tokens: new Set([id]), hasRole: true, sharedBytes: 0 });
-    if (kind === "removeUser") this.users.delete(name);
+      this.#users.set(name, { id, tokens: new Set([id]), hasRole: true, sharedBytes: 0 });
+    if (kind === "removeUser") this.#users.delete(name);
     if (kind === "addToken") user?.tokens.add(id);
     if (kind === "revokeTokens") for (const token of command.ids) user?.tokens.delete(token);
-    if (kind === "addRole") this.roles.set(name, new Map());
-    if (kind === "removeRole") this.roles.delete(name);
-    if (kind === "revokePermission") this.roles.get(name)?.delete(command.prefix);
+    if (kind === "addRole") this.#roles.set(name, new Map());
+    if (kind === "removeRole") this.#roles.delete(name);
+    if (kind === "revokePermission") this.#roles.get(name)?.delete(command.prefix);
     if ("permissions" in command)
-      for (const { prefix, access } of command.permissions) this.roles.get(name)?.set(prefix, access);
+      for (const { prefix, access } of command.permissions) this.#roles.get(name)?.set(prefix, access);
     if (user && ["grantRole", "revokeRole", "removeRole"].includes(kind)) user.hasRole = kind === "grantRole";
   }
 }

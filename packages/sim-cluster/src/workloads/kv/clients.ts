@@ -80,27 +80,27 @@ interface WriteInfo extends RequestInfo {
 export class StoreWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
   readonly oracle: StoreOracle;
-  private readonly cluster: SimulatedCluster;
+  readonly #cluster: SimulatedCluster;
   /**
    * Only `generate` uses this random stream. A replay can therefore skip `generate` without changing other random
    * choices.
    */
-  private readonly generator: DeterministicRandom;
+  readonly #generator: DeterministicRandom;
   /** The random stream for client settings and for the operations of the liveness checks. */
-  private readonly random: DeterministicRandom;
-  private readonly readShare: number;
+  readonly #random: DeterministicRandom;
+  readonly #readShare: number;
   /** The random stream that chooses the keys to watch and the limits on the store's history. */
-  private readonly watching: DeterministicRandom;
-  private readonly bursting: DeterministicRandom;
+  readonly #watching: DeterministicRandom;
+  readonly #bursting: DeterministicRandom;
   /** The number of puts that `generate` skips, because bursts have replaced them. */
-  private replacedPuts = 0;
-  private getsBegun = 0;
-  private readonly clients: (StoreClient | undefined)[] = [];
-  private clientsMade = 0;
-  private lastSerial = 0;
-  private readonly recorded = new ClientHistory();
-  private readonly reference: ReferenceStore;
-  private readonly features: Features;
+  #replacedPuts = 0;
+  #getsBegun = 0;
+  readonly #clients: (StoreClient | undefined)[] = [];
+  #clientsMade = 0;
+  #lastSerial = 0;
+  readonly #recorded = new ClientHistory();
+  readonly #reference: ReferenceStore;
+  readonly #features: Features;
   readonly leases: LeaseClients;
   readonly streams: OperationStream[];
 
@@ -108,114 +108,114 @@ export class StoreWorkload implements Workload {
     cluster: SimulatedCluster,
     { readShare, leaseClients = 0, nodeClients, workloads = [] }: StoreSettings,
   ) {
-    this.reference = new ReferenceStore(cluster.checks.history);
-    this.features = new Features(cluster, this.reference.store);
-    this.streams = workloads.map((name) => this.features.stream(name));
+    this.#reference = new ReferenceStore(cluster.checks.history);
+    this.#features = new Features(cluster, this.#reference.store);
+    this.streams = workloads.map((name) => this.#features.stream(name));
     if (leaseClients > 0)
       this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
     if (nodeClients) this.streams.push(nodeCalls(cluster));
     this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
-      void this.send(name, client, { kind: "put", key, fence });
+      void this.#send(name, client, { kind: "put", key, fence });
     });
-    this.cluster = cluster;
-    this.generator = cluster.world.random("workload");
-    this.random = cluster.world.random("clients");
-    this.readShare = readShare;
-    this.watching = cluster.world.random("watches");
-    this.bursting = cluster.world.random("bursts");
+    this.#cluster = cluster;
+    this.#generator = cluster.world.random("workload");
+    this.#random = cluster.world.random("clients");
+    this.#readShare = readShare;
+    this.#watching = cluster.world.random("watches");
+    this.#bursting = cluster.world.random("bursts");
     this.oracle = new StoreOracle(cluster.checks.history);
     cluster.checks.application.onFirst = (entry, result, state) => {
       if (entry.kind !== "command") return;
       const { batched } = result as EntryResult;
       if (batched !== undefined) cluster.checks.history.probe("writes batched");
       for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries())
-        this.applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
+        this.#applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
       this.oracle.revisionIs((state as StoreState).revision);
     };
   }
 
-  private applied(entry: Entry, result: CommandResult): void {
-    const { store } = this.reference;
-    const logged = this.reference.apply(entry, result);
+  #applied(entry: Entry, result: CommandResult): void {
+    const { store } = this.#reference;
+    const logged = this.#reference.apply(entry, result);
     const serial = this.oracle.applied(entry, result);
-    if (serial !== undefined) this.recorded.tookEffect(serial);
+    if (serial !== undefined) this.#recorded.tookEffect(serial);
     this.oracle.revisionIs(store.revision, result.kind === "done" ? logged?.command : undefined);
     if (logged === undefined) return;
     this.leases.oracle.applied(logged, store);
-    this.features.applied(logged);
+    this.#features.applied(logged);
   }
 
   generate(): ClientOperation | undefined {
-    const { generator } = this;
+    const generator = this.#generator;
     const client = generator.below(clientsAtOnce);
     const choice = generator.fraction();
     const key = generator.pick(keys);
     if (choice < 0.004) {
       return { kind: "leave", client, graceful: generator.happens(0.5), silent: generator.happens(0.5) };
     }
-    if ((this.clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
-    if (choice < this.readShare) return { kind: "get", client, key };
-    if (this.replacedPuts === 0) return { kind: "put", client, key, conditional: generator.happens(0.2) };
-    this.replacedPuts -= 1;
+    if ((this.#clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
+    if (choice < this.#readShare) return { kind: "get", client, key };
+    if (this.#replacedPuts === 0) return { kind: "put", client, key, conditional: generator.happens(0.2) };
+    this.#replacedPuts -= 1;
     return undefined;
   }
 
   perform(operation: ClientOperation): void {
     if (isLeaseOperation(operation)) this.leases.perform(operation);
-    if ("action" in operation) this.features.perform(operation, this.clientAt(operation.client));
-    if (operation.kind === "read" || operation.kind === "write") this.callAtNode(operation);
+    if ("action" in operation) this.#features.perform(operation, this.#clientAt(operation.client));
+    if (operation.kind === "read" || operation.kind === "write") this.#callAtNode(operation);
     if (operation.kind !== "get" && operation.kind !== "put" && operation.kind !== "leave") return;
     const place = operation.client;
     if (operation.kind === "leave") {
-      const leaving = this.clients[place];
+      const leaving = this.#clients[place];
       if (leaving !== undefined) this.leave(leaving, operation.graceful, operation.silent);
       return;
     }
-    const client = this.clientAt(place);
+    const client = this.#clientAt(place);
     const { key } = operation;
     const kind = operation.kind === "put" && operation.conditional ? "conditional" : "put";
-    if (operation.kind === "get") void this.get(client.name, client.cluster, { key, client });
-    else if (this.bursting.happens(burstShare)) void this.burst(client, key);
-    else void this.send(client.name, client.cluster, { kind, key, client });
+    if (operation.kind === "get") void this.#get(client.name, client.cluster, { key, client });
+    else if (this.#bursting.happens(burstShare)) void this.#burst(client, key);
+    else void this.#send(client.name, client.cluster, { kind, key, client });
   }
 
-  private callAtNode({ kind, node, timeoutMs }: Extract<ClientOperation, { node: string }>): void {
-    const host = this.cluster.hosts.find(({ name }) => name === node);
+  #callAtNode({ kind, node, timeoutMs }: Extract<ClientOperation, { node: string }>): void {
+    const host = this.#cluster.hosts.find(({ name }) => name === node);
     const store = host?.isPaused ? undefined : host?.running?.store;
     if (store === undefined) return;
-    const key = this.random.pick(keys);
-    if (kind === "read") void this.get(node, store, { key, timeoutMs });
-    else void this.send(node, store, { kind: "put", key, timeoutMs });
+    const key = this.#random.pick(keys);
+    if (kind === "read") void this.#get(node, store, { key, timeoutMs });
+    else void this.#send(node, store, { kind: "put", key, timeoutMs });
   }
 
   /** Sends writes of mixed kinds in one turn. Some time out early, or are aborted before or after they are sent. */
-  private async burst(client: StoreClient, key: string): Promise<void> {
-    const random = this.bursting;
+  async #burst(client: StoreClient, key: string): Promise<void> {
+    const random = this.#bursting;
     const kinds = random.shuffled(["put", "conditional", "transaction"] as const).slice(random.below(2));
     const writes: WriteInfo[] = kinds.map((kind) => ({ kind, key }));
-    const created = `d/${this.lastSerial + writes.length + 1}`;
+    const created = `d/${this.#lastSerial + writes.length + 1}`;
     if (random.happens(0.4)) writes.push({ kind: "put", key: created }, { kind: "delete", key: created });
     const aborter = new AbortController();
     const calls = writes.map((write) => {
       const signal = random.happens(0.25) ? aborter.signal : undefined;
       const timeoutMs = random.happens(0.1) ? random.pick([1, 10, 100]) : undefined;
-      return this.send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
+      return this.#send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
     });
     if (random.happens(0.2)) aborter.abort("at once");
     else client.process.clock.after(random.pick([0, 5, 50, 200]), () => aborter.abort("later"));
-    this.replacedPuts += writes.length - 1;
+    this.#replacedPuts += writes.length - 1;
     client.bursts += 1;
     await Promise.all(calls);
     client.bursts -= 1;
   }
 
-  private clientAt(place: number): StoreClient {
-    this.clients[place] ??= this.connect();
-    return this.clients[place];
+  #clientAt(place: number): StoreClient {
+    this.#clients[place] ??= this.connect();
+    return this.#clients[place];
   }
 
   finish(): ReadonlySet<WorkloadName> {
-    return this.features.finish();
+    return this.#features.finish();
   }
 
   afterEvent(): void {
@@ -225,15 +225,15 @@ export class StoreWorkload implements Workload {
   write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const store = host.running?.store;
     if (store === undefined) return Promise.resolve(false);
-    const key = this.random.pick(keys);
-    const kind = this.random.happens(0.2) ? "conditional" : "put";
-    return this.send(host.name, store, { kind, key, timeoutMs });
+    const key = this.#random.pick(keys);
+    const kind = this.#random.happens(0.2) ? "conditional" : "put";
+    return this.#send(host.name, store, { kind, key, timeoutMs });
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const store = host.running?.store;
     if (store === undefined) return Promise.resolve(false);
-    return this.get(host.name, store, { key: this.random.pick(keys), timeoutMs });
+    return this.#get(host.name, store, { key: this.#random.pick(keys), timeoutMs });
   }
 
   takesWrites(): boolean {
@@ -245,68 +245,68 @@ export class StoreWorkload implements Workload {
     const revisions = new Map<string, number>();
     for (const { key, modRevision } of pairs?.records() ?? []) revisions.set(key, modRevision);
     this.oracle.checkFinalState(pairs === undefined ? undefined : revisions);
-    this.cluster.checks.history.require(
-      host.running?.digest() === hashState(this.reference.store),
+    this.#cluster.checks.history.require(
+      host.running?.digest() === hashState(this.#reference.store),
       "replica equality",
       () => `${host.name} ends in another state than a store that applied each command alone`,
     );
   }
 
   checkHistory(): number {
-    return this.recorded.check(this.cluster.checks.history);
+    return this.#recorded.check(this.#cluster.checks.history);
   }
 
   /** Closes all clients without waiting. */
   closeAll(): void {
-    for (const client of this.clients.splice(0)) void client?.cluster.close();
+    for (const client of this.#clients.splice(0)) void client?.cluster.close();
   }
 
   connect(sessionTtlMs: number = 3_000): StoreClient {
-    const { world } = this.cluster;
-    this.clientsMade += 1;
-    const name = `k${this.clientsMade}`;
+    const { world } = this.#cluster;
+    this.#clientsMade += 1;
+    const name = `k${this.#clientsMade}`;
     const process = world.process(name);
     const attempts: BatchAttempts = new Map();
     const sent = (frame: Uint8Array): void => {
-      if (client.bursts > 0) probeBatches(this.cluster.checks.history, attempts, frame);
+      if (client.bursts > 0) probeBatches(this.#cluster.checks.history, attempts, frame);
     };
     const cluster = connectClient(world, process, {
       host: clientsHost,
-      witnesses: this.clientsMade % 2 === 0 ? ["n1"] : [],
+      witnesses: this.#clientsMade % 2 === 0 ? ["n1"] : [],
       wrap: (network) => observeChannels(network, { send: sent }),
-      endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
-      requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
+      endpoints: this.#random.shuffled(this.#cluster.hosts).map((host) => host.address),
+      requestTimeoutMs: this.#random.pick([300, 1_000, 5_000]),
       sessionTtlMs,
       session: true,
     });
-    const key = this.watching.happens(0.5) ? undefined : this.watching.pick(keys);
-    const watchChecker = new WatchChecker(this.cluster.checks.history, this.oracle, name, key);
-    void this.watch(cluster, watchChecker);
-    if (this.watching.happens(0.3)) void this.limitHistory(cluster, 1 + this.watching.below(40));
+    const key = this.#watching.happens(0.5) ? undefined : this.#watching.pick(keys);
+    const watchChecker = new WatchChecker(this.#cluster.checks.history, this.oracle, name, key);
+    void this.#watch(cluster, watchChecker);
+    if (this.#watching.happens(0.3)) void this.#limitHistory(cluster, 1 + this.#watching.below(40));
     const client: StoreClient = { name, process, cluster, watchChecker, inFlight: 0, bursts: 0 };
     return client;
   }
 
   leave(
     client: StoreClient,
-    isGraceful: boolean = this.random.happens(0.5),
-    isSilent: boolean = this.random.happens(0.5),
+    isGraceful: boolean = this.#random.happens(0.5),
+    isSilent: boolean = this.#random.happens(0.5),
   ): void {
-    const at = this.clients.indexOf(client);
-    if (at >= 0) this.clients[at] = undefined;
-    depart(this.cluster, client, "client", isGraceful, isSilent);
+    const at = this.#clients.indexOf(client);
+    if (at >= 0) this.#clients[at] = undefined;
+    depart(this.#cluster, client, "client", isGraceful, isSilent);
   }
 
   /** Describes the open watches that are missing events, or returns undefined if there are none. */
   incompleteWatches(): string | undefined {
-    const lacking = this.clients.filter((client) => client !== undefined && !client.watchChecker.isComplete);
+    const lacking = this.#clients.filter((client) => client !== undefined && !client.watchChecker.isComplete);
     return lacking.length === 0
       ? undefined
       : lacking.map((client) => client?.watchChecker.description).join(", ");
   }
 
   /** Runs a watch until the client closes. Starts a new watch if the current watch ends because of compaction. */
-  private async watch(cluster: Cluster, watchChecker: WatchChecker): Promise<void> {
+  async #watch(cluster: Cluster, watchChecker: WatchChecker): Promise<void> {
     for (;;) {
       const observedBefore = this.oracle.observedRevision;
       const { key } = watchChecker;
@@ -323,14 +323,14 @@ export class StoreWorkload implements Workload {
               event.kind === "put" ? event.entry.value : deletionOf(event.key),
             );
         }
-        this.cluster.world.trace.note(watchChecker.client, "its watch ended with the client");
+        this.#cluster.world.trace.note(watchChecker.client, "its watch ended with the client");
         return;
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
         await watch.return();
         if (isCompacted(error)) watchChecker.compacted(error.oldestRevision);
         else if (error.code !== "TIMED_OUT") {
-          this.cluster.world.trace.note(
+          this.#cluster.world.trace.note(
             watchChecker.client,
             `its watch ended: ${error.code}: ${error.message}`,
           );
@@ -340,14 +340,14 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  private async send(name: string, cluster: Cluster, write: WriteInfo): Promise<boolean> {
+  async #send(name: string, cluster: Cluster, write: WriteInfo): Promise<boolean> {
     const { kind, key, client } = write;
-    const serial = kind === "delete" ? deletionOf(key) : ++this.lastSerial;
+    const serial = kind === "delete" ? deletionOf(key) : ++this.#lastSerial;
     this.oracle.begins(key, serial);
     const floor = this.oracle.floor(key);
     const observedBefore = this.oracle.observedRevision;
-    const ended = this.cluster.world.trace.observer?.operated(name, "write", `${key} ← ${serial}`);
-    const call = this.recordPut(name, key, serial, kind === "conditional" ? floor.revision : undefined);
+    const ended = this.#cluster.world.trace.observer?.operated(name, "write", `${key} ← ${serial}`);
+    const call = this.#recordPut(name, key, serial, kind === "conditional" ? floor.revision : undefined);
     if (client !== undefined) client.inFlight += 1;
     try {
       const { revision, deleted } = await execute(cluster, write, serial, floor.revision);
@@ -361,7 +361,7 @@ export class StoreWorkload implements Workload {
       ended?.(outcomeOf(error));
       if (isConflict(error)) this.oracle.read(name, key, floor, error.currentRevision, undefined);
       endFailed(call, error);
-      this.writeFailed(name, serial, error);
+      this.#writeFailed(name, serial, error);
       return isConflict(error);
     } finally {
       if (client !== undefined) client.inFlight -= 1;
@@ -369,32 +369,28 @@ export class StoreWorkload implements Workload {
   }
 
   /** `onRevision` is the required revision, 0 for an absent key, or undefined for an unconditional put. */
-  private recordPut(name: string, key: string, serial: number, onRevision: number | undefined): ClientCall {
-    if (onRevision === undefined) return this.recorded.put(name, key, serial);
-    return this.recorded.replace(name, key, this.oracle.serialOf(onRevision), serial);
+  #recordPut(name: string, key: string, serial: number, onRevision: number | undefined): ClientCall {
+    if (onRevision === undefined) return this.#recorded.put(name, key, serial);
+    return this.#recorded.replace(name, key, this.oracle.serialOf(onRevision), serial);
   }
 
-  private writeFailed(name: string, serial: number, error: unknown): void {
+  #writeFailed(name: string, serial: number, error: unknown): void {
     if (!(error instanceof QuorateError)) throw error;
-    this.cluster.world.trace.note(name, `write ${serial} failed: ${error.code}, outcome ${error.outcome}`);
+    this.#cluster.world.trace.note(name, `write ${serial} failed: ${error.code}, outcome ${error.outcome}`);
     if (error.outcome === "none") {
       this.stats.failed += 1;
       this.oracle.writeFailed(serial);
     } else this.stats.unknown += 1;
   }
 
-  private async get(
-    name: string,
-    cluster: Cluster,
-    { key, timeoutMs, client }: RequestInfo,
-  ): Promise<boolean> {
-    this.getsBegun += 1;
-    if (this.getsBegun % historicalOneIn === 0 && this.oracle.observedRevision > 0) {
-      return this.getHistorical(name, cluster, { key, timeoutMs });
+  async #get(name: string, cluster: Cluster, { key, timeoutMs, client }: RequestInfo): Promise<boolean> {
+    this.#getsBegun += 1;
+    if (this.#getsBegun % historicalOneIn === 0 && this.oracle.observedRevision > 0) {
+      return this.#getHistorical(name, cluster, { key, timeoutMs });
     }
     const floor = this.oracle.floor(key);
-    const ended = this.cluster.world.trace.observer?.operated(name, "read", key);
-    const call = this.recorded.get(name, key);
+    const ended = this.#cluster.world.trace.observer?.operated(name, "read", key);
+    const call = this.#recorded.get(name, key);
     if (client !== undefined) client.inFlight += 1;
     try {
       const pair = await cluster.kv.get(key, { timeoutMs });
@@ -416,7 +412,7 @@ export class StoreWorkload implements Workload {
   }
 
   /** Sets a low history limit, so that some watches and historical reads need revisions that are already compacted. */
-  private async limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
+  async #limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
     try {
       await cluster.kv.limit({ historyRevisions });
     } catch (error) {
@@ -428,14 +424,14 @@ export class StoreWorkload implements Workload {
    * Reads the key at a past revision. That revision is at most the highest one that a client has observed. Every node
    * must return the same value or report compaction.
    */
-  private async getHistorical(
-    name: string,
-    cluster: Cluster,
-    { key, timeoutMs }: RequestInfo,
-  ): Promise<boolean> {
+  async #getHistorical(name: string, cluster: Cluster, { key, timeoutMs }: RequestInfo): Promise<boolean> {
     const { firstRevision, observedRevision } = this.oracle;
-    const revision = firstRevision + 1 + ((this.getsBegun * 7_919) % (observedRevision - firstRevision));
-    const ended = this.cluster.world.trace.observer?.operated(name, "read", `${key} at revision ${revision}`);
+    const revision = firstRevision + 1 + ((this.#getsBegun * 7_919) % (observedRevision - firstRevision));
+    const ended = this.#cluster.world.trace.observer?.operated(
+      name,
+      "read",
+      `${key} at revision ${revision}`,
+    );
     try {
       const pair = await cluster.kv.get(key, { revision, timeoutMs });
       this.stats.reads += 1;
@@ -448,7 +444,7 @@ export class StoreWorkload implements Workload {
         // The cluster has served a read that it answers with COMPACTED.
         this.stats.reads += 1;
         ended?.("ok");
-        const { history } = this.cluster.checks;
+        const { history } = this.#cluster.checks;
         history.probe("historical read compacted");
         history.require(
           error.oldestRevision > revision && error.oldestRevision <= this.oracle.revision,

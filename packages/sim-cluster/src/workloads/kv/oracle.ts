@@ -20,32 +20,32 @@ interface Effect {
 }
 
 export class StoreOracle {
-  private readonly history: History;
+  readonly #history: History;
   /** The key of every write that has started, indexed by serial. */
-  private readonly begun = new Map<number, string>();
+  readonly #begun = new Map<number, string>();
   /** The keys that the workload writes. Other keys belong to other workloads. */
   readonly keys: Set<string> = new Set();
   /** The writes that changed the store, by serial. */
-  private readonly effects = new Map<number, Effect>();
-  private readonly serialAt = new Map<number, number>();
-  private readonly acknowledged = new Map<number, number>();
-  private readonly failed = new Set<number>();
-  private readonly floors = new Map<string, number>();
+  readonly #effects = new Map<number, Effect>();
+  readonly #serialAt = new Map<number, number>();
+  readonly #acknowledged = new Map<number, number>();
+  readonly #failed = new Set<number>();
+  readonly #floors = new Map<string, number>();
   /** The newest revision of each key according to the log. */
-  private readonly newest = new Map<string, number>();
-  private storeRevision = 0;
+  readonly #newest = new Map<string, number>();
+  #storeRevision = 0;
   /** The revision that the cluster took from the clock, or 0. No write has this revision or a lower one. */
   firstRevision = 0;
   /** The highest revision that any client has observed. */
-  private highestObserved = 0;
+  #highestObserved = 0;
 
   constructor(history: History) {
-    this.history = history;
+    this.#history = history;
   }
 
   /** Called when a client is about to write. */
   begins(key: string, serial: number): void {
-    this.begun.set(serial, key);
+    this.#begun.set(serial, key);
     this.keys.add(key);
   }
 
@@ -57,22 +57,22 @@ export class StoreOracle {
     const isWrite = kind === "put" || kind === "transacted" || (kind === "deleted" && response.existed);
     if (!isWrite && kind !== "conflict") return undefined;
     const decoded = decodeProposal(entry.data);
-    const write = decoded.kind === "proposal" ? this.writeOf(decoded.proposal.command) : undefined;
+    const write = decoded.kind === "proposal" ? this.#writeOf(decoded.proposal.command) : undefined;
     if (write === undefined) return undefined;
     const { key, serial, condition } = write;
     if (response.kind === "conflict")
-      this.refused(serial, this.newest.get(key) ?? 0, response.modRevision, condition);
-    else if (response.revision <= this.storeRevision) this.repeated(serial, response.revision);
+      this.#refused(serial, this.#newest.get(key) ?? 0, response.modRevision, condition);
+    else if (response.revision <= this.#storeRevision) this.#repeated(serial, response.revision);
     else {
-      this.tookEffect(serial, response.revision, entry.index, this.newest.get(key) ?? 0, condition);
-      this.newest.set(key, kind === "deleted" ? 0 : response.revision);
+      this.#tookEffect(serial, response.revision, entry.index, this.#newest.get(key) ?? 0, condition);
+      this.#newest.set(key, kind === "deleted" ? 0 : response.revision);
       return serial;
     }
     return undefined;
   }
 
   /** Recognizes the puts, deletes and transactions of the workload. */
-  private writeOf(command: Command): { key: string; serial: number; condition: Condition } | undefined {
+  #writeOf(command: Command): { key: string; serial: number; condition: Condition } | undefined {
     const op = command.kind === "transaction" ? command.onSuccess[0] : command;
     if ((op?.kind !== "put" && op?.kind !== "delete") || !this.keys.has(op.key)) return undefined;
     const serial = op.kind === "put" ? serialOf(op.value) : deletionOf(op.key);
@@ -81,28 +81,22 @@ export class StoreOracle {
 
   /** Records the store's revision after a command. Only a command that names a revision may make it jump. */
   revisionIs(revision: number, command?: Command): void {
-    const isStart = command?.kind === "startRevision" && this.storeRevision === 0;
+    const isStart = command?.kind === "startRevision" && this.#storeRevision === 0;
     if (isStart) this.firstRevision = command.revision;
     if (isStart || command?.kind === "raiseRevision")
-      this.storeRevision = Math.max(this.storeRevision, command.revision);
-    if (revision === this.storeRevision) return;
-    this.history.require(
-      revision === this.storeRevision + 1,
+      this.#storeRevision = Math.max(this.#storeRevision, command.revision);
+    if (revision === this.#storeRevision) return;
+    this.#history.require(
+      revision === this.#storeRevision + 1,
       "linearizable reads",
-      () => `an entry changed the revision from ${this.storeRevision} to ${revision}, not by exactly 1`,
+      () => `an entry changed the revision from ${this.#storeRevision} to ${revision}, not by exactly 1`,
     );
-    this.storeRevision = revision;
+    this.#storeRevision = revision;
   }
 
-  private tookEffect(
-    serial: number,
-    revision: number,
-    index: number,
-    before: number,
-    condition: Condition,
-  ): void {
-    const { history } = this;
-    const earlier = this.effects.get(serial);
+  #tookEffect(serial: number, revision: number, index: number, before: number, condition: Condition): void {
+    const history = this.#history;
+    const earlier = this.#effects.get(serial);
     if (earlier !== undefined) {
       history.fail(
         "exactly once",
@@ -110,14 +104,14 @@ export class StoreOracle {
       );
     }
     history.require(
-      this.begun.has(serial),
+      this.#begun.has(serial),
       "exactly once",
       () => `write ${serial} took effect at ${revision}, but no client sent it`,
     );
     history.require(
-      revision === this.storeRevision + 1,
+      revision === this.#storeRevision + 1,
       "linearizable reads",
-      () => `write ${serial} changed the revision from ${this.storeRevision} to ${revision}`,
+      () => `write ${serial} changed the revision from ${this.#storeRevision} to ${revision}`,
     );
     history.require(
       isMet(condition, before),
@@ -125,16 +119,16 @@ export class StoreOracle {
       () =>
         `write ${serial} took effect at ${revision} on the condition ${formatCondition(condition)}, though the key was at ${before}`,
     );
-    this.effects.set(serial, { revision, index });
-    this.storeRevision = revision;
-    this.serialAt.set(revision, serial);
+    this.#effects.set(serial, { revision, index });
+    this.#storeRevision = revision;
+    this.#serialAt.set(revision, serial);
   }
 
   /** A retry must return the result of the first attempt and change nothing. */
-  private repeated(serial: number, revision: number): void {
-    this.history.probe("retry deduplicated");
-    const first = this.effects.get(serial)?.revision;
-    this.history.require(
+  #repeated(serial: number, revision: number): void {
+    this.#history.probe("retry deduplicated");
+    const first = this.#effects.get(serial)?.revision;
+    this.#history.require(
       first === revision,
       "exactly once",
       () =>
@@ -142,13 +136,13 @@ export class StoreOracle {
     );
   }
 
-  private refused(serial: number, newest: number, reported: number, condition: Condition): void {
-    this.history.probe("conditional write refused");
+  #refused(serial: number, newest: number, reported: number, condition: Condition): void {
+    this.#history.probe("conditional write refused");
     // Also accept an older revision. A retry returns the result of the first attempt, and the key may have changed
     // since that attempt.
     const isCurrent = reported === newest && !isMet(condition, newest);
     const isOlder = reported < newest && !isMet(condition, reported);
-    this.history.require(
+    this.#history.require(
       isCurrent || isOlder,
       "linearizable reads",
       () =>
@@ -159,26 +153,26 @@ export class StoreOracle {
 
   /** Returns the lowest revision of `key` that an operation starting now may see. */
   floor(key: string): ReadFloor {
-    return { revision: this.floors.get(key) ?? 0 };
+    return { revision: this.#floors.get(key) ?? 0 };
   }
 
   get observedRevision(): number {
-    return this.highestObserved;
+    return this.#highestObserved;
   }
 
   /** Returns the serial of the write at a revision, if any. */
   serialOf(revision: number): number | undefined {
-    return this.serialAt.get(revision);
+    return this.#serialAt.get(revision);
   }
 
   /** The highest revision applied on any node. */
   get revision(): number {
-    return this.storeRevision;
+    return this.#storeRevision;
   }
 
   writeAt(revision: number): { readonly serial: number; readonly key: string } | undefined {
-    const serial = this.serialAt.get(revision);
-    const key = serial === undefined ? undefined : this.begun.get(serial);
+    const serial = this.#serialAt.get(revision);
+    const key = serial === undefined ? undefined : this.#begun.get(serial);
     return serial === undefined || key === undefined ? undefined : { serial, key };
   }
 
@@ -186,8 +180,8 @@ export class StoreOracle {
   checkHistoricalRead(client: string, key: string, revision: number, serial: unknown): void {
     let at = revision;
     while (at > this.firstRevision && this.writeAt(at)?.key !== key) at -= 1;
-    const written = this.serialAt.get(at);
-    this.history.require(
+    const written = this.#serialAt.get(at);
+    this.#history.require(
       serial === written,
       "linearizable reads",
       () =>
@@ -197,25 +191,25 @@ export class StoreOracle {
   }
 
   wrote(client: string, key: string, serial: number, revision: number, observedBefore: number): void {
-    this.acknowledged.set(serial, revision);
-    this.history.require(
-      this.serialAt.get(revision) === serial,
+    this.#acknowledged.set(serial, revision);
+    this.#history.require(
+      this.#serialAt.get(revision) === serial,
       "durability",
       () =>
         `${client} received revision ${revision} for write ${serial}, ` +
-        `but that revision is write ${this.serialAt.get(revision)}`,
+        `but that revision is write ${this.#serialAt.get(revision)}`,
     );
-    this.history.require(
+    this.#history.require(
       revision > observedBefore,
       "linearizable reads",
       () =>
         `${client} wrote revision ${revision}, but revision ${observedBefore} was observed before the write began`,
     );
-    this.observe(key, revision);
+    this.#observe(key, revision);
   }
 
   writeFailed(serial: number): void {
-    this.failed.add(serial);
+    this.#failed.add(serial);
   }
 
   /**
@@ -223,21 +217,21 @@ export class StoreOracle {
    * value. `serial` is undefined if the key is absent, or if the client learned the revision from a conflict error.
    */
   read(client: string, key: string, floor: ReadFloor, revision: number, serial: number | undefined): void {
-    this.history.require(
+    this.#history.require(
       revision >= floor.revision,
       "linearizable reads",
       () =>
         `${client} read ${key} at revision ${revision}, but revision ${floor.revision} was observed before the read began`,
     );
-    if (revision !== 0) this.checkNoPhantom(client, key, revision, serial);
-    this.observe(key, revision);
+    if (revision !== 0) this.#checkNoPhantom(client, key, revision, serial);
+    this.#observe(key, revision);
   }
 
   /** Checks that the value was written to this key at this revision. */
-  private checkNoPhantom(client: string, key: string, revision: number, serial: number | undefined): void {
-    const written = this.serialAt.get(revision);
-    const home = written === undefined ? undefined : this.begun.get(written);
-    this.history.require(
+  #checkNoPhantom(client: string, key: string, revision: number, serial: number | undefined): void {
+    const written = this.#serialAt.get(revision);
+    const home = written === undefined ? undefined : this.#begun.get(written);
+    this.#history.require(
       written !== undefined && (serial === undefined || serial === written) && home === key,
       "linearizable reads",
       () =>
@@ -248,9 +242,9 @@ export class StoreOracle {
 
   /** Checks all writes at the end of a run. `state` maps each key to its revision on a node that has caught up. */
   checkFinalState(state?: ReadonlyMap<string, number>): void {
-    for (const [serial, revision] of this.acknowledged) {
-      const effect = this.effects.get(serial);
-      this.history.require(
+    for (const [serial, revision] of this.#acknowledged) {
+      const effect = this.#effects.get(serial);
+      this.#history.require(
         effect?.revision === revision,
         "durability",
         () =>
@@ -258,16 +252,16 @@ export class StoreOracle {
           `but took effect at ${effect?.revision ?? "no revision"}`,
       );
     }
-    for (const serial of this.failed) {
-      this.history.require(
-        !this.effects.has(serial),
+    for (const serial of this.#failed) {
+      this.#history.require(
+        !this.#effects.has(serial),
         "exactly once",
         () => `write ${serial} took effect, but its client received a definite failure`,
       );
     }
     if (state === undefined) return;
-    for (const [key, revision] of this.newest) {
-      this.history.require(
+    for (const [key, revision] of this.#newest) {
+      this.#history.require(
         (state.get(key) ?? 0) === revision,
         "durability",
         () =>
@@ -276,9 +270,9 @@ export class StoreOracle {
     }
   }
 
-  private observe(key: string, revision: number): void {
-    this.floors.set(key, Math.max(this.floors.get(key) ?? 0, revision));
-    this.highestObserved = Math.max(this.highestObserved, revision);
+  #observe(key: string, revision: number): void {
+    this.#floors.set(key, Math.max(this.#floors.get(key) ?? 0, revision));
+    this.#highestObserved = Math.max(this.#highestObserved, revision);
   }
 }
 

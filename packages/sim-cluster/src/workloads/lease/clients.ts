@@ -46,37 +46,37 @@ type FencedWrite = (name: string, cluster: Cluster, key: string, fence: Lease) =
 
 export class LeaseClients implements LeaseLiveness {
   readonly oracle: LeaseOracle;
-  private readonly cluster: SimulatedCluster;
-  private readonly generator: DeterministicRandom;
-  private readonly random: DeterministicRandom;
-  private readonly slots: number;
-  private readonly write: FencedWrite;
-  private readonly clients: (LeaseClient | undefined)[] = [];
+  readonly #cluster: SimulatedCluster;
+  readonly #generator: DeterministicRandom;
+  readonly #random: DeterministicRandom;
+  readonly #slots: number;
+  readonly #write: FencedWrite;
+  readonly #clients: (LeaseClient | undefined)[] = [];
   /** The holder of each lease according to the story, which omits releases and further grants to the same client. */
-  private readonly toldHolders = new Map<string, string>();
-  private clientCount = 0;
+  readonly #toldHolders = new Map<string, string>();
+  #clientCount = 0;
 
   constructor(cluster: SimulatedCluster, slots: number, write: FencedWrite) {
-    this.write = write;
+    this.#write = write;
     const { checks, world } = cluster;
-    this.cluster = cluster;
-    this.slots = slots;
-    this.generator = world.random("leases");
-    this.random = world.random("clients with leases");
+    this.#cluster = cluster;
+    this.#slots = slots;
+    this.#generator = world.random("leases");
+    this.#random = world.random("clients with leases");
     this.oracle = new LeaseOracle(checks.history, world.clockBound);
   }
 
   get isEnabled(): boolean {
-    return this.slots > 0;
+    return this.#slots > 0;
   }
 
   generate(): LeaseOperation | undefined {
-    const { generator } = this;
-    const client = generator.below(this.slots);
+    const generator = this.#generator;
+    const client = generator.below(this.#slots);
     const choice = generator.fraction();
     const name = generator.pick(leaseNames);
     const forMs = generator.between(50, 1_000) * generator.pick([1, 1, 4]);
-    if (choice < 0.54) return this.generateAcquire(client, name);
+    if (choice < 0.54) return this.#generateAcquire(client, name);
     if (choice < 0.74) return { kind: "fencedPut", client };
     if (choice < 0.78) return { kind: "requestHandover", client, name };
     if (choice < 0.81) {
@@ -95,109 +95,109 @@ export class LeaseClients implements LeaseLiveness {
 
   perform(operation: LeaseOperation): void {
     const place = operation.client;
-    if (this.clients[place]?.process.isAlive !== true)
-      this.clients[place] = this.connect(this.random.happens(0.2) ? "connection" : "witness");
-    const client = this.clients[place] as LeaseClient;
+    if (this.#clients[place]?.process.isAlive !== true)
+      this.#clients[place] = this.#connect(this.#random.happens(0.2) ? "connection" : "witness");
+    const client = this.#clients[place] as LeaseClient;
     switch (operation.kind) {
       case "leaseLeave":
-        this.leave(client, operation);
+        this.#leave(client, operation);
         return;
       case "leaseStall":
-        this.stall(client, operation);
+        this.#stall(client, operation);
         return;
       case "leaseCut":
-        this.cut(client, operation);
+        this.#cut(client, operation);
         return;
       case "leaseDrift":
-        this.changeClock(client, operation);
+        this.#changeClock(client, operation);
         return;
       default:
         // A paused client sends the request when it resumes.
-        client.process.clock.defer(() => this.request(client, operation));
+        client.process.clock.defer(() => this.#request(client, operation));
     }
   }
 
-  private request(client: LeaseClient, operation: Exclude<LeaseOperation, ClientFault>): void {
+  #request(client: LeaseClient, operation: Exclude<LeaseOperation, ClientFault>): void {
     const { cluster } = client;
     // A write in the same turn shares a batch with the lease command.
-    if (operation.kind === "fencedPut" || this.random.happens(0.2)) this.fencedPut(client);
+    if (operation.kind === "fencedPut" || this.#random.happens(0.2)) this.#fencedPut(client);
     switch (operation.kind) {
       case "acquire":
-        void this.acquire(client, operation);
+        void this.#acquire(client, operation);
         return;
       case "breakLease": {
         const { afterMs, force, name } = operation;
-        void this.attempt(client, () => cluster.lease.break(name, { delayMs: afterMs, force }));
+        void this.#attempt(client, () => cluster.lease.break(name, { delayMs: afterMs, force }));
         return;
       }
       case "requestHandover":
-        void this.attempt(client, () => cluster.lease.requestHandover(operation.name));
+        void this.#attempt(client, () => cluster.lease.requestHandover(operation.name));
     }
   }
 
   candidate(): LeaseCandidate {
     // The liveness checks must exercise the expiry, which a failure detector would hide.
-    return new LeaseCandidate(this.cluster, this.connect("ttl"));
+    return new LeaseCandidate(this.#cluster, this.#connect("ttl"));
   }
 
   leftOver(): string | undefined {
-    const leases = this.cluster.leader()?.running?.store?.host.store.leases;
+    const leases = this.#cluster.leader()?.running?.store?.host.store.leases;
     if (leases === undefined) return "there is no leader with a running store";
     for (const name of leaseNames) {
       const { grants, queue } = leases.get(name) ?? { grants: [], queue: [] };
       const [grant] = grants;
       if (grant === undefined && queue.length > 0) return `${name} has ${queue.length} waiters and no holder`;
-      if (grant !== undefined && !this.isAlive(grant.holder)) {
+      if (grant !== undefined && !this.#isAlive(grant.holder)) {
         return `departed client ${grant.holder} still holds ${name}`;
       }
     }
     return undefined;
   }
 
-  private isAlive(name: string): boolean {
-    return this.clients.some((client) => client?.name === name && client.process.isAlive);
+  #isAlive(name: string): boolean {
+    return this.#clients.some((client) => client?.name === name && client.process.isAlive);
   }
 
-  private generateAcquire(client: number, name: string): LeaseOperation | undefined {
-    const { generator } = this;
+  #generateAcquire(client: number, name: string): LeaseOperation | undefined {
+    const generator = this.#generator;
     const isBoth = generator.happens(0.15);
     const timeoutMs = generator.pick([0, 300, 2_000, 6_000]);
     const holdMs = Math.ceil(generator.exponential(generator.pick([200, 2_000, 6_000])));
     const ttlMs = generator.pick([0, 0, 0, 1_400, 3_000]);
     const priority = generator.pick([0, 0, 0, 1]);
     const lockDelayMs = generator.pick([0, 0, 0, 0, 400]);
-    if ((this.clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
+    if ((this.#clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
     const names = isBoth ? leaseNames : [name];
     return { kind: "acquire", client, names, timeoutMs, holdMs, ttlMs, priority, lockDelayMs };
   }
 
-  private connect(failureDetector: ConnectOptions["failureDetector"]): LeaseClient {
-    const { hosts, world } = this.cluster;
-    this.clientCount += 1;
-    const name = `l${this.clientCount}`;
+  #connect(failureDetector: ConnectOptions["failureDetector"]): LeaseClient {
+    const { hosts, world } = this.#cluster;
+    this.#clientCount += 1;
+    const name = `l${this.#clientCount}`;
     const process = world.process(name);
-    const rate = 1 + 0.009 * (2 * this.random.fraction() - 1);
+    const rate = 1 + 0.009 * (2 * this.#random.fraction() - 1);
     process.clock.setRate(rate);
     const sent = (): void => {
       client.sentMs = process.clock.bootMs();
     };
-    const sessionTtlMs = this.random.pick(sessionTtlsMs);
+    const sessionTtlMs = this.#random.pick(sessionTtlsMs);
     if (failureDetector === "connection") this.oracle.mayOverlap.add(name);
     const cluster = connectClient(world, process, {
       wrap: (network) => observeChannels(network, { send: sent }),
-      endpoints: this.random.shuffled(hosts).map((host) => host.address),
-      requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
+      endpoints: this.#random.shuffled(hosts).map((host) => host.address),
+      requestTimeoutMs: this.#random.pick([300, 1_000, 5_000]),
       sessionTtlMs,
       session: true,
       failureDetector,
-      witnesses: hosts.filter(() => this.random.happens(0.3)).map((host) => host.name),
+      witnesses: hosts.filter(() => this.#random.happens(0.3)).map((host) => host.name),
     });
     const client: LeaseClient = {
       name,
       process,
       cluster,
       sessionTtlMs,
-      honoursHandover: this.random.happens(0.7),
+      honoursHandover: this.#random.happens(0.7),
       rate,
       sentMs: Number.NEGATIVE_INFINITY,
       inFlight: 0,
@@ -206,40 +206,40 @@ export class LeaseClients implements LeaseLiveness {
     return client;
   }
 
-  private async acquire(client: LeaseClient, request: OperationOf<"acquire">): Promise<void> {
+  async #acquire(client: LeaseClient, request: OperationOf<"acquire">): Promise<void> {
     const { holdMs, lockDelayMs, names, timeoutMs, priority } = request;
     const ttlMs = request.ttlMs === 0 ? client.sessionTtlMs : request.ttlMs;
     const options = { ttlMs, priority, lockDelayMs, holder: client.name, requestHandover: priority > 0 };
     const { lease: leases } = client.cluster;
     const { clock } = client.process;
     client.inFlight += 1;
-    await this.attempt(client, async () => {
+    await this.#attempt(client, async () => {
       const lease =
         timeoutMs === 0
           ? await leases.tryAcquire(names, options)
           : await leases.acquire(names, { ...options, timeoutMs: timeoutMs });
       if (lease === undefined) return;
-      this.acquired(client, lease, ttlMs);
+      this.#acquired(client, lease, ttlMs);
       const release = (): void => {
-        if (this.random.happens(0.3)) this.fencedPut(client);
-        void this.attempt(client, () => lease.release());
+        if (this.#random.happens(0.3)) this.#fencedPut(client);
+        void this.#attempt(client, () => lease.release());
       };
       clock.after(holdMs, release);
-      if (this.random.happens(0.2)) void this.attempt(client, () => lease.proclaim(holdMs));
+      if (this.#random.happens(0.2)) void this.#attempt(client, () => lease.proclaim(holdMs));
       if (!client.honoursHandover) return;
       lease.handoverSignal.addEventListener("abort", () => clock.after(1, release), { once: true });
     });
     client.inFlight -= 1;
   }
 
-  private acquired(client: LeaseClient, lease: Lease, ttlMs: number): void {
-    const { checks, world } = this.cluster;
+  #acquired(client: LeaseClient, lease: Lease, ttlMs: number): void {
+    const { checks, world } = this.#cluster;
     const { name, process } = client;
     const what = `lease ${lease.names.join(" and ")} with term ${lease.term}`;
     world.trace.note(name, `acquires ${what}`);
-    if (lease.names.some((each) => this.toldHolders.get(each) !== name))
+    if (lease.names.some((each) => this.#toldHolders.get(each) !== name))
       world.trace.tell(`${name} acquires ${what}`);
-    for (const each of lease.names) this.toldHolders.set(each, name);
+    for (const each of lease.names) this.#toldHolders.set(each, name);
     client.last = lease;
     const onLost = (): void => {
       const { reason } = lease.signal.reason as { readonly reason: string };
@@ -247,50 +247,50 @@ export class LeaseClients implements LeaseLiveness {
       checks.history.probe(`lease lost: ${reason}`);
       if (reason === "released") return;
       world.trace.tell(`${name} loses ${what}: ${reason}`);
-      for (const each of lease.names) this.toldHolders.delete(each);
+      for (const each of lease.names) this.#toldHolders.delete(each);
     };
     if (lease.signal.aborted) onLost();
     else lease.signal.addEventListener("abort", onLost, { once: true });
     this.oracle.acquired({ name, process, lease, ttlMs, sentMs: () => client.sentMs });
   }
 
-  private fencedPut({ name, cluster, last }: LeaseClient): void {
+  #fencedPut({ name, cluster, last }: LeaseClient): void {
     if (last === undefined) return;
     this.oracle.verifyCheck(last);
-    this.write(name, cluster, `fenced/${last.name}`, last);
+    this.#write(name, cluster, `fenced/${last.name}`, last);
   }
 
   /**
    * Runs a request. A `QuorateError` is written to the trace and otherwise ignored, because the oracle reads outcomes
    * from the Raft log.
    */
-  private async attempt(client: LeaseClient, request: () => Promise<unknown>): Promise<void> {
+  async #attempt(client: LeaseClient, request: () => Promise<unknown>): Promise<void> {
     try {
       await request();
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      this.cluster.world.trace.note(client.name, `request failed with ${error.code}`);
+      this.#cluster.world.trace.note(client.name, `request failed with ${error.code}`);
     }
   }
 
   /** The story has a client's fault only if it can cost a lease. */
-  private tellOfHolder({ name, last }: LeaseClient, fault: string): void {
-    if (last?.signal.aborted === false) this.cluster.world.trace.tell(`${name} ${fault}`);
+  #tellOfHolder({ name, last }: LeaseClient, fault: string): void {
+    if (last?.signal.aborted === false) this.#cluster.world.trace.tell(`${name} ${fault}`);
   }
 
-  private leave(client: LeaseClient, { client: place, graceful, silent }: OperationOf<"leaseLeave">): void {
-    this.clients[place] = undefined;
-    if (!graceful) this.tellOfHolder(client, "is killed");
-    depart(this.cluster, client, "lease client", graceful, silent);
+  #leave(client: LeaseClient, { client: place, graceful, silent }: OperationOf<"leaseLeave">): void {
+    this.#clients[place] = undefined;
+    if (!graceful) this.#tellOfHolder(client, "is killed");
+    depart(this.#cluster, client, "lease client", graceful, silent);
   }
 
-  private stall(client: LeaseClient, { forMs, suspended, timersFirst }: OperationOf<"leaseStall">): void {
+  #stall(client: LeaseClient, { forMs, suspended, timersFirst }: OperationOf<"leaseStall">): void {
     const { name, process } = client;
-    const { checks, world } = this.cluster;
+    const { checks, world } = this.#cluster;
     if (process.isPaused) return;
     world.trace.note(name, suspended ? "suspended" : "paused");
     checks.history.probe(suspended ? "lease client suspended" : "lease client paused");
-    this.tellOfHolder(client, `is paused for ${forMs} ms`);
+    this.#tellOfHolder(client, `is paused for ${forMs} ms`);
     if (suspended) process.suspend();
     else process.pause();
     world.scheduler.schedule(forMs, undefined, () => {
@@ -299,28 +299,28 @@ export class LeaseClients implements LeaseLiveness {
     });
   }
 
-  private cut(client: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
+  #cut(client: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
     const { name, process } = client;
-    const { checks, hosts, world } = this.cluster;
+    const { checks, hosts, world } = this.#cluster;
     world.trace.note(name, `cut off, loses ${lost}`);
-    this.tellOfHolder(client, `is cut off for ${forMs} ms`);
+    this.#tellOfHolder(client, `is cut off for ${forMs} ms`);
     checks.history.probe(`lease client cut off: ${lost}`);
     const paths = hosts.flatMap((host): (readonly [string, string])[] => [
       ...(lost === "replies" ? [] : [[name, host.name] as const]),
       ...(lost === "requests" ? [] : [[host.name, name] as const]),
     ]);
     for (const [from, to] of paths) world.network.cut(from, to);
-    if (this.random.happens(0.3)) world.network.resetPeersOf(process);
+    if (this.#random.happens(0.3)) world.network.resetPeersOf(process);
     world.scheduler.schedule(forMs, undefined, () => {
       for (const [from, to] of paths) world.network.heal(from, to);
     });
   }
 
-  private changeClock(
+  #changeClock(
     { name, process, rate: ordinary }: LeaseClient,
     { forMs, rate }: OperationOf<"leaseDrift">,
   ): void {
-    const { world } = this.cluster;
+    const { world } = this.#cluster;
     world.trace.note(name, `clock runs at ${rate}`);
     process.clock.setRate(rate);
     world.scheduler.schedule(forMs, undefined, () => process.clock.setRate(ordinary));

@@ -62,28 +62,28 @@ const passedOn: Partial<Record<Command["kind"], string>> = {
 export class LeaseOracle {
   /** The holders that have chosen `failureDetector: "connection"`. */
   readonly mayOverlap: Set<string> = new Set();
-  private readonly history: History;
-  private readonly bound: ClockBound;
+  readonly #history: History;
+  readonly #bound: ClockBound;
   /** The state of each lease after the previous command. */
-  private readonly known = new Map<string, LeaseState>();
-  private readonly forced = new Set<number>();
-  private leases: TrackedLease[] = [];
+  readonly #known = new Map<string, LeaseState>();
+  readonly #forced = new Set<number>();
+  #leases: TrackedLease[] = [];
 
   constructor(history: History, bound: ClockBound) {
-    this.history = history;
-    this.bound = bound;
+    this.#history = history;
+    this.#bound = bound;
   }
 
   /** `store` is the state after the command. */
   applied({ command, result, leases }: LoggedCommand, store: StoreState): void {
-    if (command.kind === "put" && command.fence !== undefined) this.wroteFenced(command.fence, result);
-    probeCommand(this.history, command, result);
+    if (command.kind === "put" && command.fence !== undefined) this.#wroteFenced(command.fence, result);
+    probeCommand(this.#history, command, result);
     for (const name of leaseNames) {
       const now = store.leases.get(name);
       if (now === undefined || !leases.has(name)) continue;
-      const before = this.known.get(name);
-      this.known.set(name, now);
-      this.changed(name, before, now, command);
+      const before = this.#known.get(name);
+      this.#known.set(name, now);
+      this.#changed(name, before, now, command);
     }
   }
 
@@ -93,10 +93,10 @@ export class LeaseOracle {
     const { clock } = process;
     const deadlineMs = clock.bootMs() + lease.remainingMs();
     const sleptMs = clock.bootMs() - clock.nowMs();
-    this.leases.push({ ...held, deadlineMs, sleptMs, silentSinceMs: undefined });
+    this.#leases.push({ ...held, deadlineMs, sleptMs, silentSinceMs: undefined });
     for (const name of lease.names) {
-      const effective = this.known.get(name)?.grants[0]?.term;
-      if (effective !== lease.term) this.endedUnder(held, name, `term ${effective ?? "none"} is in force`);
+      const effective = this.#known.get(name)?.grants[0]?.term;
+      if (effective !== lease.term) this.#endedUnder(held, name, `term ${effective ?? "none"} is in force`);
     }
     this.afterEvent();
   }
@@ -105,7 +105,7 @@ export class LeaseOracle {
   verifyCheck(lease: Lease): void {
     const leftMs = lease.remainingMs();
     const remainingMs = passes(lease);
-    this.history.require(
+    this.#history.require(
       remainingMs <= leftMs,
       "lease deadline",
       () => `check() reports ${remainingMs} ms remaining, but only ${leftMs} ms remain`,
@@ -117,30 +117,30 @@ export class LeaseOracle {
    * during an event.
    */
   afterEvent(): void {
-    if (this.leases.length === 0) return;
-    this.leases = this.leases.filter(
+    if (this.#leases.length === 0) return;
+    this.#leases = this.#leases.filter(
       ({ lease, process }) => process.isAlive && lease.status !== "lost" && lease.status !== "released",
     );
-    for (const tracked of this.leases) this.checkDeadline(tracked);
-    if (this.leases.length > 1) for (const name of leaseNames) this.checkExclusion(name);
+    for (const tracked of this.#leases) this.#checkDeadline(tracked);
+    if (this.#leases.length > 1) for (const name of leaseNames) this.#checkExclusion(name);
   }
 
-  private checkDeadline(tracked: TrackedLease): void {
+  #checkDeadline(tracked: TrackedLease): void {
     const { lease, process } = tracked;
     const nowMs = process.clock.bootMs();
     const remainingMs = lease.remainingMs();
     if (remainingMs === 0) {
-      this.checkSignal(tracked);
+      this.#checkSignal(tracked);
       return;
     }
     tracked.silentSinceMs = undefined;
-    this.history.require(
+    this.#history.require(
       nowMs + remainingMs <= tracked.sentMs() + tracked.ttlMs,
       "lease deadline",
       () =>
         `${describeHolder(tracked)} for another ${remainingMs} ms, so its deadline is more than one TTL after its last message`,
     );
-    this.history.require(
+    this.#history.require(
       nowMs <= tracked.deadlineMs,
       "lease deadline",
       () => `${describeHolder(tracked)} again, ${nowMs - tracked.deadlineMs} ms after its deadline`,
@@ -152,35 +152,35 @@ export class LeaseOracle {
    * Checks that the signal aborts on time. Skips the check if the holder is paused or its machine has been suspended,
    * because its timers are then late and only `lease.check()` is reliable.
    */
-  private checkSignal(tracked: TrackedLease): void {
+  #checkSignal(tracked: TrackedLease): void {
     const { process } = tracked;
     const { clock } = process;
-    const { nowMs } = this.history.scheduler;
+    const { nowMs } = this.#history.scheduler;
     if (process.isPaused || clock.bootMs() - clock.nowMs() > tracked.sleptMs) {
       tracked.silentSinceMs = undefined;
       return;
     }
     tracked.silentSinceMs ??= nowMs;
-    this.history.require(
+    this.#history.require(
       nowMs - tracked.silentSinceMs <= signalWithinMs,
       "lease deadline",
       () => `${describeHolder(tracked)} past its deadline, but its signal has not aborted`,
     );
   }
 
-  private checkExclusion(name: string): void {
-    const holders = this.leases.filter(({ lease }) => lease.names.includes(name) && lease.remainingMs() > 0);
+  #checkExclusion(name: string): void {
+    const holders = this.#leases.filter(({ lease }) => lease.names.includes(name) && lease.remainingMs() > 0);
     if (holders.length < 2) return;
-    if (holders.some(({ lease }) => this.forced.has(lease.term))) {
-      this.history.probe("two holders after a forced break");
+    if (holders.some(({ lease }) => this.#forced.has(lease.term))) {
+      this.#history.probe("two holders after a forced break");
       return;
     }
     const ttlMs = Math.max(...holders.map((held) => held.ttlMs));
-    this.failWithinBound(ttlMs, () => `${holders.map(describeHolder).join(", and ")} at the same time`);
+    this.#failWithinBound(ttlMs, () => `${holders.map(describeHolder).join(", and ")} at the same time`);
   }
 
-  private changed(name: string, before: LeaseState | undefined, now: LeaseState, command: Command): void {
-    const { history } = this;
+  #changed(name: string, before: LeaseState | undefined, now: LeaseState, command: Command): void {
+    const history = this.#history;
     const old = before?.grants[0];
     const [grant] = now.grants;
     history.require(now.grants.length <= 1, "lease exclusion", () => `${name} has several grants`);
@@ -192,7 +192,7 @@ export class LeaseOracle {
       "lease terms rise",
       () => `${name} is granted under term ${now.term}, after ${oldTerm}`,
     );
-    if (old !== undefined && !isSame) this.ended(name, old, command);
+    if (old !== undefined && !isSame) this.#ended(name, old, command);
     if (isAnother) {
       if (grant.claimed) history.probe("lease granted immediately");
       else history.probe(passedOn[command.kind] ?? `lease granted by ${command.kind}`);
@@ -204,37 +204,37 @@ export class LeaseOracle {
     if (now.delayMs > 0) history.probe("lease delayed after an unclean loss");
   }
 
-  private ended(name: string, old: Acquisition, command: Command): void {
-    if (!old.claimed) this.history.probe("lease ended before it was claimed");
-    const held = this.leases.find(({ lease }) => lease.term === old.term && lease.names.includes(name));
+  #ended(name: string, old: Acquisition, command: Command): void {
+    if (!old.claimed) this.#history.probe("lease ended before it was claimed");
+    const held = this.#leases.find(({ lease }) => lease.term === old.term && lease.names.includes(name));
     const isDropped =
       command.kind === "endDeadSessions" && command.end === "disconnected" && this.mayOverlap.has(old.holder);
-    if (isDropped || (command.kind === "breakLease" && command.force)) this.forced.add(old.term);
-    else if (held !== undefined) this.endedUnder(held, name, `${command.kind} ended it`);
+    if (isDropped || (command.kind === "breakLease" && command.force)) this.#forced.add(old.term);
+    else if (held !== undefined) this.#endedUnder(held, name, `${command.kind} ended it`);
   }
 
-  private endedUnder(held: Held, name: string, how: string): void {
+  #endedUnder(held: Held, name: string, how: string): void {
     const { lease, process, ttlMs } = held;
-    if (!process.isAlive || lease.remainingMs() === 0 || this.forced.has(lease.term)) return;
-    this.failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
+    if (!process.isAlive || lease.remainingMs() === 0 || this.#forced.has(lease.term)) return;
+    this.#failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
   /**
    * Reports a violation if the clocks can be trusted. If a clock has jumped or has drifted too far during the last two
    * TTLs, records a probe instead.
    */
-  private failWithinBound(ttlMs: number, message: () => string): void {
-    if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
-      this.history.fail("lease exclusion", message());
-    } else this.history.probe("lease overlap with clocks out of bound");
+  #failWithinBound(ttlMs: number, message: () => string): void {
+    if (this.#bound.holdsSince(this.#history.scheduler.nowMs - 2 * ttlMs)) {
+      this.#history.fail("lease exclusion", message());
+    } else this.#history.probe("lease overlap with clocks out of bound");
   }
 
-  private wroteFenced(fence: LeaseRef, result: CommandResult): void {
-    const grant = this.known.get(fence.name)?.grants[0];
+  #wroteFenced(fence: LeaseRef, result: CommandResult): void {
+    const grant = this.#known.get(fence.name)?.grants[0];
     const effective = grant?.claimed === true ? grant.term : undefined;
-    if (result.kind === "staleFence") this.history.probe("fenced write refused");
-    if (result.kind === "put") this.history.probe("fenced write accepted");
-    this.history.require(
+    if (result.kind === "staleFence") this.#history.probe("fenced write refused");
+    if (result.kind === "put") this.#history.probe("fenced write accepted");
+    this.#history.require(
       result.kind === "put"
         ? effective === fence.term
         : result.kind !== "staleFence" || effective !== fence.term,

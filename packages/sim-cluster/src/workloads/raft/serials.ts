@@ -22,32 +22,34 @@ import { abortAfter, readAt } from "./reads.ts";
 
 export class SerialWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
-  private readonly acknowledged = new Set<number>();
+  readonly #acknowledged = new Set<number>();
   /** Writes that definitely failed. */
-  private readonly failed = new Set<number>();
+  readonly #failed = new Set<number>();
   /** The highest index of an acknowledged write. */
-  private acknowledgedIndex = 0;
-  private lastSerial = 0;
+  #acknowledgedIndex = 0;
+  #lastSerial = 0;
   /** Treats the length of the list as a counter. The results order concurrent writes, which keeps the search short. */
-  private readonly recorder = new OperationRecorder<CounterInput, CounterOutput>();
-  private readonly writes = new Map<number, OpenOperation<CounterOutput>>();
-  private readonly cluster: SimulatedCluster;
-  private readonly random: DeterministicRandom;
-  private readonly readShare: number;
+  readonly #recorder = new OperationRecorder<CounterInput, CounterOutput>();
+  readonly #writes = new Map<number, OpenOperation<CounterOutput>>();
+  readonly #cluster: SimulatedCluster;
+  readonly #random: DeterministicRandom;
+  readonly #readShare: number;
 
   constructor(cluster: SimulatedCluster, readShare: number) {
-    this.cluster = cluster;
-    this.random = cluster.world.random("workload");
-    this.readShare = readShare;
+    this.#cluster = cluster;
+    this.#random = cluster.world.random("workload");
+    this.#readShare = readShare;
     cluster.checks.application.onFirst = (_, result) => {
       const { serial, position } = result as Listed;
-      this.writes.get(serial)?.tookEffect({ kind: "value", value: position + 1 });
+      this.#writes.get(serial)?.tookEffect({ kind: "value", value: position + 1 });
     };
   }
 
   /** Generates a read on any node, or a write that usually goes to a leader. */
   generate(): ClientOperation | undefined {
-    const { cluster, random, readShare } = this;
+    const cluster = this.#cluster;
+    const random = this.#random;
+    const readShare = this.#readShare;
     const hosts = cluster.hosts.filter((host) => host.isUp && host.running !== undefined && !host.isPaused);
     if (hosts.length === 0) return undefined;
     const any = random.pick(hosts);
@@ -61,34 +63,34 @@ export class SerialWorkload implements Workload {
 
   perform(operation: ClientOperation): void {
     if (operation.kind !== "read" && operation.kind !== "write") return;
-    const host = this.cluster.hosts.find(({ name }) => name === operation.node);
+    const host = this.#cluster.hosts.find(({ name }) => name === operation.node);
     if (host?.running === undefined || host.isPaused) return;
     void this[operation.kind](host, operation.timeoutMs);
   }
 
   takesWrites(host: SimulatedHost): boolean {
-    return host === this.cluster.leader();
+    return host === this.#cluster.leader();
   }
 
   /** Resolves with true on success. Never settles if the node dies first. */
   async write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const list = host.running?.list;
     if (list === undefined) return false;
-    this.lastSerial += 1;
-    const serial = this.lastSerial;
-    const ended = this.cluster.world.trace.observer?.operated(host.name, "write", `${serial}`);
-    const call = this.recorder.call(host.name, { kind: "increment" });
-    this.writes.set(serial, call);
-    const abort = abortAfter(this.cluster, host, timeoutMs);
+    this.#lastSerial += 1;
+    const serial = this.#lastSerial;
+    const ended = this.#cluster.world.trace.observer?.operated(host.name, "write", `${serial}`);
+    const call = this.#recorder.call(host.name, { kind: "increment" });
+    this.#writes.set(serial, call);
+    const abort = abortAfter(this.#cluster, host, timeoutMs);
     try {
       const applied = await list.raft.propose(encodeSerials([serial]), { signal: abort.signal });
       ended?.("ok");
       call.ok({ kind: "value", value: applied.result.position + 1 });
-      this.wrote(host, serial, applied.index, applied.result);
+      this.#wrote(host, serial, applied.index, applied.result);
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));
-      this.writeFailed(host, serial, error);
+      this.#writeFailed(host, serial, error);
       return false;
     } finally {
       abort.cancel();
@@ -97,42 +99,42 @@ export class SerialWorkload implements Workload {
 
   async read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const machine = host.running?.list?.machine;
-    const call = this.recorder.call(host.name, { kind: "read" });
-    const isServed = await readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
+    const call = this.#recorder.call(host.name, { kind: "read" });
+    const isServed = await readAt(this.#cluster, host, timeoutMs, this.#acknowledgedIndex, this.stats);
     if (isServed) call.ok({ kind: "value", value: machine?.serials.length ?? 0 });
     return isServed;
   }
 
   checkHistory(): number {
-    return checkRecorded(this.cluster.checks.history, sessionCounterModel(), this.recorder);
+    return checkRecorded(this.#cluster.checks.history, sessionCounterModel(), this.#recorder);
   }
 
   /** Checks the log at the end of a run, after the nodes have converged. */
   checkFinalState(host: SimulatedHost): void {
-    const { history } = this.cluster.checks;
+    const { history } = this.#cluster.checks;
     const serials = host.running?.list?.machine.serials ?? [];
     const counts = new Map<number, number>();
     for (const serial of serials) counts.set(serial, (counts.get(serial) ?? 0) + 1);
     for (const [serial, count] of counts) {
       history.require(count === 1, "exactly once", () => `write ${serial} is in the log ${count} times`);
       history.require(
-        serial <= this.lastSerial && !this.failed.has(serial),
+        serial <= this.#lastSerial && !this.#failed.has(serial),
         "exactly once",
         () =>
           `write ${serial} is in the log, but ` +
-          (this.failed.has(serial) ? "its client received a definite failure" : "no client sent it"),
+          (this.#failed.has(serial) ? "its client received a definite failure" : "no client sent it"),
       );
     }
-    for (const serial of this.acknowledged) {
+    for (const serial of this.#acknowledged) {
       history.require(counts.has(serial), "durability", () => `acknowledged write ${serial} was lost`);
     }
   }
 
-  private wrote(host: SimulatedHost, serial: number, index: number, result: Listed): void {
-    const { history } = this.cluster.checks;
+  #wrote(host: SimulatedHost, serial: number, index: number, result: Listed): void {
+    const { history } = this.#cluster.checks;
     this.stats.acknowledged += 1;
-    this.acknowledged.add(serial);
-    this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
+    this.#acknowledged.add(serial);
+    this.#acknowledgedIndex = Math.max(this.#acknowledgedIndex, index);
     history.require(
       result.serial === serial && history.commitIndex >= index,
       "durability",
@@ -141,15 +143,15 @@ export class SerialWorkload implements Workload {
     );
   }
 
-  private writeFailed(host: SimulatedHost, serial: number, error: unknown): void {
+  #writeFailed(host: SimulatedHost, serial: number, error: unknown): void {
     if (!(error instanceof QuorateError)) throw error;
-    this.cluster.world.trace.note(
+    this.#cluster.world.trace.note(
       host.name,
       `write ${serial} failed: ${error.code}, outcome ${error.outcome}`,
     );
     if (error.outcome === "none") {
       this.stats.failed += 1;
-      this.failed.add(serial);
+      this.#failed.add(serial);
     } else this.stats.unknown += 1;
   }
 }
