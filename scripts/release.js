@@ -133,7 +133,8 @@ function release(isDryRun) {
 }
 
 try {
-  const [flag, text] = [{ type: "boolean" }, { type: "string" }];
+  const flag = { type: "boolean" };
+  const text = { type: "string" };
   const { values } = parseArgs({
     options: { "dry-run": flag, publish: flag, prepare: text, repository: text },
   });

@@ -99,7 +99,9 @@ const mean = (values: readonly number[]): number =>
 
 /** Returns the mean private and resident MiB, the percentage of a core, and the wake-ups per second. */
 async function usage(pid: number, seconds: number): Promise<number[]> {
-  const [cpu, wakeUps, startMs] = [processorSeconds(pid), wakeUpsOf(pid), performance.now()];
+  const cpu = processorSeconds(pid);
+  const wakeUps = wakeUpsOf(pid);
+  const startMs = performance.now();
   const samples: ReturnType<typeof memoryOf>[] = [];
   while (samples.length < seconds) samples.push(await sleep(1_000).then(() => memoryOf(pid)));
   const elapsed = (performance.now() - startMs) / 1_000;

@@ -25,7 +25,8 @@ export const byRelease: Handover = (a, b) => ({
 });
 
 export const byResignation: Handover = (a, b) => {
-  const [leader, candidate] = [a.election("resigned"), b.election("resigned")];
+  const leader = a.election("resigned");
+  const candidate = b.election("resigned");
   return {
     take: () => leader.campaign(),
     wait: () => candidate.campaign(),

@@ -35,7 +35,8 @@ try {
       { length: runs },
       () => [loadMs(how, "quorate"), loadMs(how, "bullmq")] as const,
     );
-    const [own, peer] = [median(samples.map(([ms]) => ms)), median(samples.map(([, ms]) => ms))];
+    const own = median(samples.map(([ms]) => ms));
+    const peer = median(samples.map(([, ms]) => ms));
     console.log(
       `${how}: quorate ${own.toFixed(0)} ms, ${pinned("bullmq")} ${peer.toFixed(0)} ms, ` +
         `ratio ${(own / peer).toFixed(2)} (medians of ${runs} interleaved runs)`,

@@ -95,7 +95,8 @@ async function main(seconds: string, rounds: number): Promise<void> {
     for (const [isolation, results] of Object.entries(rows))
       results.push(await measure(isolation as Isolation, seconds));
   }
-  const [inline, worker] = [medians(rows.inline), medians(rows.worker)];
+  const inline = medians(rows.inline);
+  const worker = medians(rows.worker);
   console.table({ inline, worker, process: medians(rows.process) });
   const ratio = Number(worker["puts/s, 64 callers"]) / Number(inline["puts/s, 64 callers"]);
   const extraMb = Math.max(

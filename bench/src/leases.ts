@@ -93,7 +93,8 @@ async function measureHandovers(measured: Handovers, a: Cluster, b: Cluster, of:
   ] as const) {
     const times: HandoverTime[] = [];
     for (let n = 0; n < handovers; n += 1) times.push(await measured.measure(by(a, b), 20));
-    const [took, own] = [times.map(({ tookMs }) => tookMs), times.map(({ ownMs }) => ownMs)];
+    const took = times.map(({ tookMs }) => tookMs);
+    const own = times.map(({ ownMs }) => ownMs);
     const within = (values: readonly number[]): number => values.filter((ms) => ms <= handoverBoundMs).length;
     const within10Ms = { all: within(took), own: within(own) };
     print({
@@ -203,7 +204,8 @@ async function measureExpiry(cluster: Cluster, holders: ChildProcess): Promise<v
   // A holder's deadline precedes the session's expiry by the clock drift allowance and a safety margin.
   const unusedMs = 0.02 * ttlMs + 0.05 * ttlMs + 10;
   const dueMs = Object.values(untilMs).map((until) => until + unusedMs);
-  const [firstDueMs, lastDueMs] = [Math.min(...dueMs), Math.max(...dueMs)];
+  const firstDueMs = Math.min(...dueMs);
+  const lastDueMs = Math.max(...dueMs);
   await sleep(lastDueMs + 1_000 - uptimeMs());
   const heldAfter1s = await heldLeases(cluster);
   const { atMs } = await ended;
@@ -227,10 +229,8 @@ async function measureExpiry(cluster: Cluster, holders: ChildProcess): Promise<v
   await send(observers, { kind: "close" });
 }
 
-const [a, b] = [
-  connect({ endpoints, requestTimeoutMs: 30_000 }),
-  connect({ endpoints, requestTimeoutMs: 30_000 }),
-];
+const a = connect({ endpoints, requestTimeoutMs: 30_000 });
+const b = connect({ endpoints, requestTimeoutMs: 30_000 });
 try {
   await a.kv.put("ready", true);
   await b.kv.get("ready");

@@ -214,7 +214,8 @@ export const loads: Readonly<Record<string, Load>> = {
       target.client,
       sessions.map((session) => inSession(session, 0, acquire(["k", keyOf(session)]))),
     );
-    const [name, limit] = ["k", maxListLimit];
+    const name = "k";
+    const limit = maxListLimit;
     return flood(target, [
       { kind: "listLeases", range, limit, consistency },
       { kind: "listCandidates", name, limit, consistency },

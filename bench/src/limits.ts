@@ -53,7 +53,8 @@ async function applyLoad(name: string, endpoint: string): Promise<void> {
 
 /** Returns the longest time between two successful responses until `signal` aborts. */
 async function longestGap(client: RawClient, request: RequestBody, signal: AbortSignal): Promise<number> {
-  let [longestMs, sinceMs] = [0, performance.now()];
+  let longestMs = 0;
+  let sinceMs = performance.now();
   const aborted = once(signal, "abort").then(() => []);
   while (!signal.aborted) {
     const [body] = await Promise.race([client.request([request]), aborted]);
@@ -98,7 +99,8 @@ async function measure(name: string, directory: string, children: ChildProcess[]
   const session = await client.openSession();
   const most = (field: "term" | "pauseMs" | "ownPauseMs" | "rss"): number =>
     Math.max(...states.map((state) => state[field]));
-  const [term, rss] = [most("term"), most("rss")];
+  const term = most("term");
+  const rss = most("rss");
   states.length = 0;
   const done = new AbortController();
   const gaps = Promise.all([

@@ -109,7 +109,8 @@ async function startReplica(options: JoinOptions) {
 async function underLoad(client: Cluster, records: number, seconds: number, extra: () => Promise<unknown>) {
   const machine = client.machine(inventory);
   const startMs = performance.now();
-  let [commands, isOver] = [0, false];
+  let commands = 0;
+  let isOver = false;
   const slowest = async (call: () => unknown): Promise<number> => {
     let longestMs = 0;
     while (!isOver) longestMs = Math.max(longestMs, await durationMs(call));
@@ -166,7 +167,8 @@ async function countElections(records: number, seconds: number): Promise<void> {
   try {
     await client.kv.put("key", 1);
     await report();
-    const [firstTerm, rows] = [highest("term"), {} as Record<string, object>];
+    const firstTerm = highest("term");
+    const rows = {} as Record<string, object>;
     for (const [name, run] of Object.entries(phases)) {
       const term = highest("term");
       seen.length = 0;

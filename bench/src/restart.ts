@@ -42,7 +42,8 @@ try {
   await first.snapshot();
   await first.close();
   for (const [name, machine] of Object.entries({ upToDate, restored })) {
-    const [startMs, before] = [performance.now(), bytesRead()];
+    const startMs = performance.now();
+    const before = bytesRead();
     const node = await start(machine);
     const readyMs = Math.round(performance.now() - startMs);
     console.log(JSON.stringify({ machine: name, megabytes, readyMs, bytesRead: bytesRead() - before }));

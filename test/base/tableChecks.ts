@@ -201,6 +201,7 @@ export function wronglyAccepted<Value>(field: Field<Value>, value: Value): unkno
 
 function isSame(a: unknown, b: unknown): boolean {
   if (typeof a !== "object" || typeof b !== "object") return a === b;
-  const [first, second] = [a, b] as [unknown[], unknown[]];
+  const first = a as unknown[];
+  const second = b as unknown[];
   return first.length === second.length && first.every((item, at) => isSame(item, second[at]));
 }

@@ -12,7 +12,8 @@ describe("TaskSet", () => {
   });
 
   it("disposes of the scope of a task that throws", async () => {
-    const [tasks, scope] = [new TaskSet(), new AbortScope()];
+    const tasks = new TaskSet();
+    const scope = new AbortScope();
     const failing = tasks.run(scope, () => {
       throw new Error("no");
     });
@@ -21,10 +22,12 @@ describe("TaskSet", () => {
   });
 
   it("holds the process once, and settles only when the last task ends", async () => {
-    const [release, settled] = [vi.fn(), vi.fn()];
+    const release = vi.fn();
+    const settled = vi.fn();
     const hold = vi.fn(() => release);
     const tasks = new TaskSet(hold);
-    const [first, second] = [deferred(), deferred()];
+    const first = deferred();
+    const second = deferred();
     void tasks.run(undefined, () => first.promise);
     void tasks.settled().then(settled);
     tasks.run(undefined, () => second.promise).catch(() => {});

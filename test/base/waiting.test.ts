@@ -8,7 +8,8 @@ const never = new Promise<never>(() => {});
 
 describe("AbortScope", () => {
   it.each(["before", "after"])("takes the reason of a parent that aborts %s its creation", (when) => {
-    const [other, parent] = [new AbortController(), new AbortController()];
+    const other = new AbortController();
+    const parent = new AbortController();
     if (when === "before") parent.abort("why");
     const scope = new AbortScope(other.signal, undefined, parent.signal);
     const { signal } = scope;
@@ -20,7 +21,9 @@ describe("AbortScope", () => {
 
   it("keeps its first reason, and calls each remaining listener once", () => {
     const scope = new AbortScope();
-    const [early, removed, late] = [vi.fn(), vi.fn(), vi.fn()];
+    const early = vi.fn();
+    const removed = vi.fn();
+    const late = vi.fn();
     scope.onEnd(early);
     scope.onEnd(removed)();
     scope.end({ kind: "timedOut", timeoutMs: 5 });
@@ -104,7 +107,8 @@ describe.each(["scope", "signal"])("a wait that a %s cancels", (kind) => {
 
 describe("Wakeup", () => {
   it("ends all current waits, but no later one", async () => {
-    const [clock, wakeup] = [virtualClock(), new Wakeup()];
+    const clock = virtualClock();
+    const wakeup = new Wakeup();
     const current = [wakeup.wait(), wakeup.sleep(clock, 100)];
     wakeup.wake();
     expect(await Promise.all(current)).toEqual([undefined, undefined]);

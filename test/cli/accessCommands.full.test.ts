@@ -49,7 +49,8 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   const app = connect({ endpoints: [listen], tokenFile, requestTimeoutMs: 30_000 });
   onTestFinished(() => app.close());
   const fence = await app.lease.acquire("app/lease");
-  let [writes, isRotated] = [0, false];
+  let writes = 0;
+  let isRotated = false;
   const write = async (): Promise<void> => {
     for (; !isRotated; writes += 1) await app.kv.increment("app/count", { fence });
   };

@@ -3,7 +3,9 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { expect, it, onTestFinished } from "vitest";
 
-const [processes, blocks, size] = [4, 50, 10];
+const processes = 4;
+const blocks = 50;
+const size = 10;
 
 /** Prints its ports without listening on them, and runs until its standard input ends. */
 const program = `

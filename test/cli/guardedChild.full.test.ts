@@ -94,7 +94,8 @@ describe("a command under a lease", () => {
     const script = `trap '' TERM; sleep 60 & echo $! > ${folder}/grandchild; echo $$ > ${folder}/child; wait; sleep 60`;
     const lease = holding(2_500);
     const running = runGuarded(lease, { argv: shell(script), environment, graceMs: 500 });
-    const [child, grandchild] = [await pidIn("child"), await pidIn("grandchild")];
+    const child = await pidIn("child");
+    const grandchild = await pidIn("grandchild");
     try {
       expect([isRunning(child), isRunning(grandchild)]).toEqual([true, true]);
       expect(await within("the end of the command", running, 10_000)).toEqual({ kind: "lost" });

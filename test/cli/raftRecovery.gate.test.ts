@@ -150,7 +150,8 @@ it("refuses to start a second node that was restored from the same backup", asyn
   await save(file, old.dataDir);
   await old.node.close();
   const peers = { ...old.peers, b: await freeAddress() };
-  const [first, second] = [temporaryDirectory(), temporaryDirectory()];
+  const first = temporaryDirectory();
+  const second = temporaryDirectory();
   await restore(file, first, old);
   await restore(file, second, old, { id: "b", listen: peers.b });
   const a = await start("a", first, peers);
@@ -163,7 +164,8 @@ it("refuses a machine from another restore of the same backup", full, async () =
   const old = await startAlone(true);
   await old.node.close();
   const [file = ""] = filesEnding(`${old.dataDir}/snapshots`, ".snapshot");
-  const [one, other] = [temporaryDirectory(), temporaryDirectory()];
+  const one = temporaryDirectory();
+  const other = temporaryDirectory();
   for (const [letter, dataDir] of Object.entries({ x: one, y: other })) {
     await restore(file, dataDir, old);
     const a = await start("a", dataDir, old.peers);

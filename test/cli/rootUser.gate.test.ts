@@ -51,7 +51,8 @@ async function backup(): Promise<string> {
 }
 
 it("does not let rebuild empty a folder of root through .staging", async () => {
-  const [dataDir, ofRoot] = [giveToOwner(await stoppedNode()), temporaryDirectory()];
+  const dataDir = giveToOwner(await stoppedNode());
+  const ofRoot = temporaryDirectory();
   writeFileSync(`${ofRoot}/precious`, "");
   plantLink(ofRoot, `${dataDir}/.staging`);
   const args = ["rebuild", dataDir, "--confirm", "a", "--listen", "ws://127.0.0.1:7101"];
@@ -62,7 +63,8 @@ it("does not let rebuild empty a folder of root through .staging", async () => {
 });
 
 it("does not let a restore move the owner's file into a folder of root through .staged", async () => {
-  const [dataDir, ofRoot] = [temporaryDirectory(), temporaryDirectory()];
+  const dataDir = temporaryDirectory();
+  const ofRoot = temporaryDirectory();
   mkdirSync(`${dataDir}/.staged`);
   for (const path of ["evil.sh", ".staged/evil.sh"]) writeFileSync(`${dataDir}/${path}`, "");
   plantLink(ofRoot, `${giveToOwner(dataDir)}/.staged/before-x`);
@@ -73,7 +75,8 @@ it("does not let a restore move the owner's file into a folder of root through .
 });
 
 it("does not let a backup overwrite a file of root through its partial file", async () => {
-  const [folder, ofRoot] = [giveToOwner(temporaryDirectory()), temporaryDirectory()];
+  const folder = giveToOwner(temporaryDirectory());
+  const ofRoot = temporaryDirectory();
   writeFileSync(`${ofRoot}/precious`, "content");
   const before = fingerprint(ofRoot);
   plantLink(`${ofRoot}/precious`, `${folder}/backup.${process.pid}.partial`);
@@ -90,7 +93,9 @@ it("creates no directory below another user's, and quotes the command for a shel
 });
 
 it("follows no link of another user on the way to a directory of root", async () => {
-  const [file, folder, ofRoot] = [await backup(), temporaryDirectory(), temporaryDirectory()];
+  const file = await backup();
+  const folder = temporaryDirectory();
+  const ofRoot = temporaryDirectory();
   plantLink(ofRoot, `${folder}/planted`);
   symlinkSync("planted", `${folder}/indirect`);
   for (const name of ["planted", "planted/data", "indirect"])
@@ -135,7 +140,8 @@ it("lets another user restore and rebuild on a volume that belongs to root, as i
   const asOwner = (...args: string[]) =>
     spawnSync(process.execPath, [quorateCommand, ...args], { encoding: "utf8", uid: owner, gid: owner });
   skip(asOwner("--version").status !== 0, "needs a checkout and a Node.js that other users can read");
-  const [file, volume] = [await backup(), temporaryDirectory()];
+  const file = await backup();
+  const volume = temporaryDirectory();
   giveToOwner(dirname(file));
   lchownSync(volume, 0, owner);
   chmodSync(volume, 0o2775);

@@ -57,7 +57,8 @@ describe("quorate sim", () => {
     const { schedule, traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     const file = join(folder, "run.json");
     await writeFile(file, writeSchedule(schedule));
-    const [trace, story] = [await linesOf(["--replay", file, "--trace"]), await linesOf(["--replay", file])];
+    const trace = await linesOf(["--replay", file, "--trace"]);
+    const story = await linesOf(["--replay", file]);
     expect(trace.length).toBeGreaterThan(500);
     expect(story.length).toBeLessThan(25);
     for (const lines of [trace, story]) expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);

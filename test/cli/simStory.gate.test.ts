@@ -103,7 +103,8 @@ it("tells every fault, healing, election, holder and call of a random run, on on
   for (const column of [...recording.nodes, "remote"]) {
     for (const [at, row] of rows.slice(0, -1).entries()) {
       const [succeeded, ended] = (row[column] || "0/0").split("/").map(Number);
-      const [fromMs, toMs] = [story[at]!.atMs, story[at + 1]!.atMs];
+      const fromMs = story[at]!.atMs;
+      const toMs = story[at + 1]!.atMs;
       for (const [count, outcome] of [[ended], [succeeded, "ok"]] as const) {
         // A call that ends in the same instant as an event may belong to either line.
         expect(count).toBeGreaterThanOrEqual(callsOf(recording, column, fromMs + 0.001, toMs, outcome));

@@ -5,7 +5,8 @@ import { describe, expect, it } from "vitest";
 describe("garbage collector tuning", () => {
   it("uses a small young generation and a large heap unless the user sets their sizes", () => {
     const pool = "--v8-pool-size=1";
-    const [young, old] = ["--max-semi-space-size=4", `--max-old-space-size=${heapLimitMiB()}`];
+    const young = "--max-semi-space-size=4";
+    const old = `--max-old-space-size=${heapLimitMiB()}`;
     expect(nodeExecArgv(undefined)).toEqual([young, old, pool]);
     expect(nodeExecArgv("--max-old-space-size=500")).toEqual([young, pool]);
     expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([old, pool]);

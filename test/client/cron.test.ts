@@ -39,7 +39,9 @@ function casesNear(localMs: number): Case[] {
     ["0 */2 * * *", false, (local) => local.getUTCMinutes() === 0 && local.getUTCHours() % 2 === 0],
     ["15,45 0-3,23 * * *", true, (local) => /T(0[0-3]|23):[14]5/.test(local.toJSON())],
     ...fixed.flatMap((due): Case[] => {
-      const [minute, hour, date] = [due.getUTCMinutes(), due.getUTCHours(), due.getUTCDate()];
+      const minute = due.getUTCMinutes();
+      const hour = due.getUTCHours();
+      const date = due.getUTCDate();
       const isHour = (local: Date): boolean => local.getUTCHours() === hour;
       const isTime = (local: Date): boolean => isHour(local) && local.getUTCMinutes() === minute;
       return [

@@ -92,7 +92,8 @@ it("does not warn about a job that has worked, or has been idle for a second", a
 it.each([client, embedded])(
   "names the disposal in later errors only if it closed the client (%#)",
   async (open) => {
-    const [disposed, closed] = [await open(), await open()];
+    const disposed = await open();
+    const closed = await open();
     await closed.close();
     for (const cluster of [disposed, closed]) await cluster[Symbol.asyncDispose]();
     await expect(disposed.kv.get("k")).rejects.toThrow(/\. The scope of its "await using" has ended/);

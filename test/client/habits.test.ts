@@ -118,7 +118,8 @@ describe.each([
 
 it("an update keeps the deadline and the session of a key, unless it names others", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
-    const [owner, { kv }] = [world.connect("owner"), world.connect("other")];
+    const owner = world.connect("owner");
+    const { kv } = world.connect("other");
     for (const key of ["timed", "extended"]) await kv.put(key, 1, { ttlMs: 2_000 });
     for (const key of ["attached", "detached"]) await owner.kv.put(key, 1, { attached: true });
     await world.sleep(1_500);

@@ -62,7 +62,8 @@ describe("a namespace", () => {
 
   it("separates leases and recipes, and its leases fence writes anywhere", async () => {
     await using cluster = await join({ id: "a" });
-    const [one, two] = [cluster.namespace("one/"), cluster.namespace("two/")];
+    const one = cluster.namespace("one/");
+    const two = cluster.namespace("two/");
     const lease = await one.lock("job").acquire();
     expect(lease.name).toBe("one/job");
     expect((await two.lease.tryAcquire(["job", "other"]))?.names).toEqual(["two/job", "two/other"]);

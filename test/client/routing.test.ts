@@ -121,7 +121,8 @@ describe("a client", () => {
 
   it("learns the members from a node that it dialed before the node joined", async () => {
     nodes = await FakeCluster.start(2);
-    const [a, b] = [nodes.node("a"), nodes.node("b")];
+    const a = nodes.node("a");
+    const b = nodes.node("b");
     nodes.members = [a];
     await using cluster = nodes.connect({ endpoints: [a.endpoint] });
     await cluster.kv.get("n");
@@ -288,7 +289,8 @@ describe("a client", () => {
       await nodes.node("a").stop();
       const write = cluster.kv.put("n", 1);
       await nodes.clock.pass(afterMs);
-      const [silent, leader] = [names.slice(0, 1), names.slice(1)];
+      const silent = names.slice(0, 1);
+      const leader = names.slice(1);
       nodes.node(silent).handler = () => "silence";
       nodes.elect(leader);
       await advance(nodes.clock, 49, write);

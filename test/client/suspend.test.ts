@@ -39,7 +39,8 @@ describe("the signal of a lease aborts in time", () => {
   it("if the machine is suspended between the confirming renewal and the claim response", async () => {
     const nodes = await FakeCluster.start(1);
     const { clock } = nodes;
-    const [a, b] = [nodes.connect({ sessionTtlMs }), nodes.connect({ sessionTtlMs })];
+    const a = nodes.connect({ sessionTtlMs });
+    const b = nodes.connect({ sessionTtlMs });
     const first = await advance(clock, 5_000, a.lease.acquire("x"));
     const waiting = b.lease.acquire("x");
     await settle();

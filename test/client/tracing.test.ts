@@ -13,7 +13,8 @@ function record(name: string): unknown[] {
 
 it("publishes requests and work with their errors, but without keys or values", async () => {
   await using cluster = await join({ id: "a", smallRevisions: true });
-  const [requests, work] = [record("request"), record("work")];
+  const requests = record("request");
+  const work = record("work");
   const running = cluster.lock("job").run(async () => {
     await cluster.kv.put("key", "value");
     expect((await cluster.kv.get("key"))?.value).toBe("value");

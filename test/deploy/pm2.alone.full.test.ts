@@ -67,7 +67,8 @@ it.each(["restart service", "restart service --parallel 3", "reload service", "r
   "repeats and drops no work, and exits with code 0, in ten rounds of pm2 %s",
   { timeout: 900_000 },
   async (command) => {
-    const [directory, port] = [testDirectory(), await freePortBlock(4)];
+    const directory = testDirectory();
+    const port = await freePortBlock(4);
     writeProject(directory);
     const recorded = (event: string): string[] =>
       readFileSync(`${directory}/events`, "utf8").match(new RegExp(`(?<=^${event} ).*`, "gm")) ?? [];
@@ -77,7 +78,8 @@ it.each(["restart service", "restart service --parallel 3", "reload service", "r
     const endpoints = [1, 2, 3].map((offset) => `ws://127.0.0.1:${port + offset}`);
     await using cluster = connect({ endpoints, requestTimeoutMs: 60_000, sessionTtlMs: 60_000 });
     const queue = cluster.queue("messages");
-    let [sent, isSending] = [0, true];
+    let sent = 0;
+    let isSending = true;
     // This rate keeps one worker busy. The others are idle, and would be the first to stop.
     const sending = (async () => {
       for (; isSending; await pause(900)) await queue.send(sent++);

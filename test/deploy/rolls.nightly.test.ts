@@ -169,7 +169,8 @@ class Platform {
   }
 
   async expectProgress(): Promise<void> {
-    const [notes, runs] = [this.#acknowledged.length, finishedRuns(this.#output).length];
+    const notes = this.#acknowledged.length;
+    const runs = finishedRuns(this.#output).length;
     await until("a write succeeds", () => this.#acknowledged.length > notes, patient);
     await until("the job runs", () => finishedRuns(this.#output).length > runs, patient);
   }
@@ -239,7 +240,8 @@ it("keeps the quorum through blue-green deploys on starved CPUs", async () => {
     );
     platform.publish();
     for (const pod of green) await platform.untilReady(pod);
-    const [starved, startMs] = [new AbortController(), performance.now()];
+    const starved = new AbortController();
+    const startMs = performance.now();
     const starving = [...blue, ...green].map((pod, at, all) => starve(pod, at / all.length, starved.signal));
     await Promise.all(blue.map((pod) => platform.stop(pod))).finally(() => starved.abort());
     console.log(`The old replicas stopped in ${Math.round(performance.now() - startMs)} ms.`);

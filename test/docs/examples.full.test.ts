@@ -24,7 +24,9 @@ describe("the bank example", () => {
 
   it("applies each command once on three processes, through SIGKILL and a snapshot install", async () => {
     const bank: Bank = (await import(join(root, "examples/bank/bank.js"))).default;
-    const [base, directory, ids] = [await freePortBlock(3), testDirectory(), ["a", "b", "c"]];
+    const base = await freePortBlock(3);
+    const directory = testDirectory();
+    const ids = ["a", "b", "c"];
     const endpoints = ids.map((_, at) => `ws://127.0.0.1:${base + at}`);
     const start = (at: number): Example =>
       new Example("bank/replica.js", {

@@ -11,7 +11,8 @@ const patient = { withinMs: 90_000 };
 
 /** Three replicas of the example. Every process that was ever started stays in `started`, with its output. */
 async function service() {
-  const [base, directory] = [await freePortBlock(6), testDirectory()];
+  const base = await freePortBlock(6);
+  const directory = testDirectory();
   const endpoints = ids.map((_, at) => `ws://127.0.0.1:${base + at}`);
   const port = (at: number): number => base + 3 + at;
   const started: Example[] = [];
@@ -66,7 +67,8 @@ it("loses no reminder and sends none for an old time, through a kill, edits and 
   const victim = replicas.findIndex(({ child }) => runner?.endsWith(`${child.pid}`));
   expect(victim).not.toBe(-1);
   await replicas[victim]?.stop("SIGKILL");
-  const [one, other] = [(victim + 1) % 3, (victim + 2) % 3];
+  const one = (victim + 1) % 3;
+  const other = (victim + 2) % 3;
   expected.push(...(await set(one, "cy", "moved", new Date(first.getTime() + 2_000))));
   for (const user of ["di", "ed"]) {
     expect(await remove(other, `${user}/schedule`)).toEqual({ deleted: true });

@@ -48,10 +48,8 @@ export const base64 = (bytes: string): string => Buffer.from(bytes, "latin1").to
 
 function grpcMethod(name: string): [string, (request: object) => Buffer, (bytes: Buffer) => Reply] {
   const method = methodOf(name);
-  const [input, output] = [method.resolvedRequestType, method.resolvedResponseType] as [
-    protobuf.Type,
-    protobuf.Type,
-  ];
+  const input = method.resolvedRequestType as protobuf.Type;
+  const output = method.resolvedResponseType as protobuf.Type;
   return [
     `/etcdserverpb.${method.parent?.name}/${name}`,
     (request) =>

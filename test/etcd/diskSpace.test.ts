@@ -25,7 +25,8 @@ it("a low disk refuses puts, lists an alarm and shows in the metrics, but allows
     freeBytes = bytes;
     return vi.waitFor(() => expect(node.node.status().disk?.level).toBe(level), { timeout: 30_000 });
   };
-  const [key, other] = [base64("k"), base64("other")];
+  const key = base64("k");
+  const other = base64("other");
   const { revision } = await node.kv.put("k", 1);
 
   await setFree(80 * 2 ** 20, "tight");

@@ -57,7 +57,8 @@ function checkStream(responses: readonly Message<"WatchResponse">[], starts: rea
   const next: number[] = [];
   let notifications = 0;
   for (const { header, watch_id, created, canceled, events, compact_revision } of responses) {
-    const [id, revision] = [Number(watch_id), header?.revision as number];
+    const id = Number(watch_id);
+    const revision = header?.revision as number;
     if (created) next[id] = starts[id] || revision + 1;
     else if (canceled) {
       expect(compact_revision).toBeGreaterThan(next[id] as number);

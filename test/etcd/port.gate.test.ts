@@ -154,7 +154,8 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
 });
 
 it("a client certificate identifies its user, and a plaintext port does not bypass mutual TLS", async () => {
-  const [authority, foreign] = [await issueAuthority(1), await issueAuthority(1)];
+  const authority = await issueAuthority(1);
+  const foreign = await issueAuthority(1);
   const tls = {
     ca: authority.cert,
     ...(await issueCertificate(authority, { kind: "node", name: "a", hosts: ["localhost"] }, 1)),
@@ -336,7 +337,8 @@ describe("anonymous callers", () => {
 
   it("lose their connection if their calls hold too much memory, unlike authenticated callers", async () => {
     const { url } = await start({ secret });
-    const [owned, anonymous] = [sessionOf(url), sessionOf(url)];
+    const owned = sessionOf(url);
+    const anonymous = sessionOf(url);
     const range = () => statusOf(rawCall(owned, "KV/Range", { token: secret }).end(keyRequest));
     await range();
     for (const session of [owned, anonymous])
@@ -451,7 +453,8 @@ describe("the account of a user", () => {
   it("pays for pipelined requests, and a refusal cannot wait behind them", async () => {
     const { url, token, held } = await startWithUser();
     const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
-    const [watch, head] = [JSON.stringify({ create_request: { key } }), "HTTP/1.1\r\nhost: localhost\r\n"];
+    const watch = JSON.stringify({ create_request: { key } });
+    const head = "HTTP/1.1\r\nhost: localhost\r\n";
     socket.resume().write(`POST /v3/watch ${head}authorization: ${token}\r\n`);
     socket.write(`content-length: ${watch.length}\r\n\r\n${watch}${`GET /version ${head}\r\n`.repeat(5)}`);
     await eventually(() => expect(held.etcdCalls).toBe(6));
@@ -485,10 +488,12 @@ describe("the account of a user", () => {
 
 it("closes the idle connections of a removed user, unless another user has authenticated on them", async () => {
   const { node, url } = await start({ secret: "sixteen characters" });
-  const [ann, bob] = [await node.users.add("ann"), await node.users.add("bob")];
+  const ann = await node.users.add("ann");
+  const bob = await node.users.add("bob");
   const status = (session: ClientHttp2Session, token: string) =>
     statusOf(rawCall(session, "Maintenance/Status", { token }).end(Buffer.alloc(5)));
-  const [reused, idle] = [sessionOf(url), sessionOf(url)];
+  const reused = sessionOf(url);
+  const idle = sessionOf(url);
   expect([await status(reused, ann), await status(idle, ann)]).toEqual([0, 0]);
   await node.users.remove("ann");
   await status(reused, bob);
@@ -498,10 +503,8 @@ it("closes the idle connections of a removed user, unless another user has authe
 
 it("serves the gateway and /metrics over HTTP/2 and HTTP/1.1", async () => {
   const { node, url } = await start({ secret: "sixteen characters" });
-  const [app, monitor] = [
-    await node.users.add("ann", { roles: ["app"] }),
-    await node.users.add("bob", { roles: ["monitor"] }),
-  ];
+  const app = await node.users.add("ann", { roles: ["app"] });
+  const monitor = await node.users.add("bob", { roles: ["monitor"] });
   const session = sessionOf(url);
   const overHttp2 = async (path: string, headers: object = {}, body?: string) => {
     const stream = session.request({ ":path": path, ":method": body ? "POST" : "GET", ...headers }).end(body);

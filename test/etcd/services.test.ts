@@ -78,7 +78,8 @@ it("bounds the keep-alives in flight, and the timers of reads and progress reque
     }
     watch.request({ progress_request: {} });
     await world.sleep(500);
-    const [timers, checks] = [vi.spyOn(services.backend.clock, "after"), vi.spyOn(watch.queue, "add")];
+    const timers = vi.spyOn(services.backend.clock, "after");
+    const checks = vi.spyOn(watch.queue, "add");
     await world.sleep(500);
     expect.soft(reads.mock.calls.length).toBeLessThan(2_100);
     expect.soft(timers.mock.calls.length).toBeLessThan(1_000);

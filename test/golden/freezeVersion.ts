@@ -108,7 +108,8 @@ async function simulatedLogs(): Promise<Log[]> {
 function withNewResults(logs: readonly Log[]): Log[] {
   const seen = new Set<string>();
   return logs.filter((log) => {
-    const [state, before] = [createStore(), seen.size];
+    const state = createStore();
+    const before = seen.size;
     for (const entry of log) seen.add(`${peekCommandKind(entry.data)} ${applyEntry(state, entry).kind}`);
     return seen.size > before;
   });

@@ -83,7 +83,8 @@ describe("a transaction", () => {
 
   it("replaces and returns a value of the largest size", async () => {
     const { kv } = await singleNode();
-    const [key, value] = ["k".repeat(4_096), new Uint8Array(1_572_864)];
+    const key = "k".repeat(4_096);
+    const value = new Uint8Array(1_572_864);
     await kv.put(key, value);
     const done = await kv.txn({ then: [{ put: key, value, prevKv: true }] });
     expect(done.results[0]?.previous?.bytes.length).toBe(value.length);

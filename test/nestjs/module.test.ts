@@ -60,7 +60,8 @@ describe("the configuration", () => {
 
   it("logs that the work has ended if the embedded node stops on its own", async () => {
     await using real = await join({ id: "test" });
-    const [crash, lines] = [deferred(), [] as string[]];
+    const crash = deferred();
+    const lines = [] as string[];
     const cluster = { ...real, node: { closed: crash.promise } };
     const app = await start({ imports: [QuorateModule.forRoot({ cluster })] }, lines);
     crash.reject(new QuorateError("NODE_CRASHED", "It crashed."));

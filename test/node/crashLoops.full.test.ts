@@ -48,7 +48,8 @@ it.each(Object.entries(jobs))(
     // The short TTL needs short election timeouts.
     const heartbeatMs = title.includes("backlog") ? 75 : options.heartbeatMs;
     await virtualCluster({ ...options, heartbeatMs }, async (world) => {
-      let [isFixed, hasCompleted] = [false, false];
+      let isFixed = false;
+      let hasCompleted = false;
       const work = async (crashAfterMs = 2_000): Promise<void> => {
         await sleep(crashAfterMs);
         if (!isFixed) process.exit(137);

@@ -268,7 +268,8 @@ it("raises no alarm for the time in which a message was held back or its queue w
       await world.sleep(ms);
       return Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
     };
-    const [keyed, paused] = [cluster.queue("keyed"), cluster.queue("paused")];
+    const keyed = cluster.queue("keyed");
+    const paused = cluster.queue("paused");
     const { id } = await keyed.send(1, { orderingKey: "key", delayMs: 3_600_000 });
     await Promise.all([keyed.send(2, { orderingKey: "key" }), paused.send(1), paused.pause()]);
     expect(await after(70_000)).toEqual([]);

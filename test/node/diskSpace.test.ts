@@ -71,7 +71,9 @@ async function start(fleet: Fleet) {
     return { volume, node, events, stop: () => fleet.stop(name) };
   };
   const large = (): Volume => Object.assign(new Volume(), { sizeBytes: 2 ** 32 });
-  const [n1, n2, n3] = [await boot("n1", large()), await boot("n2", large()), await boot("n3", new Volume())];
+  const n1 = await boot("n1", large());
+  const n2 = await boot("n2", large());
+  const n3 = await boot("n3", new Volume());
   const app = world.connect("client", { requestTimeoutMs: 5_000, sessionTtlMs: 5_000 });
   const lead = (target: string) => world.sleep(1_000).then(() => app.transferLeadership({ target }));
   await app.kv.put("first", 1);

@@ -289,7 +289,8 @@ it("refuses a user's requests beyond its share, until one of them ends", async (
   const node = (await singleNode("correct horse battery staple")) as AssembledNode;
   const routes = new NodeRoutes();
   routes.open({ ...node, clock: systemClock(), ui: true });
-  const [ann, bob] = [await node.users.add("ann"), await node.users.add("bob")];
+  const ann = await node.users.add("ann");
+  const bob = await node.users.add("bob");
   const waiting = Array.from({ length: 7 }, () => new AbortController());
   const ask = (token: string, { signal } = new AbortController()) =>
     routes.handle({

@@ -65,7 +65,8 @@ describe("a link", () => {
 
   it("delivers early frames before the close, without the buffers behind them", async () => {
     const { near, far, read } = pair();
-    const [sender, receiver] = [near.channel(1), far.channel(1)];
+    const sender = near.channel(1);
+    const receiver = far.channel(1);
     sender.send(new Uint8Array(1_000).subarray(5, 8));
     sender.close("UNUSED", "done");
     await read();

@@ -113,10 +113,8 @@ describe("three nodes", () => {
     await clusters[0]!.kv.put("key", 1);
     const left = clusters[0]!;
     await Promise.all(clusters.slice(1).map((cluster) => cluster.close()));
-    const [write, read] = [
-      await errorFrom(left.kv.put("key", 2, { timeoutMs: 800 })),
-      await errorFrom(left.kv.get("key", { timeoutMs: 800 })),
-    ];
+    const write = await errorFrom(left.kv.put("key", 2, { timeoutMs: 800 }));
+    const read = await errorFrom(left.kv.get("key", { timeoutMs: 800 }));
     expect(write).toMatchObject({ code: "TIMED_OUT" });
     expect(read).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
     expect(await left.kv.get("key", { consistency: "local" })).toMatchObject({ value: 1 });

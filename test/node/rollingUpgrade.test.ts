@@ -10,7 +10,8 @@ import { useNextVersion } from "../kv/machine/harness/nextVersion.ts";
 
 const pending = { code: "UPGRADE_PENDING", retryable: true, outcome: "none" };
 const nextVersion = latestClusterVersion + 1;
-const [oldRelease, newRelease] = [{ supportedVersion: 1 }, { supportedVersion: nextVersion }];
+const oldRelease = { supportedVersion: 1 };
+const newRelease = { supportedVersion: nextVersion };
 
 class Upgrade extends Fleet {
   readonly client = this.world.connect("client", { requestTimeoutMs: 5_000 });

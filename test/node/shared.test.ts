@@ -71,7 +71,8 @@ describe("a shared cluster", () => {
       "Unknown option timeoutMs for shared.get()",
     );
     const stop = new AbortController();
-    const [aborted, waiting] = [main.get({ signal: stop.signal }), main.get()];
+    const aborted = main.get({ signal: stop.signal });
+    const waiting = main.get();
     stop.abort();
     await expect(aborted).rejects.toMatchObject({ code: "ABORTED" });
     const closing = main.close();
@@ -133,7 +134,8 @@ describe("registered work", () => {
     const main = handle(
       shared("main", () => ({ ...connect(unreachable), node: { closed: crash.promise } }), {}),
     );
-    const [closed, aborted] = [vi.fn(), vi.fn()];
+    const closed = vi.fn();
+    const aborted = vi.fn();
     main.register("object", () => ({ close: closed }));
     main.register("loop", (_cluster, signal) => whenAborted(signal).then(aborted));
     const cluster = await main.get();
@@ -154,7 +156,8 @@ describe("registered work", () => {
     await main.get();
     using timers = vi.spyOn(globalThis, "setTimeout");
     await nextTurn();
-    const [skipped, latest] = [vi.fn(), vi.fn(() => ({ close() {} }))];
+    const skipped = vi.fn();
+    const latest = vi.fn(() => ({ close() {} }));
     main.register("stuck", skipped);
     main.register("stuck", latest);
     await nextTurn();
@@ -173,7 +176,8 @@ describe("registered work", () => {
 
 describe("a second join() in one process", () => {
   it("fails without waiting and names shared(), unless the first node is closing", async () => {
-    const [dataDir, link] = [temporaryDirectory(), `${temporaryDirectory()}/link`];
+    const dataDir = temporaryDirectory();
+    const link = `${temporaryDirectory()}/link`;
     symlinkSync(dataDir, link);
     const listen = `ws://127.0.0.1:${await freePortBlock(1)}`;
     const options: JoinOptions = { id: "a", dataDir, listen, directoryWaitMs: 3_600_000 };

@@ -28,7 +28,8 @@ it("reports each change of readiness and leadership, and nothing while the clust
 
   async function start(id: string, seed: number): Promise<Replica> {
     const random = seededRandom(seed);
-    const [reports, faults] = [[] as NodeStatus[], { isMuted: false }];
+    const reports = [] as NodeStatus[];
+    const faults = { isMuted: false };
     const stores = { batches: new MemoryBatchStore(), slots: new MemorySlotFile() };
     const log = await openLog({
       ...stores,

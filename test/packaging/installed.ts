@@ -37,10 +37,8 @@ export function itRunsOn(name: string, project: string): void {
       });
     }`;
     expect(await run(node, ["--no-experimental-require-module", "-e", script])).toBe("");
-    const [quorate, address] = [
-      `${project}/node_modules/.bin/quorate`,
-      `ws://127.0.0.1:${await freePortBlock(1)}`,
-    ];
+    const quorate = `${project}/node_modules/.bin/quorate`;
+    const address = `ws://127.0.0.1:${await freePortBlock(1)}`;
     const options = [
       "--id",
       "a",

@@ -157,7 +157,8 @@ export async function expectFailover(node: string, project: string): Promise<voi
     .poll(() => Date.parse(ticks("end").at(-1)?.id.replace("tick@", "") ?? ""), patience)
     .toBeGreaterThan(killedMs + 8_000);
 
-  const [first, last] = [(victim + 1) % 3, (victim + 2) % 3];
+  const first = (victim + 1) % 3;
+  const last = (victim + 2) % 3;
   expect(await (await health(first)).json()).toMatchObject({ details: { quorate: { status: "up" } } });
   const records = (await schedule.history()).toReversed();
   const upToLast = (event: Tick["event"]) =>

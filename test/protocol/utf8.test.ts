@@ -97,7 +97,8 @@ describe("byte strings", () => {
   it("preserve bytes and byte order", () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (left, right) => {
-        const [a, b] = [byteStringOf(left), byteStringOf(right)];
+        const a = byteStringOf(left);
+        const b = byteStringOf(right);
         expect(bytesOf(a)).toEqual(left);
         expect(isByteString(a)).toBe(true);
         expect(a < b ? -1 : a > b ? 1 : 0).toBe(Buffer.compare(left, right));

@@ -6,7 +6,8 @@ it("InFlightMap behaves like a Map, also after a burst", () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(5)), { minLength: 20 });
   fc.assert(
     fc.property(fc.constantFrom(0, 3, 300), steps, (burst, changes) => {
-      const [actual, model] = [new InFlightMap<number, object>(), new Map<number, object>()];
+      const actual = new InFlightMap<number, object>();
+      const model = new Map<number, object>();
       for (let key = 0; key < burst; key += 1) actual.set(key, {});
       for (const [key] of actual) actual.delete(key);
       for (const [at, [isSet, key]] of changes.entries()) {

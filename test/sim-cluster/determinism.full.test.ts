@@ -66,11 +66,9 @@ describe("a simulation", () => {
   });
 
   it("has the same trace for the same seed, and a different trace for another", async () => {
-    const [one, again, other] = [
-      await simulate({ ...seedOptions(3), durationMs: 1_000 }),
-      await simulate({ ...seedOptions(3), durationMs: 1_000 }),
-      await simulate({ ...seedOptions(5), durationMs: 1_000 }),
-    ];
+    const one = await simulate({ ...seedOptions(3), durationMs: 1_000 });
+    const again = await simulate({ ...seedOptions(3), durationMs: 1_000 });
+    const other = await simulate({ ...seedOptions(5), durationMs: 1_000 });
     expect(again.traceHash).toBe(one.traceHash);
     expect(other.traceHash).not.toBe(one.traceHash);
   });

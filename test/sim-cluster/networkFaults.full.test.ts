@@ -156,11 +156,9 @@ describe("a swizzle clog", () => {
   it("clogs paths one by one, and unclogs them in a different order", async () => {
     const simulation = await healthyCluster({ seed: 4, nodes: 3, layer: "raft" });
     const { nemesis, world } = simulation;
-    const [one, two, three] = [
-      ["n1", "n2"],
-      ["n2", "n3"],
-      ["n3", "n1"],
-    ] as const;
+    const one = ["n1", "n2"] as const;
+    const two = ["n2", "n3"] as const;
+    const three = ["n3", "n1"] as const;
     nemesis.inject({
       kind: "swizzleClog",
       stops: [one, two, three],

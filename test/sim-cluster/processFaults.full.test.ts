@@ -94,7 +94,8 @@ describe("the clock of a process", () => {
     async (rate) => {
       const { world, process, fired, after } = singleProcess();
       const { clock } = process;
-      const [startMs, startBootMs] = [clock.nowMs(), clock.bootMs()];
+      const startMs = clock.nowMs();
+      const startBootMs = clock.bootMs();
       after("timer", 1_000);
       await world.run(100);
       process.suspend();

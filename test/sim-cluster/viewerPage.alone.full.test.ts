@@ -67,7 +67,8 @@ class OpenPage implements AsyncDisposable {
       };
       context.fillText = (text, x, y) => {
         const size = context.measureText(text);
-        const [left, right] = [x - size.actualBoundingBoxLeft, x + size.actualBoundingBoxRight];
+        const left = x - size.actualBoundingBoxLeft;
+        const right = x + size.actualBoundingBoxRight;
         boxes.push({ text, left, right, top: y - size.actualBoundingBoxAscent, bottom: y + size.actualBoundingBoxDescent });
         real.fillText.call(context, text, x, y);
       };

@@ -160,7 +160,8 @@ describe(`Node.js ${process.version} still fits packages/sim/src/nodejs/privateN
 
   it("setListeningHandle and addConnection make a server that closes after its connections", async () => {
     const handle = { address, ref: vi.fn(), unref: vi.fn(), close: vi.fn() };
-    const [server, socket] = [net.createServer({ allowHalfOpen: true }), new net.Socket()];
+    const server = net.createServer({ allowHalfOpen: true });
+    const socket = new net.Socket();
     names.setListeningHandle(server, handle);
     names.addConnection(server, socket);
     expect([server.listening, server.address(), socket.allowHalfOpen]).toEqual([true, address, true]);

@@ -23,7 +23,8 @@ it.each<ScriptedFault>([
 ])("keeps a $kind in effect until each injection of it is healed", async (fault) => {
   await virtualCluster({ nodes: 1 }, async (world) => {
     expect(await canWrite(world, 1_000)).toBe(true);
-    const [first, second] = [world.inject(fault), world.inject(fault)];
+    const first = world.inject(fault);
+    const second = world.inject(fault);
     // The journal needs no new space, so only its next checkpoint fails.
     if (fault.kind === "fullDisk") await world.sleep(1_000);
     expect(await canWrite(world, 1_000)).toBe(false);

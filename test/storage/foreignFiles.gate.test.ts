@@ -73,9 +73,13 @@ function changeBlock(directory: string, change: (block: Buffer) => unknown): voi
   const path = newest(directory, ".ldb");
   const file = readFileSync(path);
   const footer = new Cursor(file, file.length - 48);
-  const [, , indexOffset] = [footer.varint(), footer.varint(), footer.varint()];
+  footer.varint(); // The offset of the metaindex.
+  footer.varint(); // Its size.
+  const indexOffset = footer.varint();
   const index = new Cursor(file, indexOffset);
-  const [, keyBytes] = [index.varint(), index.varint(), index.varint()];
+  index.varint(); // The shared bytes of the key.
+  const keyBytes = index.varint();
+  index.varint(); // The size of the value.
   index.bytes(keyBytes + 1);
   const block = file.subarray(0, index.varint() + 1);
   change(block);
@@ -163,7 +167,8 @@ describe("a file of 3 GiB", () => {
   ])("is refused by a start and by the offline tools: %s", async (_, pathIn) => {
     const directory = await written();
     const path = pathIn(directory);
-    const [{ size }, before] = [statSync(path), fingerprint(join(directory, "log"))];
+    const { size } = statSync(path);
+    const before = fingerprint(join(directory, "log"));
     truncateSync(path, 3 * 2 ** 30);
     await expect(open(directory)).rejects.toMatchObject(refusalOf(path));
     await expect(inspectDirectory(directory)).rejects.toMatchObject(refusalOf(path));

@@ -236,7 +236,8 @@ function* everyCase(
  */
 function preserved({ history, cut, lostBatches, damagedSlots }: Case): Acknowledged | undefined {
   const at = history.acknowledged.findLastIndex(({ after }) => after <= cut);
-  const [before, last] = [history.acknowledged[at - 1], history.acknowledged[at]];
+  const before = history.acknowledged[at - 1];
+  const last = history.acknowledged[at];
   const writes = history.writes.slice(0, last?.after ?? 0);
   const append = writes.at(-1);
   const isDestroyed = isAppend(append) && String(slotsWrittenBy(append)) === String(damagedSlots);

@@ -60,7 +60,9 @@ describe("A write", () => {
   });
 
   it("waits for the journal alone if it is a small append, and reuses the journal only after a checkpoint", async () => {
-    const [batches, slots, snapshots] = [new HeldBatches(), new HeldSlots(), new MemorySnapshotFiles()];
+    const batches = new HeldBatches();
+    const slots = new HeldSlots();
+    const snapshots = new MemorySnapshotFiles();
     const log = await openLog({ batches, slots, snapshots, nodeId: nodeA, random: systemRandom() });
     await log.initialize(bootstrapRecordOf(log.identity));
     await log.write(persist({ term: 1 }));

@@ -292,7 +292,8 @@ describe("rotation", () => {
   });
 
   it("of the secret accepts both secrets until the old one is removed", async () => {
-    const [secretFile, next] = [`${dir}/secret`, "another secret altogether"];
+    const secretFile = `${dir}/secret`;
+    const next = "another secret altogether";
     writeFileSync(secretFile, `${secret}\n`);
     const { network, listener } = await listen({ secretFile });
     const dial = (secrets: string[]) => dialled(websocketNetwork({ secret: secrets }), listener.address);
@@ -349,7 +350,8 @@ describe("rotation", () => {
 describe("quorate cert", () => {
   it("renews with the same names and new private keys", async () => {
     const names = () => certs.list().map(({ file, kind, name, hosts }) => ({ file, kind, name, hosts }));
-    const [before, oldKey] = [names(), read("node-a.key")];
+    const before = names();
+    const oldKey = read("node-a.key");
     await certs.renew();
     expect(names()).toEqual(before);
     expect(read("node-a.key")).not.toBe(oldKey);

@@ -10,7 +10,8 @@ import { clusterId, connectAs, dialOptions, link, node, recorder, warnings, worl
 
 it("dials again if the handler for a peer's hello throws", async () => {
   const at = world();
-  const [a, b] = [await node(at, "a"), await node(at, "b")];
+  const a = await node(at, "a");
+  const b = await node(at, "b");
   vi.spyOn(a.refusals, "get").mockImplementationOnce(() => {
     throw new Error("bug");
   });
@@ -31,7 +32,8 @@ describe("a refusal", () => {
 
   it("is reported to the dialler, which retries slowly", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     b.refusals.set(a.hello.member, refusal);
     link(a, "b", b.hello.address);
     await settle();
@@ -48,7 +50,8 @@ describe("a refusal", () => {
 
   it("by the dialler closes a connection that the listener accepted", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     a.refusals.set(b.hello.member, refusal);
     link(a, "b", b.hello.address);
     await settle();
@@ -134,7 +137,9 @@ describe("a refusal", () => {
 describe("a peer connection", () => {
   it("is closed after a malformed frame, without affecting other peers", async () => {
     const at = world();
-    const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
+    const c = await node(at, "c");
     link(c, "a", a.hello.address);
     await settle();
     const bad = await connectAs(at, b.hello, a);
@@ -158,7 +163,8 @@ describe("a peer connection", () => {
 
   it("is replaced by a newer connection from the same member", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     const older = await connectAs(at, b.hello, a);
     const { ends } = recorder(older);
     const newer = await connectAs(at, b.hello, a);

@@ -12,7 +12,8 @@ function setIncarnations(from: Node, incarnations: readonly number[], address = 
 describe("an outgoing link", () => {
   it("ends its back-off when a new incarnation becomes a member, and only then", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b", 1, 2)];
+    const a = await node(at, "a");
+    const b = await node(at, "b", 1, 2);
     a.refusals.set(b.hello.member, { kind: "refuse", code: "OTHER_INCARNATION", reason: "Not a member." });
     setIncarnations(a, [1]);
     await settle();
@@ -28,7 +29,8 @@ describe("an outgoing link", () => {
 
   it("stays open when the connected incarnation becomes a member", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     setIncarnations(a, []);
     await settle();
     setIncarnations(a, [1]);
@@ -41,7 +43,8 @@ describe("an outgoing link", () => {
     const at = world();
     const dial: typeof at.network.dial = (address, ...rest) =>
       address === "ws://old:1" ? new Promise(() => {}) : at.network.dial(address, ...rest);
-    const [a, b] = [await node({ ...at, network: { ...at.network, dial } }, "a"), await node(at, "b")];
+    const a = await node({ ...at, network: { ...at.network, dial } }, "a");
+    const b = await node(at, "b");
     setIncarnations(a, [1], "ws://old:1");
     setIncarnations(a, [1]);
     await settle();
@@ -51,7 +54,8 @@ describe("an outgoing link", () => {
 
   it("uses the address that the peer advertised before the link existed", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     link(b, "a", a.hello.address);
     await settle();
     link(a, "b", "ws://old:1");

@@ -10,7 +10,8 @@ import { clusterId, link, type Node, node, recorder, world } from "./linkFixture
 describe("two members", () => {
   it("connect in both directions, and exchange messages with their sequence numbers", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     link(a, "b", b.hello.address);
     link(b, "a", a.hello.address);
     await settle();
@@ -28,7 +29,8 @@ describe("two members", () => {
 
   it("see both connections close when the other stops", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     link(a, "b", b.hello.address);
     link(b, "a", a.hello.address);
     await settle();
@@ -43,7 +45,8 @@ describe("two members", () => {
 
   it("drop messages while disconnected, and messages for another incarnation", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     a.transport.send(b.hello.member, [heartbeat(1)]);
     link(a, "b", b.hello.address);
     a.transport.send(b.hello.member, [heartbeat(2)]);
@@ -58,7 +61,8 @@ describe("two members", () => {
 
   it("split a large turn into frames well below the size limit", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     link(a, "b", b.hello.address);
     await settle();
     const data = new Uint8Array(100_000);
@@ -85,7 +89,9 @@ describe("two members", () => {
 describe("the addresses of a peer", () => {
   it("are tried in order without a delay, skipping an address with the wrong node", async () => {
     const at = world();
-    const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
+    const c = await node(at, "c");
     link(a, "b", "ws://nobody:1", c.hello.address, b.hello.address);
     await settle();
     expect(a.events.connected).toEqual([b.hello.member]);
@@ -131,7 +137,8 @@ describe("the addresses of a peer", () => {
 
   it("include the address that it advertises when it connects", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b", 9)];
+    const a = await node(at, "a");
+    const b = await node(at, "b", 9);
     link(a, "b", "ws://b:1");
     link(b, "a", a.hello.address);
     await settle();
@@ -141,7 +148,8 @@ describe("the addresses of a peer", () => {
 
   it("are dialled immediately if they are new", async () => {
     const at = world();
-    const [a, b] = [await node(at, "a"), await node(at, "b")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
     link(a, "b", "ws://nobody:1");
     await at.clock.advance(10_000);
     const beforeMs = at.clock.nowMs();
@@ -156,7 +164,9 @@ describe("the addresses of a peer", () => {
 describe("setPeers", () => {
   it("closes only the link to a removed node", async () => {
     const at = world();
-    const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
+    const c = await node(at, "c");
     const target = (of: Node) => ({ nodeId: of.name as NodeId, addresses: [of.hello.address] });
     a.transport.setPeers([target(a), target(b), target(c)]);
     await settle();
@@ -174,7 +184,9 @@ describe("setPeers", () => {
 describe("closing", () => {
   it("stops all links, timers and dials, and emits no more events", async () => {
     const at = world();
-    const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
+    const a = await node(at, "a");
+    const b = await node(at, "b");
+    const c = await node(at, "c");
     const targets = [b, c, { name: "d", hello: { address: "ws://d:1" } }].map((each) => ({
       nodeId: each.name as NodeId,
       addresses: [each.hello.address],

@@ -205,7 +205,8 @@ describe("the challenge exchange", () => {
 
   it("accepts a challenge once, at its issuer and in time, however many others were issued", () => {
     const challenges = new Challenges();
-    const [first, second] = [challenges.issue(0), challenges.issue(0)];
+    const first = challenges.issue(0);
+    const second = challenges.issue(0);
     for (let count = 0; count < 5_000; count += 1) challenges.issue(0);
     expect(new Challenges().use(first, 0)).toBe(false);
     expect([0, 1, 9_999, 10_000].map((nowMs) => challenges.use(first, nowMs))).toEqual([

@@ -55,7 +55,9 @@ function connectAll(members: readonly Member[]): void {
 
 describe("three members over WebSockets", () => {
   it("connect, exchange frames, and reconnect after a restart", async () => {
-    const [a, b, c] = [await start("a"), await start("b"), await start("c")];
+    const a = await start("a");
+    const b = await start("b");
+    const c = await start("c");
     connectAll([a, b, c]);
     await until(() => [a, b, c].every(({ events }) => events.connected.length === 2), "all links");
     for (let i = 0; i < 100; i += 1) a.transport.send(b.hello.member, [heartbeat(i)]);

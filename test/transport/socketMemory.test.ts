@@ -78,7 +78,8 @@ it.runIf(process.platform === "linux")(
           .on("secureConnect", () => order.push(address)),
       );
     const silent = await from("127.0.0.2");
-    const [oldest, stalled] = [await stall(), await stall()];
+    const oldest = await stall();
+    const stalled = await stall();
     const evicted = closeOf(oldest);
     await handshake("127.0.0.2");
     await handshake("127.0.0.3");

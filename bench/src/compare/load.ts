@@ -66,7 +66,8 @@ async function drain(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
       await queue.add(Math.min(missing, 1_000));
     let workers: ReturnType<JobQueue["work"]>[] = [];
     await new Promise<void>((resolve) => {
-      let [seen, lastMs] = [0, 0];
+      let seen = 0;
+      let lastMs = 0;
       const handler = (): unknown => {
         const nowMs = performance.now();
         // Start once as many messages as there are slots have arrived, so that connecting is not measured.

@@ -74,7 +74,8 @@ function table(rows: Result[], peers = peersOf(rows)): string {
 /** Draws one panel of bars per scenario. Each panel has its own linear scale from zero. */
 function plot(rows: Result[]): string {
   const { document } = parseHTML("<html></html>");
-  const [width, height] = [440, 150];
+  const width = 440;
+  const height = 150;
   const marginLeft = 20 + 6 * Math.max(...peersOf(rows).map((peer) => peer.length));
   const panels = rows.map((row, index) => {
     const bars = peersOf([row])

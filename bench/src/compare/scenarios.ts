@@ -164,7 +164,8 @@ function takeoverScenarios(): Scenario[] {
     ),
     peers: [...own, "connection", ...others],
   });
-  const [setup, others] = [{ name: "takeover", keys: 0 }, ["etcd", "redlock", "postgresql"]];
+  const setup = { name: "takeover", keys: 0 };
+  const others = ["etcd", "redlock", "postgresql"];
   return group(
     "takeover",
     setup,

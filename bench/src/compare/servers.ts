@@ -232,10 +232,8 @@ export class Servers {
       case "quorate":
       case "hosts": {
         const isRemote = this.#kind === "hosts";
-        const [listen, config] = [
-          `ws://${isRemote ? this.endpoint(index) : `127.0.0.1:${port}`}`,
-          `${dir}.json`,
-        ];
+        const listen = `ws://${isRemote ? this.endpoint(index) : `127.0.0.1:${port}`}`;
+        const config = `${dir}.json`;
         writeFileSync(config, JSON.stringify({ ...this.#join, ...(isRemote && { insecure: true }) }));
         return [...cli, "node", ...flags({ id, listen, peers: peers("ws", 0), "data-dir": dir, config })];
       }

@@ -27,7 +27,8 @@ export async function takeoverMs(
 ): Promise<number> {
   const endpoints = servers.indexes.map((index) => servers.endpoint(index));
   const tunnels = spec.isRemote ? openTunnels("outside", scratch, endpoints) : [];
-  const [holder, waiter] = [new Peer(spec, servers), new Peer(spec, servers)];
+  const holder = new Peer(spec, servers);
+  const waiter = new Peer(spec, servers);
   try {
     const { takenMs } = await contend(holder, waiter, op);
     const startMs = performance.now();
@@ -49,7 +50,8 @@ export async function replicaTakeoverMs(
 ): Promise<number> {
   await servers.findLeader();
   const index = servers.afterLeader(victim === "leader" ? 0 : 1);
-  const [holder, waiter] = [new Peer(spec, servers, index), new Peer(spec, servers, servers.afterLeader(2))];
+  const holder = new Peer(spec, servers, index);
+  const waiter = new Peer(spec, servers, servers.afterLeader(2));
   const { takenMs } = await contend(holder, waiter, op);
   holder.generator.process.kill("SIGKILL");
   if (victim === "restarted") await servers.embed(index);

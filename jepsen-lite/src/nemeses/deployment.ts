@@ -18,7 +18,9 @@ export const deployMachine: Nemesis = {
     const old = Number(cluster.leader.environment.MACHINE_VERSION ?? 1);
     const next = old + 1;
     const half = Math.floor(nodes.length / 2);
-    const [minority, decisive, rest] = [nodes.slice(0, half), nodes[half] as TestNode, nodes.slice(half + 1)];
+    const minority = nodes.slice(0, half);
+    const decisive = nodes[half] as TestNode;
+    const rest = nodes.slice(half + 1);
     await using admin = connectAdmin(context);
     const eventually = (what: string, attempt: () => Promise<unknown>) =>
       retry(what, options.recoveryBound * 1_000, attempt);

@@ -67,7 +67,8 @@ export function changeMembers(kind: "grow" | "shrink" | "replace"): Nemesis {
   return {
     scope: "nodes",
     async inject(context) {
-      const [leaving, joining] = [selectOne(context), spareOf(context)];
+      const leaving = selectOne(context);
+      const joining = spareOf(context);
       const add = () => addMember(context, joining);
       const remove = () => removeMember(context, leaving);
       if (kind === "replace") await leaving.child.stop();
@@ -117,7 +118,8 @@ export function replaceWithSpare(kind: "kill" | "pause"): Nemesis {
     scope: "nodes",
     async inject(context) {
       const { members } = context.cluster;
-      const [voter, spare] = [selectOne(context), spareOf(context)];
+      const voter = selectOne(context);
+      const spare = spareOf(context);
       const nodes = [...members, spare];
       await wipe(spare);
       spare.configure("bootstrap", members);

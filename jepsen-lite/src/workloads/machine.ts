@@ -30,7 +30,8 @@ export function countersMachine(version: number): CountersMachine {
     version,
     initial: (): State => ({ counts: new Map(), sumOfVersions: 0 }),
     apply(state, key: number, context) {
-      const [count, applied] = [(state.counts.get(key) ?? 0) + 1, Math.min(version, context.version)];
+      const count = (state.counts.get(key) ?? 0) + 1;
+      const applied = Math.min(version, context.version);
       state.counts.set(key, count);
       state.sumOfVersions += applied;
       return { count, applied };

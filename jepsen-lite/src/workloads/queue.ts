@@ -142,7 +142,8 @@ function* violationsOf(
 
 function holdOf(message: QueueMessage<number>, now: () => number): Omit<Delivery["value"], "key"> {
   const { body, term, attempt } = message;
-  const [nowMs, leftMs] = [now(), message.remainingMs()];
+  const nowMs = now();
+  const leftMs = message.remainingMs();
   return { body, term, attempt, untilMs: leftMs > 0 ? nowMs + leftMs : 0 };
 }
 

@@ -83,7 +83,8 @@ function* violationsOf(history: History, results: readonly Result[]): Generator<
       observationsOf<Progress>(history, f).map(({ value }) => value),
       ({ id }) => id,
     );
-  const [started, saved] = [byRun("run-started"), byRun("step-saved")];
+  const started = byRun("run-started");
+  const saved = byRun("step-saved");
   const [firstId] = results.length < historyLimit ? [...started.keys()].sort() : [];
   const firstMs = Date.parse((firstId ?? results[0]?.id ?? "").slice(idPrefix.length));
   for (const [at, result] of results.entries()) {

@@ -79,7 +79,8 @@ export function asStopReason(error: unknown): QuorateError {
  */
 export function limitLogger(logger: Logger, clock: Pick<Clock, "nowMs">): Logger {
   const limited = (level: keyof Logger): Logger["info"] => {
-    let [count, endMs] = [0, Number.NEGATIVE_INFINITY];
+    let count = 0;
+    let endMs = Number.NEGATIVE_INFINITY;
     return (fields, message) => {
       let omitted = 0;
       if (clock.nowMs() >= endMs) [omitted, count, endMs] = [count - 20, 0, clock.nowMs() + 10_000];

@@ -31,7 +31,9 @@ export function losslessJson(value: unknown, name: string, acceptsBytes: boolean
 
 /** Throws if the JSON text is nested more deeply than `losslessJson` allows. Does not parse the text. */
 export function requireShallowJson(text: string): void {
-  for (let [at, depth, isInString] = [0, 0, false]; at < text.length; at += 1) {
+  let depth = 0;
+  let isInString = false;
+  for (let at = 0; at < text.length; at += 1) {
     const char = text[at];
     if (char === "\\") at += 1;
     else if (char === '"') isInString = !isInString;

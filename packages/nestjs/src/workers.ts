@@ -35,7 +35,8 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
 
   async onApplicationBootstrap(): Promise<void> {
     try {
-      const [works, queues] = [discoverWork(this.#modules), discoverQueues(this.#modules)];
+      const works = discoverWork(this.#modules);
+      const queues = discoverQueues(this.#modules);
       if (this.#options.workers === false) return;
       const starts = new Map<DeclaredWork, () => Running | undefined>();
       for (const work of works)

@@ -53,7 +53,8 @@ function blockedOperation(): { operation: () => Promise<void>; end: () => void; 
 describe("a fenced resource", () => {
   it("rejects an older term, and allows concurrent operations in the newest term", async () => {
     const resource = await FencedResource.open({ resource: "files", store: memoryStore() });
-    const [first, second] = [blockedOperation(), blockedOperation()];
+    const first = blockedOperation();
+    const second = blockedOperation();
     const both = [resource.run(7, first.operation), resource.run(7, second.operation)];
     await Promise.all([first.begun, second.begun]);
     first.end();

@@ -27,7 +27,8 @@ describe("twenty sessions of one client", () => {
 
   it("pass on their leases promptly and without overlap after a partition", () =>
     withLeases({ seed: 3 }, async ({ world, connect }) => {
-      const [client, successor] = [connect("client", 60_000), connect("successor", 60_000)];
+      const client = connect("client", 60_000);
+      const successor = connect("successor", 60_000);
       await holdAll(world, client);
       const inherited = Promise.all(names.map((name) => successor.lease.acquire(name)));
       await world.sleep(1_000);

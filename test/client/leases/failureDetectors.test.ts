@@ -48,7 +48,8 @@ describe("a witness", () => {
 
   it("respects lock delays, infinite TTLs and other clients, also after a restart from a snapshot", async () => {
     await onStage({}, async (world) => {
-      const [dead, other] = [world.connect("dead"), world.connect("other")];
+      const dead = world.connect("dead");
+      const other = world.connect("other");
       await dead.lease.acquire("a");
       await dead.lease.acquire("b", { lockDelayMs: 5_000 });
       await dead.lease.acquire("c", { ttlMs: Infinity });

@@ -32,7 +32,8 @@ function countedClient({ world, cluster }: Stage, name: string) {
 describe("a lease handover", () => {
   it("takes four round trips: two for the release and two for the claim", () =>
     withLeases({ seed: 1, ...latency }, async ({ world, connect }) => {
-      const [a, b] = [connect("a", longTtlMs), connect("b", longTtlMs)];
+      const a = connect("a", longTtlMs);
+      const b = connect("b", longTtlMs);
       const held = await a.lease.acquire("x");
       const next = b.lease.acquire("x");
       await world.sleep(1_000);
@@ -45,7 +46,8 @@ describe("a lease handover", () => {
 
   it("takes four round trips after a resignation", () =>
     withLeases({ seed: 2, ...latency }, async ({ world, connect }) => {
-      const [a, b] = [connect("a", longTtlMs), connect("b", longTtlMs)];
+      const a = connect("a", longTtlMs);
+      const b = connect("b", longTtlMs);
       const options = {
         ttlMs: longTtlMs,
         renewDeadlineMs: longTtlMs / 2,

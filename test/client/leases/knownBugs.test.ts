@@ -193,7 +193,8 @@ describe("the deadline of a holder", () => {
 
   it("awslabs PR 116, kubernetes#131867: is not extended by a response after expiry or release", () => {
     const clock = virtualClock();
-    const [late, released] = [heldOn(busy(clock)), heldOn(busy(clock))];
+    const late = heldOn(busy(clock));
+    const released = heldOn(busy(clock));
     const sentMs = clock.bootMs();
     for (const lease of [late, released]) lease.renewed(sentMs, named);
     clock.stall(1_000);
@@ -233,7 +234,8 @@ describe("the deadline of a holder", () => {
 describe("the state machine", () => {
   it("CURATOR-604, #620, #696: keeps a restarted client's new session separate from its old one", () => {
     const log = createLog();
-    const [old, other] = [new TestSession(log), new TestSession(log)];
+    const old = new TestSession(log);
+    const other = new TestSession(log);
     old.acquire("x");
     other.acquire("y");
     expire(log, old);

@@ -51,7 +51,9 @@ describe("with a leader crash every half TTL", () => {
 describe("with two leader changes per second", () => {
   it.each(["transfer", "crash"])("a dead holder expires and a live one does not (%s)", (cause) =>
     withLeases({ seed: 53, withinMs: 30_000 }, async ({ world, stage, connect, holders }) => {
-      const [live, dead, waiter] = [connect("live", ttlMs), connect("dead", ttlMs), connect("waiter", ttlMs)];
+      const live = connect("live", ttlMs);
+      const dead = connect("dead", ttlMs);
+      const waiter = connect("waiter", ttlMs);
       const kept = await live.lease.acquire("kept");
       await dead.lease.acquire("x");
       void waiter.lease.acquire("x");

@@ -167,7 +167,8 @@ describe("a live application", () => {
   it.each(["inline", "worker"] as const)(
     "deletes its file when it closes, but still listens (%s)",
     async (isolation) => {
-      const [dataDir, link] = [temporaryDirectory(), `${temporaryDirectory()}/link`];
+      const dataDir = temporaryDirectory();
+      const link = `${temporaryDirectory()}/link`;
       await using cluster = await join({ id: "a", dataDir, isolation });
       linkSync(`${dataDir}/${socketsIn(dataDir)[0]}`, link);
       await cluster.close();

@@ -30,7 +30,8 @@ function withDrift(
   return withLeases({ seed, mayOverlap, withinMs: 20 * ttlMs }, (leases) => {
     const { world, connect } = leases;
     const random = createRandom(seed, "trial");
-    const [holder, waiter] = [connect("holder"), connect("waiter")];
+    const holder = connect("holder");
+    const waiter = connect("waiter");
     for (const name of [...world.nodes, "holder", "waiter", "c"])
       world.setClockRate(name, 1 + 0.0095 * (2 * random.fraction() - 1));
     return script({ ...leases, holder, waiter, random });

@@ -93,7 +93,8 @@ function start(name: string, failureDetector = "witness"): Holder {
 }
 
 async function expectNoOverlap(first: Holder, second: Holder): Promise<void> {
-  const [held, next] = [await first.waitFor("held"), await second.waitFor("held")];
+  const held = await first.waitFor("held");
+  const next = await second.waitFor("held");
   const over = await first.waitFor("over");
   expect(next.term).toBeGreaterThan(held.term);
   expect(over.lastMs).toBeLessThan(next.atMs);

@@ -8,7 +8,8 @@ describe("a client with more leases than fit into one session", () => {
 
   it("holds or waits for all of them, and can still take a lock", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
-      const [a, b] = [world.connect("a"), world.connect("b")];
+      const a = world.connect("a");
+      const b = world.connect("b");
       const held = await Promise.all(sets.map((set) => a.lease.acquire(set)));
       const waiting = Promise.all(sets.map((set) => b.lease.acquire(set)));
       await world.sleep(20_000);

@@ -29,7 +29,8 @@ it("does not take a client behind a tunnel for a local one", async () => {
   using network = new NamespaceNetwork(["far"]);
   await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0" });
   const options = { endpoints: [cluster.node.address] };
-  const [port, path] = [Number(new URL(cluster.node.address).port), `${temporaryDirectory()}/tunnel`];
+  const port = Number(new URL(cluster.node.address).port);
+  const path = `${temporaryDirectory()}/tunnel`;
   const near = createServer((socket) =>
     pipeline(socket, connect(port, "127.0.0.1"), socket, () => {}),
   ).listen(path);

@@ -77,7 +77,8 @@ itUnderFaults(
 
 it("a barrier survives a crash unless it is attached, and disposal removes only its own setting", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
-    const [a, b] = [world.connect("a", { sessionTtlMs: 1_500 }), world.connect("b")];
+    const a = world.connect("a", { sessionTtlMs: 1_500 });
+    const b = world.connect("b");
     const barrier = b.barrier("kept");
     const before = await barrier.set();
     await barrier.remove();

@@ -50,7 +50,8 @@ itUnderFaults(
 describe("a group", () => {
   it("registers a member again after a lost session, with its latest data", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
-      const [a, b] = [world.connect("a", { sessionTtlMs: 1_500 }), world.connect("b")];
+      const a = world.connect("a", { sessionTtlMs: 1_500 });
+      const b = world.connect("b");
       const member = await a.group("api").join({ id: "x", data: 1 });
       const { term, signal } = member;
       await member.update(2);
@@ -101,7 +102,8 @@ describe("a group", () => {
 
   it("lists a member that waits for its lease again, but not after it has left", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
-      const [a, b] = [world.connect("a"), world.connect("b")];
+      const a = world.connect("a");
+      const b = world.connect("b");
       const member = await a.group("api").join({ id: "x", data: 1 });
       expect(await b.lease.get(member.lease.name)).toMatchObject({ holder: "a" });
       const taking = b.lease.acquire(member.lease.name);

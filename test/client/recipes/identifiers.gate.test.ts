@@ -34,7 +34,9 @@ async function idsOfCluster(dataDir: string): Promise<Id[]> {
 
 it("names differ between recipes, names and namespaces, and a restore keeps them but repeats no term", async () => {
   const directory = temporaryDirectory();
-  const [original, backup, restored] = [`${directory}/0`, `${directory}/backup`, `${directory}/1`];
+  const original = `${directory}/0`;
+  const backup = `${directory}/backup`;
+  const restored = `${directory}/1`;
   const first = await join({ id: "a", dataDir: original });
   await first.kv.put("k", 1, { timeoutMs: 30_000 });
   await first.close();

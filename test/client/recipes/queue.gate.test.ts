@@ -289,7 +289,8 @@ it.each(["queue", "client"])(
       const observer = world.connect("observer");
       const outcomes = new Set<string>();
       for (let delayMs = 0; delayMs < 60; delayMs += 2) {
-        const [name, options] = [`q${delayMs}`, { maxAttempts: 1, visibilityTimeoutMs: 1_000 }];
+        const name = `q${delayMs}`;
+        const options = { maxAttempts: 1, visibilityTimeoutMs: 1_000 };
         const worker = world.connect(name);
         const queue = worker.queue(name, options);
         const receiving = queue.receive().then(
@@ -313,7 +314,8 @@ it.each(["queue", "client"])(
 
 it.each([1, 300])("skips %i dead receivers, even if each call uses a new queue object", async (count) => {
   await virtualCluster({ nodes: 1 }, async (world) => {
-    const [dead, app] = [world.connect("dead"), world.connect("app")];
+    const dead = world.connect("dead");
+    const app = world.connect("app");
     for (let n = 0; n < count; n += 1) dead.queue("q").receive().catch(ignore);
     await world.sleep(1_000);
     world.crash("dead");
@@ -326,7 +328,8 @@ it.each([1, 300])("skips %i dead receivers, even if each call uses a new queue o
 
 it("wakes a receiver that waits behind 300 dead receivers", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
-    const [dead, app] = [world.connect("dead"), world.connect("app")];
+    const dead = world.connect("dead");
+    const app = world.connect("app");
     for (let n = 0; n < 300; n += 1) dead.queue("q").receive().catch(ignore);
     await world.sleep(1_000);
     const receiving = app.queue("q").receive({ timeoutMs: 4_000 });

@@ -63,7 +63,8 @@ it("starts the TTL of a key at once while the timers of messages wait", () =>
 
 it("wakes a waiting worker while the send is replicated", () =>
   virtualCluster({ link: { minDelayMs: 10, meanDelayMs: 0 } }, async (world) => {
-    const [sender, worker] = [world.connect("sender").queue("q"), world.connect("worker").queue("q")];
+    const sender = world.connect("sender").queue("q");
+    const worker = world.connect("worker").queue("q");
     const waitsMs: number[] = [];
     worker.process(({ body }) => void waitsMs.push(world.nowMs - Number(body)));
     for (let count = 0; count < 5; count += 1) {
@@ -98,7 +99,8 @@ it("wakes no worker for a send to a full queue", () =>
 it("wakes no worker for a send that cannot be received yet", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
     const cluster = world.connect("app");
-    const [queue, paused] = [cluster.queue("q"), cluster.queue("paused")];
+    const queue = cluster.queue("q");
+    const paused = cluster.queue("paused");
     const at = new Date(Date.UTC(2040, 0));
     await queue.send(0, { orderingKey: "k", deduplicationId: "id", at });
     await paused.pause();

@@ -10,7 +10,8 @@ itUnderFaults(
   ({ world, random, observer, progress }) => {
     const queue = observer.queue<number>("q", options);
     const latest = new Map<number, QueueMessage<number>>();
-    const [sent, acked] = [new Set<number>(), new Set<number>()];
+    const sent = new Set<number>();
+    const acked = new Set<number>();
     /** The deliveries whose ack succeeded or has an unknown outcome. */
     const acks = new Set<QueueMessage<number>>();
     let isSending = true;

@@ -14,7 +14,8 @@ it("acknowledges or dead-letters every message while consumers are killed", long
     const random = createRandom(1, "kills");
     const options = { visibilityTimeoutMs: 500, maxAttempts: 3 };
     const queue = world.connect("producer").queue<number>("q", options);
-    const [processed, acked] = [new Set<number>(), new Set<number>()];
+    const processed = new Set<number>();
+    const acked = new Set<number>();
     const errors: unknown[] = [];
     const consume = async (name: string): Promise<void> => {
       for (const own = world.connect(name, { sessionTtlMs: 1_500 }).queue<number>("q", options); ; ) {

@@ -137,7 +137,8 @@ describe("a dropped send", () => {
 
   scenario("does not warn about a repeat, or with replace: false", async (cluster, world) => {
     expectWarnings();
-    const [queue, worker] = [cluster.queue("q"), world.connect("worker").queue("q")];
+    const queue = cluster.queue("q");
+    const worker = world.connect("worker").queue("q");
     for (const time of [{ at: inMs(5_000) }, {}]) {
       const repeat = () => queue.send(1, { ...own, ...time });
       await repeat();

@@ -46,7 +46,8 @@ for (const [title, { healthy, failing, messages, workMs, concurrency, keys }] of
     const queue = world.connect("sender").queue<number>("q");
     const send = (body: number) => queue.send(body, keys > 0 ? { orderingKey: String(body % keys) } : {});
     await Promise.all(Array.from({ length: messages }, (_, body) => send(body)));
-    let [done, failed] = [0, 0];
+    let done = 0;
+    let failed = 0;
     for (let at = 0; at < healthy; at += 1)
       start(world, `healthy${at}`, () => world.sleep(workMs).then(() => done++), options);
     for (let at = 0; at < failing; at += 1) start(world, `broken${at}`, () => ++failed && broken(), options);

@@ -284,7 +284,8 @@ itUnderFaults(
           await sleep(random.happens(0.03) ? 1_500 : 200);
           if (random.happens(0.1)) broken();
           message.check();
-          const [key, position] = [message.body % 3, Math.floor(message.body / 3)];
+          const key = message.body % 3;
+          const position = Math.floor(message.body / 3);
           if (![0, 1].includes(position - Number(finished[key]))) violations.push(message.body);
           finished[key] = position;
           progress();

@@ -61,7 +61,8 @@ describe("a semaphore", () => {
       for (const capacity of [0, 1.5, 1_025])
         expect(() => cluster.semaphore("s", { capacity })).toThrow(/from 1 to 1024/);
       const semaphore = cluster.semaphore("s", { capacity: 2 });
-      const [first, second] = [await semaphore.acquire(), await semaphore.acquire()];
+      const first = await semaphore.acquire();
+      const second = await semaphore.acquire();
       const invalid = { code: "INVALID_ARGUMENT", outcome: "none" };
       await expect(semaphore.acquire({ preempt: true })).rejects.toMatchObject(invalid);
       await expect(first.downgrade()).rejects.toMatchObject(invalid);
@@ -113,7 +114,8 @@ describe("a read-write lock", () => {
       void world.connect("dead").readWriteLock("rw").read.acquire();
       await world.sleep(200);
       world.crash("dead", { silent: true });
-      const [reading, writing] = [read.acquire({ timeoutMs: 600 }), write.acquire()];
+      const reading = read.acquire({ timeoutMs: 600 });
+      const writing = write.acquire();
       await world.sleep(100);
       const downgrading = writer.downgrade();
       expect(() => writer.check()).toThrow();

@@ -110,7 +110,8 @@ test("rejects lead() if close() follows an uncaught exception", async (world) =>
 
 it.each(["run", "message"])("completes a long %s beside a leader that keeps crashing", async (kind) => {
   await virtualCluster({ nodes: 1, heartbeatMs: 500, seed: 1, withinMs: 600_000 }, async (world) => {
-    let [starts, isDone] = [0, false];
+    let starts = 0;
+    let isDone = false;
     const work = async () => {
       starts += 1;
       isDone = await sleep(60_000, true);

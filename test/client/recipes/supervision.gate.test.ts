@@ -250,7 +250,9 @@ it(
 it(
   "a group reports a member whose id is taken, and a watch that cannot start",
   inWorld(async (world) => {
-    const [a, b, c] = [world.connect("a"), world.connect("b"), world.connect("c")];
+    const a = world.connect("a");
+    const b = world.connect("b");
+    const c = world.connect("c");
     const first = await a.group("g").join({ id: "x" });
     const joining = b.group("g").join({ id: "x" });
     await world.sleep(35_000);

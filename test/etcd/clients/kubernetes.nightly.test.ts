@@ -13,7 +13,8 @@ const words = (line: string): string[] => line.split(/\s+/);
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 180_000, interval: 1_000 });
 
 async function controlPlane(urls: readonly string[]) {
-  const [dir, port] = [temporaryDirectory(), await freePortBlock(1)];
+  const dir = temporaryDirectory();
+  const port = await freePortBlock(1);
   for (const args of ["ca", "node api=127.0.0.1"])
     await run([process.execPath, quorateCommand, ...words(`cert ${args} --certs-dir ${dir}`)]);
   writeFileSync(`${dir}/tokens`, "test-token,admin,admin,system:masters\n");
@@ -37,7 +38,8 @@ contexts: [{ name: test, context: { cluster: test, user: test } }]`,
       }),
     startScheduler: () => start(words(`kube-scheduler --kubeconfig ${dir}/config --secure-port 0`)),
     async startApiServer() {
-      const [cert, key] = [`${dir}/node-api.crt`, `${dir}/node-api.key`];
+      const cert = `${dir}/node-api.crt`;
+      const key = `${dir}/node-api.key`;
       // The disabled admission plugins depend on a controller manager.
       const server = start(
         words(`kube-apiserver --etcd-servers ${urls} --etcd-compaction-interval 10s --event-ttl 30s

@@ -17,7 +17,9 @@ const ttlMs = 20_000;
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 120_000, interval: 500 });
 
 async function startMember(name: string, urls: readonly string[]) {
-  const [dir, port, bin] = [temporaryDirectory(), await freePortBlock(2), postgresqlPrograms()];
+  const dir = temporaryDirectory();
+  const port = await freePortBlock(2);
+  const bin = postgresqlPrograms();
   const options = { ...nobody(), cwd: dir, env: { ...process.env, HOME: dir } };
   const at = (number: number) => ({ listen: `127.0.0.1:${number}`, connect_address: `127.0.0.1:${number}` });
   const config = {

@@ -122,7 +122,9 @@ const conversation = fc
 type Security = "plain" | "TLS" | "mutual TLS";
 
 async function prepare(security: Security): Promise<{ node: NodeProcess; dial: () => Socket }> {
-  const [directory, port, host] = [temporaryDirectory(), await freePortBlock(2), "127.0.0.1"];
+  const directory = temporaryDirectory();
+  const port = await freePortBlock(2);
+  const host = "127.0.0.1";
   const suffix = security === "plain" ? "" : "s";
   const environment: Record<string, string> = {
     ...heapChecks,

@@ -110,7 +110,8 @@ export function updateLeaseTimer(model: Model, leader: Leader, store: number, no
 }
 
 function checkGrant(model: Model, before: number, after: number): void {
-  const [old, next] = [model.stores.grant(before), model.stores.grant(after)];
+  const old = model.stores.grant(before);
+  const next = model.stores.grant(after);
   if (next.term < old.term || (next.term === old.term && next.holder !== 0 && next.holder !== old.holder)) {
     throw new LeaseViolation("terms rise with every grant");
   }

@@ -16,7 +16,8 @@ async function hashesOf(seed) {
 
 if (!isMainThread) parentPort.postMessage(await hashesOf(workerData));
 else {
-  const [seed, where] = [Number(process.argv[2]), process.argv[3]];
+  const seed = Number(process.argv[2]);
+  const where = process.argv[3];
   const hashes =
     where === "worker"
       ? await new Promise((resolve, reject) => {

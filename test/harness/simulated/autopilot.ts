@@ -86,7 +86,8 @@ export function withReplicas(
       fleet.host(nodeIdOf(id)).stopping !== undefined;
     let committed: Configuration | undefined;
     world.always("no running member is evicted", () => {
-      const [before, after] = [committed, history.configuration?.configuration];
+      const before = committed;
+      const after = history.configuration?.configuration;
       committed = after;
       if (before === undefined || before === after) return true;
       return membersOf(before).every(({ id }) => isMember(after!, id) || mayGo(id));

@@ -193,12 +193,14 @@ export async function leasesPassedOn(clockRate = 1): Promise<ScenarioResult & { 
   leader.setClockRate(clockRate);
   const leases = workload.leases!;
   // The check takes the live holder, the holder that dies and the waiter, in this order.
-  const [living, waiting] = [leases.candidate(), leases.candidate()];
+  const living = leases.candidate();
+  const waiting = leases.candidate();
   let dying = leases.candidate();
   while (dying.ttlMs < 4_000) dying = leases.candidate();
   const clients = [living, dying, waiting];
   leases.candidate = () => clients.shift()!;
-  const [before, startMs] = [history.leaders.size, world.scheduler.nowMs];
+  const before = history.leaders.size;
+  const startMs = world.scheduler.nowMs;
   let lateMs = Infinity;
   const sample = (): void => {
     if (waiting.isHolder) lateMs = world.scheduler.nowMs - startMs - dying.ttlMs;

@@ -30,7 +30,8 @@ scenario(
   async ({ world, admin, app }) => {
     const lost = await app.lease.acquire("old/lease", { ttlMs: 3_000 });
     const kept = await app.lease.acquire("app/lease", { ttlMs: 3_000 });
-    const [ended, resumed] = [app.kv.watch({ prefix: "old/" }), app.kv.watch({ prefix: "app/" })];
+    const ended = app.kv.watch({ prefix: "old/" });
+    const resumed = app.kv.watch({ prefix: "app/" });
     await Promise.all([ended.started(), resumed.started()]);
     await admin.roles.revoke("app", "old/");
     await Promise.all([admin.kv.put("old/key", 1), admin.kv.put("app/key", 1)]);

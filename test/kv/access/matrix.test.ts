@@ -158,7 +158,8 @@ function requestOf(example: Example, session: number, nextPrefix = () => "app/")
     if (field === "session" || field === "sessions") return session;
     if (typeof value === "string" && nameFields.includes(field)) return nextPrefix() + value;
     if (field === "range") {
-      const [prefix, { from, to }] = [nextPrefix(), value as KeyRange];
+      const prefix = nextPrefix();
+      const { from, to } = value as KeyRange;
       return { from: prefix + from, to: prefix + to };
     }
     if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value;
@@ -205,7 +206,8 @@ describe.each(examples)("$kind", (example) => {
   const level = levels[example.kind] ?? "internal";
 
   it(`is allowed only at the level ${level}, and a denial changes and reveals nothing`, async () => {
-    const [fixture, empty] = [withData(), withAlias()];
+    const fixture = withData();
+    const empty = withAlias();
     const body = requestOf(example, fixture.session);
     const before = hashState(fixture.host.store);
     for (const user of users.filter((each) => !allowed[level].includes(each))) {

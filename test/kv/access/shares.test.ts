@@ -249,7 +249,8 @@ describe("on a node", () => {
 
   it("the many watches of one user delay neither the events nor the progress reports of another", async () => {
     const range = { from: "app/", to: "app0" };
-    const [hostile, other] = [fixture.connect("reader"), fixture.connect("other")];
+    const hostile = fixture.connect("reader");
+    const other = fixture.connect("other");
     for (let n = 0; n < 2_000; n += 1) hostile.watch({ range, filter: "deletes" });
     const last = hostile.watch({ range: { from: "app/last", to: "app/m" } });
     other.watch({ range: { from: "app/last", to: "app/m" } });

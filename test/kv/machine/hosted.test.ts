@@ -44,7 +44,8 @@ function push(host: MachineHost, sequence: number, version = 1, item = "x"): str
 }
 
 function install(from: MachineHost, to: MachineHost, meanwhile?: () => void): MachineHost {
-  const [view, restoration] = [from.machine.view(), to.machine.restore()];
+  const view = from.machine.view();
+  const restoration = to.machine.restore();
   meanwhile?.();
   for (const chunk of view.chunks()) restoration.add(chunk);
   restoration.finish();
@@ -118,7 +119,8 @@ describe("a hosted machine", () => {
   });
 
   it("uses only a whole image from the current leader", async () => {
-    const [leader, lacking] = [await hostWith(list), await hostWith()];
+    const leader = await hostWith(list);
+    const lacking = await hostWith();
     for (const host of [leader, lacking]) push(host, 1);
     leader.machine.view();
     const { offset = 0, pieces: [saved = new Uint8Array()] = [] } =

@@ -9,7 +9,8 @@ import { createLog, put, remove } from "./harness/log.ts";
 function createScene() {
   const log = createLog();
   const { state } = log;
-  const [holder, waiter] = [new TestSession(log), new TestSession(log)];
+  const holder = new TestSession(log);
+  const waiter = new TestSession(log);
   holder.run({ ...put("k", "v"), attached: true } as Command);
   const term = grantedTerm(holder.acquire("x"));
   waiter.acquire("x");
@@ -87,7 +88,8 @@ describe("applying an entry", () => {
 
   it("tells apart two waiters that a forged snapshot gave the same ticket", () => {
     const { log, state, waiter } = createScene();
-    const [first, second] = [new TestSession(log), new TestSession(log)];
+    const first = new TestSession(log);
+    const second = new TestSession(log);
     const term = grantedTerm(waiter.acquire("y"));
     first.acquire("y");
     second.acquire(["z", "y"]);

@@ -81,7 +81,8 @@ describe("a key TTL", () => {
       txn(each, write("pending", { ttlMs: 7 }));
       return each;
     }) as [Log, Log];
-    const [view, hash] = [viewOf(log.state), hashState(log.state)];
+    const view = viewOf(log.state);
+    const hash = hashState(log.state);
     expect(hashState(other.state)).not.toBe(hash);
     tick(log, 2 ** 35);
     Object.assign(other.state, restored(view));

@@ -118,7 +118,8 @@ describe("leases", () => {
   it("have the same hash after the same entries", () => {
     fc.assert(
       fc.property(leaseHistories, ({ entries }) => {
-        const [first, second] = [createStore(), createStore()];
+        const first = createStore();
+        const second = createStore();
         for (const entry of entries) applyWithEffects(first, entry);
         for (const entry of entries) applyWithEffects(second, { ...entry, data: entry.data.slice() });
         expect(hashState(second)).toBe(hashState(first));

@@ -43,7 +43,8 @@ function observe(state: StoreState): unknown {
 }
 
 describe("a packed store", () => {
-  const [plain, packed] = [createLog(), createLog()];
+  const plain = createLog();
+  const packed = createLog();
   const views: { plain: StoreState; packed: StoreState }[] = [];
 
   beforeAll(() => {
@@ -53,7 +54,8 @@ describe("a packed store", () => {
       return log.openSession();
     });
     for (let sequence = 1; sequence <= 6_000; sequence += 1) {
-      const [origin, command] = [{ session, sequence, ackedBelow: sequence }, anyCommand()];
+      const origin = { session, sequence, ackedBelow: sequence };
+      const command = anyCommand();
       expect(packed.runIn(origin, command)).toEqual(plain.runIn(origin, command));
       if (sequence % 1_900 === 0) views.push({ plain: viewOf(plain.state), packed: viewOf(packed.state) });
     }

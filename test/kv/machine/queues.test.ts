@@ -20,7 +20,8 @@ const ownIds = ["x", "y", "z"];
 const maxAttempts = 3;
 const maxCrashes = 5;
 const crashDelaysMs = [0, 2_000, 4_000];
-const [visibilityTimeoutMs, retentionMs] = [1_000, 20_000];
+const visibilityTimeoutMs = 1_000;
+const retentionMs = 20_000;
 const send = {
   kind: "sendMessage",
   name,
@@ -196,11 +197,10 @@ class Model {
 type Step = (fixture: Fixture, model: Model, random: ReturnType<typeof createRandom>) => void;
 
 const sendStep: Step = (fixture, model, random) => {
-  const [key, delayMs] = [
-    random.pick([undefined, undefined, "a", "b"]),
-    random.pick([undefined, undefined, 500]),
-  ];
-  const [ownId, replace] = [random.pick([undefined, undefined, ...ownIds]), random.happens(0.7)];
+  const key = random.pick([undefined, undefined, "a", "b"]);
+  const delayMs = random.pick([undefined, undefined, 500]);
+  const ownId = random.pick([undefined, undefined, ...ownIds]);
+  const replace = random.happens(0.7);
   const deduplication = ownId === undefined ? undefined : { id: ownId, windowMs: 1e9 };
   const result = fixture.run({
     ...send,
@@ -225,7 +225,8 @@ const sendStep: Step = (fixture, model, random) => {
 };
 
 const receiveStep: Step = (fixture, model, random) => {
-  const [session, max] = [random.pick(fixture.sessions), random.pick([1, 4])];
+  const session = random.pick(fixture.sessions);
+  const max = random.pick([1, 4]);
   const term = fixture.log.state.revision + 1;
   const workers = fixture.sessions.filter(() => random.happens(0.7));
   const messages = model
@@ -245,7 +246,8 @@ const answerStep: Step = (fixture, model, random) => {
   const item = model.items[random.below(model.items.length + 1)];
   if (!item?.term) return;
   const delivery = { name, id: item.id, term: item.term - random.pick([0, 0, 0, 1]) };
-  const [answer, delayMs] = [random.pick(["ack", "nack", "fail", "release"] as const), random.pick([0, 500])];
+  const answer = random.pick(["ack", "nack", "fail", "release"] as const);
+  const delayMs = random.pick([0, 500]);
   const isCurrent = item.state === "inFlight" && delivery.term === item.term;
   const unseen = random.happens(0.5) && ({ isUnseen: true } as const);
   const result = fixture.run({ kind: "settleMessage", ...delivery, answer, delayMs, reason: "r", ...unseen });
@@ -270,7 +272,9 @@ const timeStep: Step = (fixture, model, random) => {
 };
 
 const operatorStep: Step = (fixture, model, random) => {
-  const [choice, state, all] = [random.below(7), random.pick(messageStates), { name, from: 0, to: 0 }];
+  const choice = random.below(7);
+  const state = random.pick(messageStates);
+  const all = { name, from: 0, to: 0 };
   const id = model.items[random.below(model.items.length + 1)]?.id ?? 1;
   if (choice === 0) {
     fixture.run({ kind: "purgeMessages", ...all, state });
@@ -318,7 +322,9 @@ const steps = [
 ];
 
 itWithSeeds("behaves like the model, also after a restore", { count: 4, sizes: [1_500] }, (seed, length) => {
-  const [fixture, model, random] = [new Fixture(), new Model(), createRandom(seed, "queues")];
+  const fixture = new Fixture();
+  const model = new Model();
+  const random = createRandom(seed, "queues");
   const { state } = fixture.log;
   for (; model.step < length; model.step += 1) {
     const view = model.step % 7 === 0 ? viewOf(state) : undefined;

@@ -77,7 +77,8 @@ describe("the quota", () => {
   });
 
   it("lets clients connect, shrink, release, claim, delete and raise the quota while it is exceeded", () => {
-    const [holder, waiter] = [new TestSession(log), new TestSession(log)];
+    const holder = new TestSession(log);
+    const waiter = new TestSession(log);
     log.run(put("key", "value"));
     const term = grantedTerm(holder.run(acquire("lease", 65_536)));
     waiter.run(acquire("lease", 65_536));

@@ -67,14 +67,16 @@ describe("historical gets and counts", () => {
     };
     const anyKey = (): string => `k${random(1 + random(150))}`;
     const write = (): void => {
-      const [next, key] = [new Map(states.at(-1)), anyKey()];
+      const next = new Map(states.at(-1));
+      const key = anyKey();
       const isDelete = random(2) === 0 && next.delete(key);
       log.run(isDelete ? remove(key) : put(key, "v"));
       states.push(isDelete ? next : next.set(key, states.length));
     };
     const check = (state: StoreState): void => {
       for (let n = 0; n < 300; n += 1) {
-        const [revision, key] = [state.revision - random(1_400), anyKey()];
+        const revision = state.revision - random(1_400);
+        const key = anyKey();
         const keys = [...(states[revision]?.keys() ?? [])].filter((each) => each >= key && each < "k7");
         const { pairs } = read(state, { range: singleKeyRange(key), revision }, write);
         expect(pairs[0]?.modRevision).toBe(states[revision]?.get(key));

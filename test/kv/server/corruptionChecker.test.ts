@@ -56,7 +56,8 @@ function applyUpTo({ host }: TestNode, first: number, last: number): void {
 
 describe("the corruption checker", () => {
   it("reports nothing for equal stores, including one restored from a snapshot", () => {
-    const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
+    const leader = replica("a", "leader");
+    const follower = replica("b", "follower");
     applyUpTo(leader, 1, 3_000);
     const restoration = follower.host.machine.restore();
     for (const chunk of leader.host.machine.view().chunks()) restoration.add(chunk);
@@ -72,7 +73,8 @@ describe("the corruption checker", () => {
   });
 
   it("reports the index and the leader if a value differs", () => {
-    const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
+    const leader = replica("a", "leader");
+    const follower = replica("b", "follower");
     applyUpTo(leader, 1, checkIntervalEntries);
     applyUpTo(follower, 1, 3_999);
     follower.host.machine.apply(write(4_000, 7));
@@ -101,10 +103,8 @@ describe("the corruption checker", () => {
         silentLogger,
         systemClock(),
       );
-    const [leader, follower] = [
-      replica("a", "leader", await load(usual)),
-      replica("b", "follower", await load(apply)),
-    ];
+    const leader = replica("a", "leader", await load(usual));
+    const follower = replica("b", "follower", await load(apply));
     const command = {
       kind: "machineCommand",
       name: "m",
@@ -125,7 +125,8 @@ describe("the corruption checker", () => {
   });
 
   it("skips an index for which it has no digest", () => {
-    const [leader, late] = [replica("a", "leader"), replica("b", "follower")];
+    const leader = replica("a", "leader");
+    const late = replica("b", "follower");
     applyUpTo(leader, 1, checkIntervalEntries);
     late.host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
     expect(late.checker.warning).toBeUndefined();

@@ -7,7 +7,8 @@ import { serverOf } from "../harness/clientWire.ts";
 import { FakeRaftNode, Gate } from "../harness/fakeRaftNode.ts";
 
 it("expires keys as fast as writers can fill the write window, and then stops proposing", async () => {
-  const [clock, host] = [virtualClock(), createMachineHost()];
+  const clock = virtualClock();
+  const host = createMachineHost();
   const node = new FakeRaftNode(host.machine);
   const server = serverOf(node, host, clock, {});
   let written = 0;

@@ -23,7 +23,8 @@ describe("a leader's term", () => {
   });
 
   it("starts no task if it ends before its read index arrives", async () => {
-    const [fixture, gate] = [new SessionFixture(), new Gate()];
+    const fixture = new SessionFixture();
+    const gate = new Gate();
     fixture.node.onRead = () => gate.promise;
     const term = fixture.start().current;
     fixture.node.startTerm(2, false);
@@ -81,8 +82,10 @@ describe("the observers of the store", () => {
   }
 
   it("learn of changed permissions before any of them sees the entry or the snapshot", () => {
-    const [fixture, follower] = [new SessionFixture(), createMachineHost()];
-    const [byEntry, bySnapshot] = [observed(fixture.host), observed(follower)];
+    const fixture = new SessionFixture();
+    const follower = createMachineHost();
+    const byEntry = observed(fixture.host);
+    const bySnapshot = observed(follower);
     fixture.commit({ kind: "addUser", name: "u", roles: [], hashes: [] });
     fixture.open();
     const restoration = follower.machine.restore();

@@ -225,7 +225,8 @@ describe("many waiters at the end of the grace period", () => {
   });
 
   it("get their leases one batch at a time", async () => {
-    let [mostAtOnce, inFlight] = [0, 0];
+    let mostAtOnce = 0;
+    let inFlight = 0;
     let before = 0;
     node.onPropose = async () => {
       inFlight += 1;

@@ -67,7 +67,8 @@ async function mostPerTurn(wire: ClientWire, count: number): Promise<number> {
 describe("the time budget", () => {
   it("spreads a large frame over many turns and serves another connection meanwhile", async () => {
     serve();
-    const [busy, other] = [connected(), connected()];
+    const busy = connected();
+    const other = connected();
     const frame = pack(
       requestsToWire(times(5_000, 0).map((_, id) => ({ id, timeoutMs: 1, body: { kind: "status" } }))),
     );
@@ -169,7 +170,9 @@ describe("expensive writes", () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     node.proposed.length = 0;
-    const [busy, gone, other] = [connected(), connected(), connected()];
+    const busy = connected();
+    const gone = connected();
+    const other = connected();
     busy.request(...times(11, execute(manyGets)), { kind: "keepAlive", session: 1 });
     gone.request(execute(manyGets));
     other.request(execute(put("other")));
@@ -266,7 +269,8 @@ describe("the memory bounds", () => {
   it("reject the request bytes of the connection that exceeds its share", async () => {
     serve({ maxPendingBytes: 400_000 });
     node.onPropose = () => new Gate().promise;
-    const [busy, other] = [connected(), connected()];
+    const busy = connected();
+    const other = connected();
     busy.request(...times(5, execute(put("k", 100_000))));
     await settle();
     other.request(execute(put("k", 100_000)));
@@ -299,7 +303,8 @@ describe("the memory bounds", () => {
       }
     }
     serve({ maxLargeFrames: 1 });
-    const [first, second] = [connect(server, new PartialWire()), connect(server, new PartialWire())];
+    const first = connect(server, new PartialWire());
+    const second = connect(server, new PartialWire());
     for (const wire of [first, second, first, second]) wire.arrive();
     await settle();
     expect([first.chunks, second.chunks]).toEqual([2, 1]);

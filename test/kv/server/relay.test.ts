@@ -115,12 +115,10 @@ class StalledChannel implements Channel {
 
 it("pauses a relay whose client does not read, and closes the largest at the limit", async () => {
   const clock = virtualClock();
-  const [slow, slowMember, other, otherMember] = [
-    new StalledChannel(),
-    new StalledChannel(),
-    new StalledChannel(),
-    new StalledChannel(),
-  ];
+  const slow = new StalledChannel();
+  const slowMember = new StalledChannel();
+  const other = new StalledChannel();
+  const otherMember = new StalledChannel();
   const network: Network = {
     listen: () => Promise.reject(),
     dial: async (to) => ({ channel: to === "slow" ? slowMember : otherMember, hello: {} }),
@@ -152,7 +150,8 @@ it.each(["reachable", "unreachable"])(
   "counts a relay to a %s member until its sockets have closed",
   async (to) => {
     const clock = virtualClock();
-    const [client, member] = [new StalledChannel(), new StalledChannel()];
+    const client = new StalledChannel();
+    const member = new StalledChannel();
     const network: Network = {
       listen: () => Promise.reject(),
       dial: () => (to === "reachable" ? Promise.resolve({ channel: member, hello: {} }) : Promise.reject()),

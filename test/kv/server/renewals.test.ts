@@ -55,7 +55,8 @@ describe("a batch renewal", () => {
   });
 
   it("excludes sessions that have ended or whose leases have changed", async () => {
-    const [living, other] = [open(), open()];
+    const living = open();
+    const other = open();
     const state = host.store.sessions.get(other);
     if (state !== undefined) state.version = 7;
     expect(await renewed(living, 999, other)).toEqual([999, other]);

@@ -62,11 +62,9 @@ it.each([1, 20_000])(
   async (bytes) => {
     const wire = connected();
     const [known] = requestsToWire([{ id: 4, timeoutMs: 5_000, body: put("key", bytes) }]);
-    const [unknownKind, unknownField, emptyKey] = [
-      [1, 5_000, 99, 0],
-      [2, 5_000, 1, 64, "key", 0, "new"],
-      [3, 5_000, 1, 0, "", 0],
-    ];
+    const unknownKind = [1, 5_000, 99, 0];
+    const unknownField = [2, 5_000, 1, 64, "key", 0, "new"];
+    const emptyKey = [3, 5_000, 1, 0, "", 0];
     wire.raw(pack([unknownKind, unknownField, emptyKey, known]));
     await settle();
     expect(wire.codes()).toEqual(["UPGRADE_PENDING", "UPGRADE_PENDING", "INVALID_ARGUMENT", "executed"]);
@@ -100,7 +98,8 @@ describe("a hello", () => {
 
 describe("a faulty client", () => {
   it("is disconnected with a reason if it sends garbage, without affecting other clients", async () => {
-    const [broken, other] = [connected(), connected()];
+    const broken = connected();
+    const other = connected();
     broken.raw(Uint8Array.of(0xc1, 0xff, 0x00, 0x93));
     expect(broken.closeReason).toContain("malformed request frame");
     other.request(put("key"));
@@ -165,7 +164,8 @@ describe("the server", () => {
   });
 
   it("requests a read index in the same turn as a concurrent write", async () => {
-    const [reads, proposed] = [node.reads, node.proposed.length];
+    const reads = node.reads;
+    const proposed = node.proposed.length;
     connected().request(put("key"), get);
     await new Promise((resolve) => setImmediate(resolve));
     expect([node.reads - reads, node.proposed.length - proposed]).toEqual([1, 1]);
@@ -314,7 +314,8 @@ describe("limits", () => {
     serve({ maxRequestsPerConnection: 2, maxRequests: 3 });
     const gate = new Gate();
     node.onPropose = () => gate.promise;
-    const [one, two] = [connected(), connected()];
+    const one = connected();
+    const two = connected();
     one.request(put("a"), put("b"), put("c"));
     two.request(put("d"), put("e"));
     await settle();
@@ -479,7 +480,8 @@ describe("an announcement", () => {
   });
 
   it("is repeated only to a client that waits for a slow response", async () => {
-    const [idle, waiting] = [connected(), connected()];
+    const idle = connected();
+    const waiting = connected();
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     waiting.request(put("key"));

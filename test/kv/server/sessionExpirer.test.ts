@@ -96,7 +96,8 @@ describe("an idle session", () => {
 
 describe("once an expiry is proposed", () => {
   it("keep-alives are confirmed only for other sessions", async () => {
-    const [idle, other] = [fixture.open(), fixture.open()];
+    const idle = fixture.open();
+    const other = fixture.open();
     await clock.pass(3_000);
     await keepAlive(other);
     const gate = new Gate();

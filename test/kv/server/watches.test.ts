@@ -96,7 +96,8 @@ describe("a watch on a node", () => {
   it("starts after the read index by default, and waits for a future start revision", async () => {
     puts(3);
     const wire = connected();
-    const [now, ahead] = [wire.watch({ from: 0 }), wire.watch({ from: 6 })];
+    const now = wire.watch({ from: 0 });
+    const ahead = wire.watch({ from: 6 });
     await settle();
     expect(wire.of(now)).toEqual([{ kind: "watching", revision: 3 }]);
     puts(4);
@@ -127,7 +128,8 @@ describe("a watch on a node", () => {
   it("ends with a resumable revision if its client reads too slowly", async () => {
     applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions: 100 } });
     const wire = connected();
-    const [slow, stuck] = [wire.watch(), wire.watch()];
+    const slow = wire.watch();
+    const stuck = wire.watch();
     puts(3, "k", 100_000);
     await settle();
     puts(20);
@@ -325,7 +327,8 @@ describe("a watch on a node", () => {
 
   it("receives a revision that is larger than the connection's buffer limit", async () => {
     serve({ busyBytes: 500_000, maxUnsentBytes: 2_000_000 });
-    const [session, others] = [1, 200];
+    const session = 1;
+    const others = 200;
     applyTo(host.machine, { kind: "openSession", ttlMs: 10_000 });
     for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 20_000);
     const wire = connected();

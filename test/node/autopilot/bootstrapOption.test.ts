@@ -52,7 +52,8 @@ describe.each([true, false])("bootstrap: false with autopilot: %s", (autopilot) 
 
   it("makes no promise to a coordinator", async () => {
     const { start } = await setUp("ab", autopilot);
-    const [a, b] = [await start("a"), await start("b", { bootstrap: false })];
+    const a = await start("a");
+    const b = await start("b", { bootstrap: false });
     await expect.poll(() => a.node.status().warnings.map(toMessage).join(), patiently).toContain(ruledOut);
     await b.close();
     await (await start("b")).kv.put("k", 1);
@@ -61,7 +62,9 @@ describe.each([true, false])("bootstrap: false with autopilot: %s", (autopilot) 
 
 it("lets a node with bootstrap: false join a running cluster", async () => {
   const { start, directory, log } = await setUp("abc", true);
-  const [a, b, c] = [await start("a"), await start("b"), await start("c")];
+  const a = await start("a");
+  const b = await start("b");
+  const c = await start("c");
   await b.kv.put("k", 1);
   await c.kv.get("k");
   await a.close();

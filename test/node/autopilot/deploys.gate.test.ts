@@ -68,7 +68,8 @@ describe("a voter that the quorum needs", () => {
     [{ timeoutMs: Infinity, signal: AbortSignal.abort() }, 2_000],
   ])("stops and reports the failure at the limit of close(%o)", (options, limitMs) =>
     withSlowSpare(async (fleet, world) => {
-      const [cluster, startMs] = [fleet.node("n2"), world.nowMs];
+      const cluster = fleet.node("n2");
+      const startMs = world.nowMs;
       await expect(cluster.close(options)).rejects.toMatchObject({
         code: "TIMED_OUT",
         message: expect.stringContaining("Could not hand the vote"),

@@ -21,7 +21,8 @@ function counter(version = 1, trouble: (state: State, command: string) => void =
   });
 }
 
-const [v1, v2] = [counter(1), counter(2)];
+const v1 = counter(1);
+const v2 = counter(2);
 const large = "x".repeat(1_000_000);
 const recurse = (): number => 1 + recurse();
 const overflowing = counter(1, (_, command) => void (command === "deep" && recurse()));
@@ -112,10 +113,8 @@ describe("a machine that only some nodes have", () => {
     }));
 
   it("settles on one leader with several machines", async () => {
-    const [y, z] = [
-      { ...v1, name: "y" },
-      { ...v1, name: "z" },
-    ];
+    const y = { ...v1, name: "y" };
+    const z = { ...v1, name: "z" };
     await deployed([[v1], [v1, y], [y]], [9, 1, 9], async (fleet) => {
       expect([await fleet.propose(v1), await fleet.propose(y)]).toEqual([1, 1]);
       expect(await fleet.stableLeader()).toBe("n2");
@@ -179,7 +178,8 @@ describe("a rolling deployment", () => {
     });
 
   it.each(["n1", "n2", "n3"])("with minVersion fails no request of any replica if %s leads", (leader) => {
-    const [old, next] = [release(1), release(2, { minVersion: 1 })];
+    const old = release(1);
+    const next = release(2, { minVersion: 1 });
     return deployed([[old], [old], [old]], [], async (fleet) => {
       await fleet.lead(leader);
       const replicas = [old, old, old];
@@ -210,7 +210,8 @@ describe("a rolling deployment", () => {
   });
 
   it.each([{}, { minVersion: 2 }])("with %j runs no command under version 1, and warns", (lowest) => {
-    const [old, next] = [release(1, { minVersion: 1 }), release(3, lowest)];
+    const old = release(1, { minVersion: 1 });
+    const next = release(3, lowest);
     return deployed([[old], [old], [next]], [], async (fleet) => {
       await expect(fleet.propose(next)).rejects.toMatchObject({ code: "UPGRADE_PENDING", outcome: "none" });
       expect(await fleet.warnings()).toEqual([

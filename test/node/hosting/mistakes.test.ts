@@ -102,7 +102,8 @@ describe("an apply that returns the next state", () => {
     [[], (state, item) => (item === 0 ? state.splice(0) : state.push(item))],
     [[1, 2], (state, item) => state.filter((each: number) => each !== item)],
   ])("is not mistaken for correct code (%#)", async (initial, apply) => {
-    const [one, plain] = [await replica({ initial: () => initial, apply }), structuredClone(initial)];
+    const one = await replica({ initial: () => initial, apply });
+    const plain = structuredClone(initial);
     for (const command of [0, 1, 0, 1])
       expect(one.propose(command)).toBe(JSON.stringify(apply(plain, command, { index: 1, version: 1 })));
     await one.clock.pass(5_000);

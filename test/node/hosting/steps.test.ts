@@ -105,7 +105,8 @@ async function started() {
 
 describe("a large machine", () => {
   it("has exact snapshots and results while commands arrive between the steps of an image", async () => {
-    const [one, other] = [await started(), await replica()];
+    const one = await started();
+    const other = await replica();
     const offsets = new Set<number>();
     for (let count = 2; count <= 9; count += 1) {
       one.propose(count);
@@ -134,7 +135,8 @@ describe("a large machine", () => {
   });
 
   it("abandons an image if a snapshot is installed", async () => {
-    const [one, ahead] = [await started(), await started()];
+    const one = await started();
+    const ahead = await started();
     ahead.propose(2);
     void one.run.takeImage();
     one.install(ahead.host.machine.view().chunks());
@@ -143,7 +145,8 @@ describe("a large machine", () => {
   });
 
   it("hashes the state as of the check, however far behind the code is", async () => {
-    const [prompt, late] = [await started(), await replica()];
+    const prompt = await started();
+    const late = await replica();
     const digests: (MachineDigest | undefined)[] = [];
     late.propose(1);
     for (const one of [prompt, late]) one.run.digest(0, (digest) => digests.push(digest));
@@ -155,11 +158,13 @@ describe("a large machine", () => {
   });
 
   it("runs its commands before the leader's image replaces them", async () => {
-    const [leader, late] = [await started(), await replica()];
+    const leader = await started();
+    const late = await replica();
     void leader.run.takeImage();
     leader.work();
     const { offset, pieces } = leader.stored().base;
-    const [data, result] = [Buffer.concat(pieces), late.propose(1)];
+    const data = Buffer.concat(pieces);
+    const result = late.propose(1);
     late.apply({
       kind: "machineImage",
       leaderTerm: 1,

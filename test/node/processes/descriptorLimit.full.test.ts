@@ -11,7 +11,8 @@ afterEach(closeAll);
 
 it("keeps descriptors for storage, peers and health checks", async () => {
   await using cluster = await RealCluster.prepare({ size: 3 });
-  const [a, b] = [cluster.node("a"), cluster.node("b")];
+  const a = cluster.node("a");
+  const b = cluster.node("b");
   a.start({ wrap: (args) => ["bash", "-c", 'ulimit -n 256; exec "$@"', "bash", ...args] });
   b.start();
   cluster.node("c").start();

@@ -26,7 +26,8 @@ describe("a mount point", () => {
   it("is a data directory for cluster, doctor, snapshot, rebuild and node", async ({ skip }) => {
     const missing = missingRequirement(["mount", "umount"], true);
     if (missing !== undefined) skip(missing);
-    const [first, dataDir] = [mountVolume(), mountVolume()];
+    const first = mountVolume();
+    const dataDir = mountVolume();
     const port = await freePortBlock(1);
     const listen = `ws://127.0.0.1:${port}`;
     await using cluster = new SupervisorProcess([

@@ -257,7 +257,8 @@ it("sends its status unasked while it starts, and then only once per second", as
     "nothing arrives between two responses",
     () => batches.slice(-2).join(" ") === "resolve,status resolve,status",
   );
-  const [from, { lastIndex }] = [batches.length, node.status()];
+  const from = batches.length;
+  const { lastIndex } = node.status();
   for (let count = 0; count < 100; count += 1) await kv.put("key", count);
   const withFrames = batches.slice(from).filter((batch) => batch.includes("frame"));
   expect(withFrames.length).toBeGreaterThanOrEqual(100);

@@ -77,7 +77,8 @@ async function untilNewSnapshots({ nodes }: RealCluster): Promise<void> {
 /** Holds a lock, and writes under it. No call may fail. The result stops the load and checks every write. */
 async function startLoad(client: Cluster, name: string): Promise<() => Promise<void>> {
   const fence = await client.lock(name).acquire();
-  let [rounds, isRunning] = [0, true];
+  let rounds = 0;
+  let isRunning = true;
   const load = (async () => {
     for (; isRunning; rounds += 1) {
       await client.kv.put(`${name}/${rounds}`, rounds, { fence });
@@ -116,7 +117,9 @@ async function expectSameDigests(cluster: RealCluster): Promise<void> {
 it("rolls forward, back and forward again, until something new is used", { timeout: 900_000 }, async () => {
   await using cluster = await RealCluster.prepare({ size: 3 });
   const { nodes, endpoints } = cluster;
-  const [a, b, c] = [cluster.node("a"), cluster.node("b"), cluster.node("c")];
+  const a = cluster.node("a");
+  const b = cluster.node("b");
+  const c = cluster.node("c");
   for (const node of nodes) start(node, previous);
   await Promise.all(nodes.map(untilReady));
   await using oldClient = previous.connect({ endpoints });
@@ -228,7 +231,8 @@ describe.each(["next", "previous"])("if only node a has the %s wording", { timeo
       near.on("close", () => far.destroy());
       near.pipe(far).pipe(near);
     });
-    const [proxy, real] = [`ws://127.0.0.1:${port}`, websocketNetwork()];
+    const proxy = `ws://127.0.0.1:${port}`;
+    const real = websocketNetwork();
     const network: Network = {
       listen: real.listen,
       dial: (to, ...rest) => (to === proxy ? real.dial(to, ...rest) : Promise.reject(new Error("No route."))),

@@ -89,7 +89,8 @@ it("sends a snapshot to a new node once, without an election", async ({ annotate
     client.kv.put("key/0", new Uint8Array(bytes), { ifAbsent: true }).catch(String);
   for (let MB = snapshotMB; MB < 133; MB += 1) await fill(1e6);
   while ((await metric("compacted_index")) === 0) await fill(10_000);
-  const [{ term }, bytes] = [await client.status(), await metric("snapshot_bytes")];
+  const { term } = await client.status();
+  const bytes = await metric("snapshot_bytes");
   Object.assign(link, { bytesPerMs: slowBytesPerMs, bytes: 0 });
   node.start();
   await cluster.healthy(120_000);

@@ -383,7 +383,8 @@ describe("a machine on disk", () => {
   it("is refused and left unchanged if it is ahead of the log or from another cluster", async () => {
     const machine = new StoredCounter();
     const { dataDir } = await history(machine);
-    const [older, diverged] = [copyOf(dataDir), copyOf(dataDir)];
+    const older = copyOf(dataDir);
+    const diverged = copyOf(dataDir);
     for (const _ of [1, 2]) await (await ready(new Counter(), { dataDir: diverged })).close();
     await write(await ready(machine, { dataDir }));
     for (const [directory, message] of [

@@ -25,7 +25,8 @@ it.for([
   { timeout: 400_000 },
   async ({ program, node }, { skip }) => {
     const executable = node === undefined ? process.execPath : runtime(node, skip);
-    const [base, directory] = [await freePortBlock(6), testDirectory()];
+    const base = await freePortBlock(6);
+    const directory = testDirectory();
     const url = (at: number): string => `http://127.0.0.1:${base + 3 + at}`;
     const replicas: Example[] = [];
     const start = (at: number, ...args: string[]): void => {

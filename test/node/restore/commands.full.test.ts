@@ -32,8 +32,10 @@ const filled = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`key/${n
 describe("quorate snapshot", () => {
   it("saves and inspects a backup, and restores it as a new cluster that other nodes can join", async () => {
     await using old = await RealCluster.start({ size: 1 });
-    const [a, directory] = [old.node("a"), old.directory];
-    const [y, z] = [await old.extraNode("y"), await old.extraNode("z")];
+    const a = old.node("a");
+    const directory = old.directory;
+    const y = await old.extraNode("y");
+    const z = await old.extraNode("z");
     await fill(a.spec.listen, 20);
     const file = join(directory, "backup.snapshot");
     const running = join(directory, "running.snapshot");
@@ -105,7 +107,9 @@ describe("quorate snapshot", () => {
       const target = ["--data-dir", spec.dataDir, "--id", spec.id, "--listen", spec.listen];
       expect((await quorate("snapshot", "restore", file, ...target)).stdout).toContain("on this node only");
     }
-    const [a, b, c] = [cluster.node("a"), cluster.node("b"), cluster.node("c")];
+    const a = cluster.node("a");
+    const b = cluster.node("b");
+    const c = cluster.node("c");
     const moreArguments = ["--no-bootstrap"];
     b.start({ moreArguments });
     expect(await keysOf(b.spec.listen)).toEqual(filled);
@@ -131,7 +135,8 @@ describe("quorate snapshot", () => {
 
   it("shows progress on standard error", async () => {
     await using old = await RealCluster.start({ size: 1 });
-    const [a, directory] = [old.node("a"), old.directory];
+    const a = old.node("a");
+    const directory = old.directory;
     await fill(a.spec.listen, 1);
     const file = join(directory, "backup.snapshot");
     const saved = await quorate("snapshot", "save", file, "--endpoints", a.spec.listen);
@@ -143,7 +148,8 @@ describe("quorate snapshot", () => {
 
   it("restores a cluster that grants no lease until the old cluster's leases have expired", async () => {
     await using old = await RealCluster.start({ size: 1 });
-    const [a, directory] = [old.node("a"), old.directory];
+    const a = old.node("a");
+    const directory = old.directory;
     const z = await old.extraNode("z");
     const holding = connect({ endpoints: [a.spec.listen], sessionTtlMs: 18_000 });
     const held = await holding.lease.acquire("job");
@@ -192,7 +198,8 @@ describe("quorate snapshot", () => {
 
   it("rejects a corrupt backup without creating a directory", async () => {
     await using old = await RealCluster.start({ size: 1 });
-    const [a, directory] = [old.node("a"), old.directory];
+    const a = old.node("a");
+    const directory = old.directory;
     await fill(a.spec.listen, 5);
     await a.stop();
     const file = join(directory, "backup.snapshot");
@@ -213,7 +220,8 @@ describe("quorate snapshot", () => {
 describe("quorate rebuild", () => {
   it("turns one node into a new cluster after confirmation, and records the rebuild", async () => {
     await using old = await RealCluster.start({ size: 3 });
-    const [a, directory] = [old.node("a"), old.directory];
+    const a = old.node("a");
+    const directory = old.directory;
     await fill(a.spec.listen, 20);
     await until("node a has caught up", async () => {
       const { stdout } = await quorate("status", "--json", "--endpoints", old.endpoints.join(","));

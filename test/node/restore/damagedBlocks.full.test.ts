@@ -107,7 +107,8 @@ async function recover(directory: string, backup: string): Promise<Outcome> {
 }
 
 async function zeroEachBlock(original: string, skipsRepeats: boolean): Promise<readonly Outcome[]> {
-  const [directory, backup] = [joinPath(temporaryDirectory(), "a"), joinPath(temporaryDirectory(), "backup")];
+  const directory = joinPath(temporaryDirectory(), "a");
+  const backup = joinPath(temporaryDirectory(), "backup");
   await saveDirectory(original, backup);
   const counts = new Map<Outcome, number>();
   for (const { name, offset } of blocksOf(original, skipsRepeats)) {

@@ -17,7 +17,9 @@ async function sendAll(dataDir: string): Promise<string[]> {
 
 it("issues increasing ids across queues, namespaces, two restores, a rebuild and a new cluster", async () => {
   const folder = temporaryDirectory();
-  const [original, backup, stale] = [`${folder}/original`, `${folder}/backup`, `${folder}/stale`];
+  const original = `${folder}/original`;
+  const backup = `${folder}/backup`;
+  const stale = `${folder}/stale`;
   const ids = await sendAll(original);
   await saveDirectory(original, backup);
   await cp(original, stale, { recursive: true });

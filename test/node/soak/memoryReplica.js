@@ -8,7 +8,8 @@ const put = (key) => cluster.kv.put(`key/${key}`, randomBytes(Number(valueBytes)
 
 /** Returns how many writes succeeded before `count` or the quota was reached. */
 async function repeat(write, count = Infinity) {
-  let [started, done] = [0, 0];
+  let started = 0;
+  let done = 0;
   const caller = async () => {
     try {
       for (; started < count; done += 1) await write(started++);

@@ -67,7 +67,8 @@ class Deployment {
     await this.ready();
     await using client = connect({ endpoints: voters.map(this.#address) });
     const isSettled = async (): Promise<boolean> => {
-      const [{ members }, { nodes }] = [await client.members.list(), await client.status()];
+      const { members } = await client.members.list();
+      const { nodes } = await client.status();
       expect(members.flatMap(({ id, role }) => (role === "voter" ? [Number(id)] : [])).sort()).toEqual(
         voters,
       );

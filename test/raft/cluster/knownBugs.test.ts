@@ -176,7 +176,8 @@ describe("election liveness", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c", "d", "e"] });
     const links = ["ab", "ac", "bc", "bd", "ce"];
     cluster.drop = ({ from, to }) => {
-      const [one, other] = [from.slice(0, 1), to.slice(0, 1)];
+      const one = from.slice(0, 1);
+      const other = to.slice(0, 1);
       return !links.some((link) => link === `${one}${other}` || link === `${other}${one}`);
     };
     advance(cluster, 3000);

@@ -37,7 +37,8 @@ const five = ["a", "b", "c", "d", "e"];
 /** Only these pairs can talk. */
 function links(cluster: Cluster, pairs: readonly string[]): void {
   cluster.drop = ({ from, to }) => {
-    const [x, y] = [nameOf(from), nameOf(to)];
+    const x = nameOf(from);
+    const y = nameOf(to);
     return !pairs.includes(`${x}-${y}`) && !pairs.includes(`${y}-${x}`);
   };
 }

@@ -103,7 +103,8 @@ describe("every step of a change", () => {
         const steps = [before, nextConfiguration(before, after)];
         steps.push(leaveJoint(steps[1]!));
         for (let at = 1; at < steps.length; at += 1) {
-          const [one, other] = [steps[at - 1]!, steps[at]!];
+          const one = steps[at - 1]!;
+          const other = steps[at]!;
           const bothDecide = hasQuorum(one, (id) => some.has(id)) && hasQuorum(other, others);
           expect(bothDecide).toBe(false);
         }

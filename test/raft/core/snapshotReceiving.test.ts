@@ -171,7 +171,8 @@ describe("while a snapshot is received", () => {
 
   it("the end of a deposed leader's snapshot does not complete another one of the same entry", () => {
     const cluster = follower([1], 1);
-    const [old, other] = [headerAt(8, 3), { ...headerAt(8, 3), checksum: 6 }];
+    const old = headerAt(8, 3);
+    const other = { ...headerAt(8, 3), checksum: 6 };
     receive(cluster, "a", "b", chunk(9, old));
     receive(cluster, "a", "c", chunk(10, other));
     turn(cluster, "a", { kind: "snapshotReceived", header: old });

@@ -103,7 +103,8 @@ function follower(seed: number, onSend?: (messages: readonly Message[]) => void)
     receive,
     hear: () => driver.push({ kind: "received", from: leader, message }),
     askForVote() {
-      const [lastIndex, lastTerm] = [asIndex(0), asTerm(0)];
+      const lastIndex = asIndex(0);
+      const lastTerm = asTerm(0);
       const request = { kind: "voteRequest", term: asTerm(4), lastIndex, lastTerm, transfer: true } as const;
       driver.push({ kind: "received", from: other, message: request });
     },

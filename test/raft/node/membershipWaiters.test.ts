@@ -5,7 +5,8 @@ import { configurationFor, defaults, idOf } from "../core/harness/cluster.ts";
 
 /** Returns a log whose newest configuration is entry 2, with the given term. */
 function logWith(term: number): RaftState["log"] {
-  const [first, second] = [configurationFor(["a", "b"]), configurationFor(["a", "b", "c"])];
+  const first = configurationFor(["a", "b"]);
+  const second = configurationFor(["a", "b", "c"]);
   return createState(
     { ...defaults, self: idOf("a") },
     {

@@ -70,7 +70,8 @@ describe("a waiter", () => {
 
   it("rejects with outcome unknown if a snapshot covers its unapplied entry", async () => {
     const waiters = new Waiters<string>();
-    const [early, late] = [proposed(waiters), proposed(waiters)];
+    const early = proposed(waiters);
+    const late = proposed(waiters);
     waiters.onProposalOutcome({ kind: "appended", id: early.id, index: asIndex(3), term: asTerm(2) });
     waiters.onProposalOutcome({ kind: "appended", id: late.id, index: asIndex(4), term: asTerm(2) });
     waiters.rejectCoveredBySnapshot(asIndex(3));

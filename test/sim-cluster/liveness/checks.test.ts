@@ -17,7 +17,8 @@ describe("without an excuse, the checks", () => {
   it("accept that a leader hands over to a node with the code of a machine", async () => {
     const simulation = await healthyCluster({ seed: 1, nodes: 3, layer: "store", workloads: ["machines"] });
     const { cluster, world } = simulation;
-    const [updated, withoutCode] = [cluster.host("n1"), cluster.host("n3")];
+    const updated = cluster.host("n1");
+    const withoutCode = cluster.host("n3");
     const code = updated.machines;
     const restartWith = (machines: typeof code): void => {
       updated.machines = machines;

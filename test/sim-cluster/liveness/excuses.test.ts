@@ -91,7 +91,8 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
       async () => {
         const simulation = await autopilotCluster(4);
         const { cluster } = simulation;
-        const [leader, spare] = [leaderOf(simulation), cluster.host("n4")];
+        const leader = leaderOf(simulation);
+        const spare = cluster.host("n4");
         const [dead, unreached] = followersOf(simulation);
         cluster.crash(dead!, false);
         separate(simulation, spare, unreached!);

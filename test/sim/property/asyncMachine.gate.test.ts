@@ -201,7 +201,8 @@ describe("an asynchronous machine", () => {
     const state = async ({ load }: Awaited<ReturnType<typeof counter>>) => (await load())[0];
     const invariant = async (each: Parameters<typeof state>[0]) => (await state(each)) > 0;
     const run = () => simulate({ schedule: lagging(), machine: { machine: counter, state, invariant } });
-    const [one, again] = [await run(), await run()];
+    const one = await run();
+    const again = await run();
     expect(one.violations).toEqual([]);
     expect(one.probes.get("snapshot installed")).toBeGreaterThan(0);
     expect(again.traceHash).toBe(one.traceHash);

@@ -65,7 +65,8 @@ describe("checkSafety", () => {
 
   it("finds the same counterexample for the same seed", async () => {
     const search = { ...restored, seed: 1, maxAttempts: 10 };
-    const [one, again] = [await failureOf(checkSafety(search)), await failureOf(checkSafety(search))];
+    const one = await failureOf(checkSafety(search));
+    const again = await failureOf(checkSafety(search));
     expect(again.message).toBe(one.message);
   });
 

@@ -64,7 +64,9 @@ describeServers(() => {
 
   it("blocks in virtual time, serves the longest waiter first, and forgets one that has left", () =>
     withRedis(async (cache, world) => {
-      const [gone, first, second] = [new Client(), new Client(), new Client()];
+      const gone = new Client();
+      const first = new Client();
+      const second = new Client();
       gone.send("BLPOP jobs 0");
       await sleep(100);
       first.send("BLPOP jobs 0", "ECHO after");

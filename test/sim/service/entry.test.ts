@@ -110,7 +110,8 @@ describe("modules", () => {
         "a.mjs":
           esm(`import fs from "node:fs"; import { readFile } from "node:fs/promises"; import { promisify } from "node:util";
           import { createBrotliCompress, createBrotliDecompress, gzip, gunzip } from "node:zlib"; import { scrypt } from "node:crypto";
-          const [url, startMs] = [new URL("b.txt", import.meta.url), Date.now()];
+          const url = new URL("b.txt", import.meta.url);
+          const startMs = Date.now();
           scrypt("a", "b", 4, () => report("slow"));
           report(String(await promisify(gunzip)(await promisify(gzip)(await readFile(url)))));
           await promisify(gunzip)("damaged").catch(({ code }) => report(code));

@@ -182,7 +182,8 @@ it("shows the write that has made a cached value stale", async () => {
     withinMs: 1_000,
     state: () => ({ prices: new Map<number, number>(), cache: new Map<number, unknown>(), isOpen: true }),
     async replica({ name, remote, state }) {
-      const [db, cache] = [remote(state.prices, { name: "db" }), remote(state.cache, { name: "cache" })];
+      const db = remote(state.prices, { name: "db" });
+      const cache = remote(state.cache, { name: "cache" });
       for (let price = 500; state.isOpen; await sleep(300 + 300 * Math.random())) {
         const id = 10 + Math.floor(Math.random() * 20);
         if (name === "a") await db.set(id, ++price).then(() => cache.delete(id));

@@ -3,7 +3,8 @@
  * a binary search, so all positions for which `isBefore` is true must come first.
  */
 export function partitionPoint(low: number, high: number, isBefore: (at: number) => boolean): number {
-  let [from, to] = [low, high];
+  let from = low;
+  let to = high;
   while (from < to) {
     const middle = Math.floor((from + to) / 2);
     if (isBefore(middle)) from = middle + 1;

@@ -163,7 +163,8 @@ const closesInFlight = 64;
 
 export async function runSession(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, id] = positionals;
-  const [user, force] = [textOption(options, "user"), options.force === true];
+  const user = textOption(options, "user");
+  const force = options.force === true;
   if (action === "list")
     return withCluster(connectionOptions(options), (cluster) => listSessions(cluster, options));
   if ((id === undefined) === (user === undefined))

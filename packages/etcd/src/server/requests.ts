@@ -58,7 +58,8 @@ export class Requests {
 
   #takeMessage(): Buffer | undefined {
     if (this.bytes < prefixBytes) return undefined;
-    const [flag, length] = [this.#buffer[this.#start], this.#buffer.readUInt32BE(this.#start + 1)];
+    const flag = this.#buffer[this.#start];
+    const length = this.#buffer.readUInt32BE(this.#start + 1);
     if (length > maxMessageBytes)
       throw new EtcdError(
         codes.resourceExhausted,

@@ -111,7 +111,8 @@ export class WatchStream implements Handler<"Watch"> {
       return refuse(etcdError("tooManyRequests").message);
     while (chosen === 0n && this.#isTaken(this.#nextId)) this.#nextId += 1n;
     const id = chosen === 0n ? this.#nextId++ : chosen;
-    const [noPut, noDelete] = [filters.includes("NOPUT"), filters.includes("NODELETE")];
+    const noPut = filters.includes("NOPUT");
+    const noDelete = filters.includes("NODELETE");
     const from = start_revision === 0 ? backend.store.revision + 1 : Math.max(1, start_revision);
     const source = backend.watch(
       {

@@ -21,7 +21,9 @@ import {
 } from "./fields.ts";
 import type { Decoded, MessageName } from "./schema.ts";
 
-const [varint, delimited, group] = [0, 2, 3];
+const varint = 0;
+const delimited = 2;
+const group = 3;
 
 export const protobuf: Codec = {
   decode(name, bytes) {
@@ -52,7 +54,8 @@ function read(name: MessageName, bytes: Uint8Array, depth: number, used: { field
   };
   while (hasMore(reader)) {
     const tag = reader.uint32();
-    const [number, type] = [tag >>> 3, tag & 7];
+    const number = tag >>> 3;
+    const type = tag & 7;
     if (number === 0 || type === group) throw new Error(`illegal tag ${tag}`);
     const field = fieldsOf[name].find((each) => each.number === number);
     if (field === undefined) reader.skipType(type);
@@ -116,7 +119,8 @@ function* write(name: MessageName, message: Fields): Steps<Uint8Array[]> {
 
 function writeScalar(writer: Writer, { kind, names }: Field, value: unknown): void {
   if (typeof value === "bigint") {
-    const [low, high] = [Number(BigInt.asIntN(32, value)), Number(BigInt.asIntN(32, value >> 32n))];
+    const low = Number(BigInt.asIntN(32, value));
+    const high = Number(BigInt.asIntN(32, value >> 32n));
     writer.int64({ low, high, unsigned: false });
   } else if (kind === "enum") writer.uint32(names.indexOf(value as string));
   else if (typeof value === "string") writer.bytes(Buffer.from(value, kind === "key" ? "latin1" : "utf8"));

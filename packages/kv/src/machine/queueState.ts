@@ -188,7 +188,8 @@ export function byDueRevision(a: Message, b: Message): number {
 }
 
 function byFailures(one: Message, other: Message): number {
-  const [a, b] = [one.failedBy, other.failedBy];
+  const a = one.failedBy;
+  const b = other.failedBy;
   let order = one.newSessionsFrom - other.newSessionsFrom || a.length - b.length;
   for (let at = 0; order === 0 && at < a.length; at += 1) order = (a[at] as number) - (b[at] as number);
   return order;

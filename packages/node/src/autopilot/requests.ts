@@ -180,7 +180,8 @@ function idInUse(joining: MemberId, leader: MemberId): QuorateError {
 }
 
 function unlisted(joining: MemberId, leader: MemberId): QuorateError {
-  const [id, own] = [nodeIdOf(joining), nodeIdOf(leader)];
+  const id = nodeIdOf(joining);
+  const own = nodeIdOf(leader);
   return new QuorateError(
     "MEMBERSHIP_CHANGE_REJECTED",
     `${own} is the only member of its cluster, and its peers option does not list ${id}. If ${own} admitted ${id} and ` +

@@ -130,7 +130,8 @@ export class Dashboard {
   queue(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query, signal } = request;
     return this.#act(request, guard, (cluster) => {
-      const [queue, id] = [cluster.queue(query.get("name") ?? ""), query.get("id")];
+      const queue = cluster.queue(query.get("name") ?? "");
+      const id = query.get("id");
       const action = chosen(query, ["pause", "resume", "redrive", "cancel"]);
       if (action === "cancel") return queue.cancel(id ?? "", { signal });
       return queue[action]({ signal, ...(id !== null && { id }) });
@@ -302,7 +303,8 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
  * the `monitor` role can also read from `/metrics`.
  */
 function alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): string[] {
-  const [node, nowMs] = [nodeIdOf(raft.member), clock.wallMs()];
+  const node = nodeIdOf(raft.member);
+  const nowMs = clock.wallMs();
   const alarms: string[] = [];
   if (store.bytes + store.leaseBytes > alarmAt.quota * store.limits.quotaBytes)
     alarms.push(`The store uses more than ${100 * alarmAt.quota}% of its quota.`);

@@ -56,7 +56,9 @@ export class QueryGuard {
   /** Throws if the query tries to change the state. */
   #completesOnView(query: (state: unknown) => unknown): boolean {
     // These variables decide, because the query may catch the errors.
-    let [reads, isRefused, isComplete] = [0, false, true];
+    let reads = 0;
+    let isRefused = false;
+    let isComplete = true;
     const count = (more: number): void => {
       reads += more;
       if (reads > maxGuardedReads) throw tooManyReads;

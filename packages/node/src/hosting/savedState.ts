@@ -62,7 +62,8 @@ export function* hashMachineState(state: unknown): Steps<{ readonly hash: number
     const name = plainClassOf(object);
     hashes.set(object, -path.push({ object, content: contentOf(object, name), hash: hashOfText(0, name) }));
   };
-  let [weight, lines] = [0, 1];
+  let weight = 0;
+  let lines = 1;
   open(state as object);
   for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
     const { done, value } = top.content.next();

@@ -296,7 +296,10 @@ export class NodeMetrics {
 
   *#queues(limit: number): Steps<Metric[]> {
     const { host, clock } = this.#sources;
-    const [messages, ages, workers, rates]: [Sample[], Sample[], Sample[], Sample[]] = [[], [], [], []];
+    const messages: Sample[] = [];
+    const ages: Sample[] = [];
+    const workers: Sample[] = [];
+    const rates: Sample[] = [];
     const firstFrom = (from: ByteString) => firstQueueKey(host, from, clock.wallMs());
     for (const key of yield* selectNames(host.store, [queueRoot], limit, firstFrom)) {
       const queue = host.queues.report(key.slice(queueRoot.length), clock.wallMs());

@@ -209,7 +209,8 @@ export class AlarmScan {
     yield* this.#advance();
     const alarms: (Alarm & { readonly key: ByteString })[] = [];
     let total = 0;
-    let [seen, examined] = [0, 0];
+    let seen = 0;
+    let examined = 0;
     for (const [key, { source, count }] of this.#findings) {
       seen += 1;
       if (seen % findingsPerStep === 0) yield;

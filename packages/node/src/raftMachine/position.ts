@@ -43,7 +43,8 @@ export function snapshotPrefix(position: Position | undefined): Uint8Array {
  * be later, up to the snapshot's `index`, because `snapshot()` may first store the commands that it has buffered.
  */
 export function checkRestored(position: Position | undefined, prefix: Buffer, index: number): void {
-  const [found, expected] = [position?.index ?? 0, Number(prefix.readBigUInt64BE())];
+  const found = position?.index ?? 0;
+  const expected = Number(prefix.readBigUInt64BE());
   if (found >= expected && found <= index) return;
   const show = (at: number): string => (at === 0 ? "no position" : `the position of entry ${at}`);
   throw new Error(

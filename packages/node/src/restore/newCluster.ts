@@ -215,7 +215,8 @@ async function restoredStore(snapshot: AsyncIterable<Uint8Array>): Promise<Store
 }
 
 function measure(content: Iterable<Uint8Array>): Pick<SnapshotHeader, "bytes" | "checksum"> {
-  let [bytes, checksum] = [0, 0];
+  let bytes = 0;
+  let checksum = 0;
   for (const piece of content) {
     bytes += piece.length;
     checksum = extendChecksum(checksum, piece);

@@ -160,7 +160,9 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
   checkListenAddress(listen, parsed);
   const raft = resolveRaftOptions({ ...resolveTuning(parsed), ...(maxCommandBytes && { maxCommandBytes }) });
 
-  const [clock, random, logger] = [systemClock(), systemRandom(), guardLogger(parsed.logger)];
+  const clock = systemClock();
+  const random = systemRandom();
+  const logger = guardLogger(parsed.logger);
   const warn = (message: string): void => {
     if (parsed.logger !== undefined) logger.warn({}, message);
     else process.emitWarning(`Node ${nodeId}: ${message}`, { code: "QUORATE_CALLBACK_FAILED" });

@@ -91,7 +91,8 @@ function bestTarget(state: RaftState, leaderState: LeaderState): MemberId | unde
 
 function isBetter(state: RaftState, peer: Progress, best: Progress): boolean {
   const sinceMs = state.nowMs - state.options.electionTimeoutMinMs;
-  const [isResponsive, isBestResponsive] = [peer.lastContactMs >= sinceMs, best.lastContactMs >= sinceMs];
+  const isResponsive = peer.lastContactMs >= sinceMs;
+  const isBestResponsive = best.lastContactMs >= sinceMs;
   return isResponsive === isBestResponsive ? peer.match > best.match : isResponsive;
 }
 

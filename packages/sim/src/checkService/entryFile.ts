@@ -224,7 +224,8 @@ export class EntryFile {
     const { scheduler } = run.world;
     const untilMs = scheduler.nowMs + startUpMs;
     const isStarting = (): boolean => !run.failure && run.story.faults === 0 && scheduler.nowMs <= untilMs;
-    let [output, errors] = ["", ""];
+    let output = "";
+    let errors = "";
     runtime.process.onExit(() => {
       const { code, error } = runtime.exit;
       if (!code || !isStarting()) return;

@@ -307,7 +307,8 @@ export class ServiceRun {
   }
 
   #reach(point: Point): void {
-    const [site, method] = [siteKey(point), methodKey(point)];
+    const site = siteKey(point);
+    const method = methodKey(point);
     if (!this.visits.has(site)) this.lastNewMs = this.#world.nowMs - this.#startMs;
     const visits = this.visits.get(site) ?? { point, afterFaults: this.injected.size, count: 0 };
     const count = this.#methodCounts.get(method) ?? 0;

@@ -33,7 +33,8 @@ export class DatabaseName {
       return () => "DO $$BEGIN END$$";
     const token = creation.exec(statements[0]?.text ?? "")?.[1];
     if (token === undefined) return (text) => (this.value ? withName(text, this.value) : withAnyName(text));
-    const [name, before] = [token.startsWith('"') ? unquoted(token) : token.toLowerCase(), this.value];
+    const name = token.startsWith('"') ? unquoted(token) : token.toLowerCase();
+    const before = this.value;
     this.use(name);
     const remedy = `This host has one database, "${before}". Give ${token} its own postgres() under another host name.`;
     if (name !== this.value && !maintenance.test(name))

@@ -98,7 +98,9 @@ export function withSql(bytes: Buffer, rewrite: Rewrite): Buffer {
 export function withParameter(bytes: Buffer, pattern: RegExp, to: string): Buffer {
   if (typeOf(bytes) !== "B") return bytes;
   const fields = new Fields(bytes);
-  const [portal, name, formats] = [fields.string(), fields.string(), fields.list(() => fields.take(2))];
+  const portal = fields.string();
+  const name = fields.string();
+  const formats = fields.list(() => fields.take(2));
   const values = fields.values("latin1").map((value) => (value !== null && pattern.test(value) ? to : value));
   return message("B", portal, name, countOf(formats), ...formats, ...fieldsOf(values), fields.take());
 }
@@ -207,7 +209,9 @@ export class RequestDecoder {
       this.#byName.set(name, this.#prepared);
     }
     if (type !== "B") return [];
-    const [_portal, name, _formats] = [fields.string(), fields.string(), fields.list(() => fields.take(2))];
+    fields.string(); // The portal.
+    const name = fields.string();
+    fields.list(() => fields.take(2)); // The formats.
     const values = fields.values().map(literalOf);
     this.#prepared = this.#byName.get(name);
     return this.#prepared?.statements.map((each) => withValues(each, values)) ?? [];

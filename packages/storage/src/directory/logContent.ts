@@ -83,7 +83,8 @@ async function logOf(inspection: Inspection): Promise<DirectoryLog> {
   const { report, sources, stored, damage } = inspection;
   const unreadable = (reason: string): QuorateError =>
     new QuorateError("DATA_LOST", `Cannot read the data in ${report.directory}. ${reason}`);
-  const [found, record] = [await salvage(sources, stored), newestRecord(stored)];
+  const found = await salvage(sources, stored);
+  const record = newestRecord(stored);
   const identity = record ? identityOf(record.member) : report.identity;
   if (found === undefined || identity === undefined)
     throw unreadable(

@@ -32,7 +32,8 @@ export async function writeObstacle(layout: Layout, database: StoredDatabase): P
   }
   const mount = database.faults.length > 0 ? await mountObstacle(directory, [log]) : undefined;
   if (mount !== undefined) return `The node would not start, because it must repair its database. ${mount}`;
-  const [{ freeBytes, freeFiles }, neededBytes] = [await spaceOf(directory), startBytes(database)];
+  const { freeBytes, freeFiles } = await spaceOf(directory);
+  const neededBytes = startBytes(database);
   const full = "The node may fail to start. The disk is full:";
   if (freeBytes < neededBytes)
     return `${full} it has ${freeBytes} free bytes, and a start can need ${neededBytes}. Free space or enlarge the volume.`;

@@ -88,7 +88,8 @@ export async function readDatabase(folder: string, source: FileSource): Promise<
         ? value
         : { file, offset: value.byteOffset - content.byteOffset, length: value.length };
     for (const version of versions) {
-      const [key, { sequence }] = [textOf(version.key), version];
+      const key = textOf(version.key);
+      const { sequence } = version;
       if (sequence > (latest.get(key)?.sequence ?? -1))
         latest.set(key, { sequence, value: locate(version), isLogged });
     }

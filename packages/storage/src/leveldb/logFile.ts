@@ -30,7 +30,8 @@ function decodeLogFile(file: Buffer): LogFile {
         fragments = undefined;
         break;
       }
-      const [type, content] = [block[at + 6], block.subarray(at + headerBytes, end)];
+      const type = block[at + 6];
+      const content = block.subarray(at + headerBytes, end);
       if (type === fragmentTypes.full) records.push(content);
       else if (type === fragmentTypes.first) fragments = [content];
       else if (type === fragmentTypes.middle || type === fragmentTypes.last) fragments?.push(content);

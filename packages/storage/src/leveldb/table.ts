@@ -75,7 +75,8 @@ function isIntact(file: Buffer, { offset, size }: Extent): boolean {
 function verifiedBlock(file: Buffer, extent: Extent): Buffer | undefined {
   if (!isIntact(file, extent)) return undefined;
   const end = extent.offset + extent.size;
-  const [block, type] = [file.subarray(extent.offset, end), file[end]];
+  const block = file.subarray(extent.offset, end);
+  const type = file[end];
   if (type === blockTypes.plain) return block;
   if (type === blockTypes.snappy) return uncompress(block, maxSnappyRatio * block.length);
   throw new Error(`a block has the unknown compression type ${type}`);
@@ -95,7 +96,9 @@ function pairsOf(block: Buffer): (readonly [key: Buffer, value: Buffer])[] {
 }
 
 function pairAt(cursor: Cursor): readonly [sharedBytes: number, suffix: Buffer, value: Buffer] {
-  const [sharedBytes, suffixBytes, valueBytes] = [cursor.varint(), cursor.varint(), cursor.varint()];
+  const sharedBytes = cursor.varint();
+  const suffixBytes = cursor.varint();
+  const valueBytes = cursor.varint();
   return [sharedBytes, cursor.bytes(suffixBytes), cursor.bytes(valueBytes)];
 }
 

@@ -148,9 +148,11 @@ export function decodeJournal(contents: SlotContents = []): StoredJournal {
 /** Returns undefined for other content with a valid checksum, such as a misdirected state record. */
 function decodePart(slot: Uint8Array): Part | undefined {
   if (slot.length <= headerBytes) return undefined;
-  const [part, parts] = [slot[44]!, slot[45]!];
+  const part = slot[44]!;
+  const parts = slot[45]!;
   if (part >= parts || 2 * parts > slotsFor(maxRecordBytes)) return undefined;
-  const [index, term] = [asIndex(getUint53(slot, 24)), asTerm(getUint53(slot, 32))];
+  const index = asIndex(getUint53(slot, 24));
+  const term = asTerm(getUint53(slot, 32));
   return {
     generation: getUint53(slot, 8),
     sequence: getUint53(slot, 16),

@@ -91,7 +91,8 @@ export function* recordGroups<Item>(
   items: readonly Item[],
   bytesOf: (item: Item) => number,
 ): Generator<readonly Item[], void> {
-  let [from, bytes] = [0, 0];
+  let from = 0;
+  let bytes = 0;
   for (let at = 0; at < items.length; at += 1) {
     const more = bytesOf(items[at]!);
     if (at > from && bytes + more > maxRecordBytes) {
@@ -122,7 +123,8 @@ export function encodeRecord(entries: readonly Entry[], previous: number): Encod
   const bytes = Buffer.allocUnsafe(recordBytes(entries));
   const { buffer, byteOffset } = bytes;
   const chains: number[] = [];
-  let [at, chain] = [0, previous];
+  let at = 0;
+  let chain = previous;
   for (const { kind, term, index, data } of entries) {
     const length = entryHeaderBytes + data.length;
     putUint32(bytes, at + 4, chain);

@@ -82,7 +82,8 @@ export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined 
   if (!isRecord(value)) return undefined;
   assertFormat(value, snapshotFormat);
   const { chain, membership } = value;
-  const [extent, base] = [extentOf(value), extentOf(value.base)];
+  const extent = extentOf(value);
+  const base = extentOf(value.base);
   const configuration = configurationOf(value.configurationIndex, value.configuration);
   if (extent === undefined || !isCount(chain)) return undefined;
   if (configuration === undefined || !isMembership(membership)) return undefined;

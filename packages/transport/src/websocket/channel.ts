@@ -129,7 +129,9 @@ export class WebSocketChannel implements Channel, Monitored {
   #readOnDemand(): void {
     const state = readBufferOf(this.#socket);
     const { highWaterMark } = state;
-    let [unreadChunks, controlFrames, controlBytes] = [0, 0, 0];
+    let unreadChunks = 0;
+    let controlFrames = 0;
+    let controlBytes = 0;
     const read = (): number => {
       const bytes = this.#socket.readableLength;
       const charge = Math.max(bytes, minReadBytes);

@@ -57,7 +57,9 @@ function addQueue(log: Log): void {
 }
 
 function addLeases(log: Log): void {
-  const [holder, waiter, expired] = [new TestSession(log), new TestSession(log), new TestSession(log)];
+  const holder = new TestSession(log);
+  const waiter = new TestSession(log);
+  const expired = new TestSession(log);
   holder.run({ ...put("c", "4"), attached: true } as Command);
   holder.acquire("x");
   waiter.acquire(["x", "w"], { priority: 1, preempt: true });

@@ -73,7 +73,8 @@ function returningGuard(
   table: string,
   { resource, term }: FencedOperation,
 ): GuardStatements {
-  const [first, second] = [placeholder(dialect, 1), placeholder(dialect, 2)];
+  const first = placeholder(dialect, 1);
+  const second = placeholder(dialect, 2);
   return {
     claim: {
       text:

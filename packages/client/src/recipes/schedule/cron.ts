@@ -101,7 +101,8 @@ function nextInstant(nextLocal: NextAfter, offsetAt: OffsetAt, isFixedTime: bool
 function changeIn(offsetAt: OffsetAt, fromMs: number, toMs: number): number | undefined {
   const offsetMs = offsetAt(fromMs);
   if (offsetAt(toMs) === offsetMs) return undefined;
-  let [lowMs, highMs] = [fromMs, toMs];
+  let lowMs = fromMs;
+  let highMs = toMs;
   while (highMs - lowMs > 1) {
     const middleMs = Math.floor((lowMs + highMs) / 2);
     if (offsetAt(middleMs) === offsetMs) lowMs = middleMs;

@@ -64,7 +64,8 @@ export function holdsForbidden({ forbidden: { keys, grants, waiters } }: Session
 
 /** Must run when users or roles have changed. */
 export function* recountForbidden(state: StoreState, before: AccessState): Steps {
-  const [narrowed, widened] = [new Set<number>(), new Set<number>()];
+  const narrowed = new Set<number>();
+  const widened = new Set<number>();
   for (const owner of state.accounts.sessions.keys()) {
     const [old, current] = [before, state.access].map((access) => userById(access, owner));
     if (before.roles === state.access.roles && old === current) continue;

@@ -37,7 +37,8 @@ export function overlaps(list: readonly ByteString[], { from, to }: KeyRange): b
 }
 
 function listsOf(prefixes: readonly ByteString[]): PrefixLists {
-  const [ofRecipes, others]: [ByteString[], ByteString[]] = [[], []];
+  const ofRecipes: ByteString[] = [];
+  const others: ByteString[] = [];
   for (const prefix of prefixes.toSorted()) {
     const list = prefix.startsWith(recipeRoot) ? ofRecipes : others;
     const previous = list.at(-1);

@@ -67,10 +67,8 @@ export function* growthAfter(history: History, range: KeyRange, revision: number
   let growth = 0;
   yield* searchAfter(history, revision, {
     enters({ keys, sums }) {
-      const [from, to] = [
-        lowerBound(keys, range.from),
-        range.to === "" ? keys.length : lowerBound(keys, range.to),
-      ];
+      const from = lowerBound(keys, range.from);
+      const to = range.to === "" ? keys.length : lowerBound(keys, range.to);
       if (from < to) growth += (sums[to] as number) - (sums[from] as number);
       return false;
     },

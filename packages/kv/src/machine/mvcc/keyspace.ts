@@ -113,7 +113,8 @@ export class Keyspace {
     for (let step = first; step <= last; step += 1) {
       const number = reverse ? first + last - step : step;
       const page = this.#page(number);
-      const [low, high] = [number === first ? from : 0, number === last ? to : page.items.length];
+      const low = number === first ? from : 0;
+      const high = number === last ? to : page.items.length;
       for (let at = low; at < high; at += 1) yield recordAt(page, reverse ? low + high - 1 - at : at);
     }
   }

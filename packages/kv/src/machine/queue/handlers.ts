@@ -317,7 +317,8 @@ function purgeMessages(context: ApplyContext, range: CommandOf<"purgeMessages">)
     if (id < range.from || found.length > maxBatchedItems) break;
     found.push(message);
   }
-  const [batch, rest] = [found.slice(0, maxBatchedItems), found[maxBatchedItems]];
+  const batch = found.slice(0, maxBatchedItems);
+  const rest = found[maxBatchedItems];
   for (const message of batch) change(context, message, undefined);
   const next = rest === undefined ? 0 : Math.max(1, range.from);
   return { kind: "messagesChanged", count: batch.length, next, to: rest?.id ?? 0 };

@@ -212,7 +212,8 @@ export class LeaseRequests {
       return { kind: "lease", lease: getLease(store, body.name), revision: revision(store) };
     }
     if (body.kind === "leaseHistory") {
-      const [lease, past] = [getLease(store, body.name), grantHistoryOf(store, body.name)];
+      const lease = getLease(store, body.name);
+      const past = grantHistoryOf(store, body.name);
       const current = listCandidates(store, body.name, lease.holders).candidates;
       return { kind: "leaseHistory", lease, past, current, revision: revision(store) };
     }

@@ -73,7 +73,8 @@ export class MachineGate {
   /** Passes on the outcome of a command once the machine has run the command. */
   complete(name: string, outcome: Outcome, settle: (outcome: Outcome) => void): void {
     const { store, runs } = this.#ports.host;
-    const [machine, run] = [store.machines.get(name), runs.get(name)];
+    const machine = store.machines.get(name);
+    const run = runs.get(name);
     // A result that was unknown when a snapshot was written also looks like a failure.
     if (outcome instanceof QuorateError || outcome.kind !== "machineResult" || !outcome.failed || !run) {
       settle(outcome);
@@ -159,7 +160,8 @@ export function whenCaughtUp(
   name: string,
   ready: (offset: number) => void,
 ): void {
-  const [offset, run] = [store.machines.get(name)?.offset ?? 0, runs.get(name)];
+  const offset = store.machines.get(name)?.offset ?? 0;
+  const run = runs.get(name);
   if (run === undefined || run.offset >= offset) ready(offset);
   else void run.caughtUp().then(() => ready(offset));
 }

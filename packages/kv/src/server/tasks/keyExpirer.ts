@@ -123,7 +123,8 @@ export class KeyExpirer {
   }
 
   #nextForTimersMs(): number {
-    const [startMs, lastMs] = [this.#startMs, this.#lastMs];
+    const startMs = this.#startMs;
+    const lastMs = this.#lastMs;
     const { running, clockMs } = this.#ports.store.keyTimers;
     const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
     if (this.#isBehind()) return lastMs;

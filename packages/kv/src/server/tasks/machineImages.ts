@@ -47,7 +47,8 @@ export class MachineImages {
   /** Starts an image if one is due. */
   check(name: string, need: ImageNeed): void {
     const { host, clock, node } = this.#ports;
-    const [machine, run] = [host.store.machines.get(name), host.runs.get(name)];
+    const machine = host.store.machines.get(name);
+    const run = host.runs.get(name);
     if (need === "never") this.#neededSince.delete(name);
     if (need === "never" || machine === undefined || run === undefined || run.offset < 0) return;
     const { offset, logged } = machine;
@@ -98,7 +99,8 @@ export function imageRefusal(
   { name, version }: CommandOf<"machineCommand">,
   images: MachineImages | undefined,
 ): QuorateError | undefined {
-  const [machine, run] = [store.machines.get(name), runs.get(name)];
+  const machine = store.machines.get(name);
+  const run = runs.get(name);
   if (machine === undefined || run === undefined || version > machine.version) return undefined;
   const isLate = (since: number): boolean => machine.offset - since >= run.intervalBytes + maxOverdueBytes;
   // The last commands may have repaired the state.

@@ -25,7 +25,8 @@ export function sampleOf(all: readonly Interval[]): Sample {
   const total = rate(({ counts }) => counts[0]! + counts[1]! + counts[2]!);
   /** Interpolates within a bucket, as `histogram_quantile` of Prometheus does. */
   const percentile = (share: number): number => {
-    let [lowerMs, below] = [0, 0];
+    let lowerMs = 0;
+    let below = 0;
     for (const [at, [upperMs]] of intervals[0]![1].buckets.entries()) {
       const within = rate(({ buckets }) => buckets[at]![1]);
       if (within >= share * total)

@@ -44,7 +44,8 @@ async function checkSteadyService(simulation: Simulation, healthy: HealthySet): 
   const { leaders } = simulation.history;
   const deadline = new Deadline(simulation, healthy);
   for (;;) {
-    const [elections, isLast] = [leaders.size, deadline.leftMs === 0];
+    const elections = leaders.size;
+    const isLast = deadline.leftMs === 0;
     if (!(await checkService(simulation, healthy, { each: 10 }))) return false;
     if (leaders.size === elections) return true;
     if (isLast)

@@ -42,7 +42,9 @@ async function checkPassingOn(
   leases: LeaseLiveness,
   random: DeterministicRandom,
 ): Promise<boolean> {
-  const [living, dying, waiting] = [leases.candidate(), leases.candidate(), leases.candidate()];
+  const living = leases.candidate();
+  const dying = leases.candidate();
+  const waiting = leases.candidate();
   const deadline = new Deadline(simulation, healthy);
   living.request("kept", deadline.withinMs);
   dying.request("passed on", deadline.withinMs);

@@ -23,7 +23,8 @@ export async function observeActivity(
   const { deadAfterMs = 0, stableAfterMs = 0 } = profile.autopilot || {};
   // The period must outlast the timers of autopilot.
   const forMs = Math.max(timeoutsMs(simulation, idleTimeouts), 1.5 * (deadAfterMs + stableAfterMs));
-  const [before, { configuration }] = [countsOf(simulation, healthy), history];
+  const before = countsOf(simulation, healthy);
+  const { configuration } = history;
   const hasElected = (): boolean => history.leaders.size > before.elections;
   const hasOtherVoters = (): boolean =>
     history.configuration !== configuration && votersOf(simulation) !== before.voters;

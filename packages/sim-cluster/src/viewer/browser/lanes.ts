@@ -151,7 +151,8 @@ function drawIndexes(scene: Scene, node: number): void {
     const isLast = place === rows.length - 1;
     const nextMs = isLast ? index.recording.endMs : at(place + 1);
     const until = Math.min(geometry.width, xOf(scale, index.endsAt(node, at(place), nextMs)));
-    const [committed, ended] = [y(commit[row] as number), y(last[row] as number)];
+    const committed = y(commit[row] as number);
+    const ended = y(last[row] as number);
     if (ended < committed) context.rect(x, ended, until - x, committed - ended);
     if (place === first || index.endsAt(node, at(place - 1), at(place)) < at(place))
       line.moveTo(x, committed);
@@ -170,7 +171,8 @@ function indexRange({ index, scale }: Scene): readonly [number, number] {
   let low = Number.POSITIVE_INFINITY;
   let high = 0;
   index.recording.nodes.forEach((_, node) => {
-    const [first, last] = [index.stateAt(node, scale.fromMs), index.stateAt(node, scale.toMs)];
+    const first = index.stateAt(node, scale.fromMs);
+    const last = index.stateAt(node, scale.toMs);
     if (first !== undefined) low = Math.min(low, index.state(first, "commit"));
     if (last !== undefined) high = Math.max(high, index.state(last, "last"));
   });

@@ -106,7 +106,8 @@ function strokeArrows({ context }: Scene, arrows: readonly Arrow[], hasHeads: bo
     context.lineTo(toX, toY);
     if (!hasHeads) continue;
     const length = Math.hypot(toX - x, toY - y) || 1;
-    const [alongX, alongY] = [(toX - x) / length, (toY - y) / length];
+    const alongX = (toX - x) / length;
+    const alongY = (toY - y) / length;
     heads.moveTo(toX, toY);
     heads.lineTo(toX - alongX * 7 - alongY * 3, toY - alongY * 7 + alongX * 3);
     heads.lineTo(toX - alongX * 7 + alongY * 3, toY - alongY * 7 - alongX * 3);

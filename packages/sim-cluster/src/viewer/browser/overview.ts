@@ -52,7 +52,8 @@ export function drawWindow(
 ): void {
   const { endMs } = index.recording;
   const x = (ms: number): number => (ms / endMs) * width;
-  const [left, right] = [x(scale.fromMs), Math.max(x(scale.toMs), x(scale.fromMs) + 4)];
+  const left = x(scale.fromMs);
+  const right = Math.max(x(scale.toMs), x(scale.fromMs) + 4);
   context.globalAlpha = 0.62;
   context.fillStyle = palette.ground;
   context.fillRect(0, 0, left, height);

@@ -121,7 +121,8 @@ function stateDetails(index: RunIndex, row: number): EventDetails {
 }
 
 function messageDetails(index: RunIndex, row: number): EventDetails {
-  const [sentMs, arrivedMs] = [index.message(row, "sentMs"), index.message(row, "arrivedMs")];
+  const sentMs = index.message(row, "sentMs");
+  const arrivedMs = index.message(row, "arrivedMs");
   const kind = messageKinds[index.message(row, "kind")] ?? "message";
   return {
     title: `${index.name(index.message(row, "from"))} → ${index.name(index.message(row, "to"))}  ${spaced(kind)}`,
@@ -135,7 +136,8 @@ function messageDetails(index: RunIndex, row: number): EventDetails {
 }
 
 function operationDetails(index: RunIndex, row: number): EventDetails {
-  const [startMs, endMs] = [index.operation(row, "startMs"), index.operation(row, "endMs")];
+  const startMs = index.operation(row, "startMs");
+  const endMs = index.operation(row, "endMs");
   const { strings } = index.recording;
   const kind = operationKinds[index.operation(row, "kind")] ?? "operation";
   const outcome = outcomes[index.operation(row, "outcome")] ?? "open";
@@ -170,10 +172,8 @@ const outcomeLabels = {
 function intervalDetails(index: RunIndex, row: number): EventDetails {
   const { intervals, endMs } = index.recording;
   const kind = intervalKinds[intervals.kind[row] as number] ?? "down";
-  const [node, other] = [
-    index.name(intervals.node[row] as number),
-    index.name(intervals.other[row] as number),
-  ];
+  const node = index.name(intervals.node[row] as number);
+  const other = index.name(intervals.other[row] as number);
   const ended = intervals.endMs[row] as number;
   const titles = {
     down: `${node} is down`,

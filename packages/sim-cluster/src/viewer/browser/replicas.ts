@@ -95,7 +95,8 @@ function inDrawingOrder(bars: readonly StepBar[]): StepBar[] {
 /** Writes a step's text in its bar. If the bar is too short and there is more room after it, the text goes there. */
 function writeStep({ context, labels, palette }: Scene, bar: StepBar, y: number, nextX: number): void {
   const { step, number, x, width, covered } = bar;
-  const [inside, after] = [Math.min(width, nextX - x) - 10, nextX - x - width - 10];
+  const inside = Math.min(width, nextX - x) - 10;
+  const after = nextX - x - width - 10;
   const room = Math.max(inside, after);
   if (room < minLabelWidth && number === 0) return;
   const prefix = number === 0 ? "" : `${number} · `;

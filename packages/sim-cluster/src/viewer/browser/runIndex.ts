@@ -250,7 +250,8 @@ function sidesOf(count: number, cuts: readonly (readonly [number, number])[]): n
   for (let from = 0; from < count; from += 1) {
     for (let to = 0; to < count; to += 1) {
       if (isCut.has(from * count + to) || isCut.has(to * count + from)) continue;
-      const [kept, gone] = [side[from], side[to]];
+      const kept = side[from];
+      const gone = side[to];
       side.forEach((one, node) => {
         if (one === gone) side[node] = kept as number;
       });

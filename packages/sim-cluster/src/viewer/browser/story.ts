@@ -37,7 +37,8 @@ export function drawGaps({ context, labels, geometry, index, palette, scale }: S
   context.textAlign = "center";
   context.fillStyle = palette.quiet;
   for (const { fromMs, toMs } of scale.gaps) {
-    const [left, right] = [Math.max(gutter, xOf(scale, fromMs)), Math.min(width, xOf(scale, toMs))];
+    const left = Math.max(gutter, xOf(scale, fromMs));
+    const right = Math.min(width, xOf(scale, toMs));
     if (right <= left || fromMs >= index.recording.endMs) continue;
     withAlpha(context, 0.12, () =>
       context.fillRect(left, replicasTop - 16, right - left, axisTop - replicasTop + 16),

@@ -63,7 +63,8 @@ export function msOf(scale: TimeScale, x: number): number {
 }
 
 export function within(scale: TimeScale, fromMs: number, toMs: number, endMs: number): TimeScale {
-  const [from, end] = [collapsed(scale, fromMs), collapsed(scale, endMs)];
+  const from = collapsed(scale, fromMs);
+  const end = collapsed(scale, endMs);
   const span = Math.min(Math.max(collapsed(scale, toMs) - from, minSpanMs), end);
   const start = Math.min(Math.max(from, 0), end - span);
   return { ...scale, fromMs: expanded(scale, start), toMs: expanded(scale, start + span) };

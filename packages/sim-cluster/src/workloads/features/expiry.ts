@@ -7,7 +7,8 @@ import type { Feature, FeatureContext, Timer } from "./feature.ts";
 const keys = Array.from({ length: 12 }, (_, at) => `t/${at}`);
 const ttlsMs = [1, 100, 400, 1_500];
 /** A put stores 9, and an increment requires less than 10. As text, these numbers have the other order. */
-const [putCount, maxCount] = [9, 10];
+const putCount = 9;
+const maxCount = 10;
 
 interface Ttl extends Timer {
   readonly revision: number;

@@ -57,7 +57,8 @@ export class Users implements Feature<"users"> {
   /** A user's call races with the restriction, so that it can pass the server and still be denied in the log. */
   async restrict(admin: ClientCluster, random: DeterministicRandom): Promise<void> {
     const { roles, users } = admin;
-    const [name, prefix] = [random.pick(names), random.pick(prefixes)];
+    const name = random.pick(names);
+    const prefix = random.pick(prefixes);
     const restriction = random.pick<() => Promise<unknown>>([
       () => roles.grant(name, { read: [prefix] }),
       () => roles.revoke(name, prefix),
@@ -73,10 +74,8 @@ export class Users implements Feature<"users"> {
   async use(_admin: ClientCluster, random: DeterministicRandom): Promise<void> {
     if (this.#logins.length === 0) return;
     const { client, principal } = random.pick(this.#logins);
-    const [key, access] = [
-      `${random.pick(prefixes)}key`,
-      random.pick(["read", "read", "write", "write", "write", "grant"] as const),
-    ];
+    const key = `${random.pick(prefixes)}key`;
+    const access = random.pick(["read", "read", "write", "write", "write", "grant"] as const);
     const verdicts = new Set<boolean>();
     const watcher = (): unknown => verdicts.add(access !== "grant" && this.#permits(principal, key, access));
     watcher();

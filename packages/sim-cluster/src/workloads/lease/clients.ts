@@ -84,7 +84,8 @@ export class LeaseClients implements LeaseLiveness {
       return { kind: "breakLease", client, name, afterMs, force: generator.happens(0.3) };
     }
     if (choice < 0.88) {
-      const [suspended, timersFirst] = [generator.happens(0.3), generator.happens(0.5)];
+      const suspended = generator.happens(0.3);
+      const timersFirst = generator.happens(0.5);
       return { kind: "leaseStall", client, suspended, timersFirst, forMs };
     }
     if (choice < 0.95) return { kind: "leaseCut", client, lost: generator.pick(cutDirections), forMs };

@@ -98,7 +98,9 @@ export class Sources {
     const path = frame.getFileName() ?? "";
     const compiled = this.#compiled.get(path);
     if (compiled === undefined) return undefined;
-    let [file, line, column] = [path, frame.getLineNumber() ?? 1, frame.getColumnNumber() ?? 1];
+    let file = path;
+    let line = frame.getLineNumber() ?? 1;
+    let column = frame.getColumnNumber() ?? 1;
     const generated = `${file}:${line}:${column}`;
     const maps = cached(this.#maps, path, () =>
       [...compiled.maps.map((map) => ({ ...map, sources: [path] })), ...mapsOnDisk(path)].map(
