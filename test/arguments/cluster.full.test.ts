@@ -1,4 +1,5 @@
 /** Passes junk to every method of a client and of the objects that it returns, in virtual time. */
+import { propertiesOf } from "@quorate/base";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import type * as Q from "quorate";
 import { expect, it } from "vitest";
@@ -14,20 +15,22 @@ const withKeySets = { each: keySets.map((keys) => [keys, o]) };
 
 type Open<T> = (cluster: Q.Cluster, name: string, world: VirtualWorld) => T | Promise<T>;
 
+type Method = (...given: unknown[]) => Promise<unknown>;
+
 /** Starts what a call has returned: reads from an iterator, commits a transaction, or uses a recipe. */
 async function use(result: unknown, world: VirtualWorld): Promise<void> {
-  const found = Object(result);
+  const found = propertiesOf(result) as Record<PropertyKey, Method | undefined>;
   if (Symbol.asyncIterator in found) {
-    const iterator = found[Symbol.asyncIterator]();
+    const iterator = (result as AsyncIterable<unknown>)[Symbol.asyncIterator]();
     await Promise.race([iterator.next(), world.sleep(20)]);
-    await iterator.return();
+    await iterator.return!();
   }
   await found.commit?.();
   await found.campaign?.();
   await found.tryAcquire?.();
   await found.send?.(1);
   await found.tryReceive?.();
-  if ("setKeys" in found) await Promise.race([found.run(work), world.sleep(20)]);
+  if ("setKeys" in found) await Promise.race([found.run!(work), world.sleep(20)]);
   if ("closed" in found) await Promise.race([found.closed, world.sleep(20)]);
 }
 

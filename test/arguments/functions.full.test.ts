@@ -1,5 +1,7 @@
 /** Passes junk to the exported functions of every public entry point, and to the objects that need no cluster. */
+
 import { setTimeout as delay } from "node:timers/promises";
+import { propertiesOf } from "@quorate/base";
 import * as sim from "@quorate/sim";
 import * as property from "@quorate/sim/property";
 import fc from "fast-check";
@@ -42,7 +44,7 @@ covers(
     prometheusText: [metrics],
     shared: ["junk", made(() => quorate.connect), o],
   },
-  (result) => Object(result).close?.(),
+  (result) => (result as { close?(): unknown } | undefined)?.close?.(),
 );
 
 it("the client of a node fails only with a QuorateError", async () => {
@@ -141,7 +143,7 @@ covers(
     schedules: [{ nodes: [1], faults: ["crash"], commands }],
   },
   (result) =>
-    "generate" in Object(result) && fc.sample(result as fc.Arbitrary<unknown>, { seed: 1, numRuns: 2 }),
+    "generate" in propertiesOf(result) && fc.sample(result as fc.Arbitrary<unknown>, { seed: 1, numRuns: 2 }),
 );
 
 type World = Omit<sim.VirtualWorld, "afterEvent" | "mustStop" | "impairmentOf">;

@@ -1,4 +1,5 @@
 /** Nothing that a reader does to a result may affect another reader. */
+import { propertiesOf } from "@quorate/base";
 import { defineMachine, type Namespace } from "@quorate/client";
 import { join, type NodeCluster } from "@quorate/node";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -72,7 +73,7 @@ describe.each([
     await using cache = await kv.cache(prefix);
     const lists: unknown[] = [cache.list(), (await kv.list({ prefix })).entries];
     const { results } = await kv.txn({ then: [{ list: { prefix } }, { delete: { prefix }, prevKv: true }] });
-    lists.push(Object(results[0]).entries, Object(results[1]).previous);
+    lists.push(propertiesOf(results[0]).entries, propertiesOf(results[1]).previous);
     for (const list of lists as [string, unknown][][])
       expect(() => Object.fromEntries(list)).toThrow("not a [key, value] pair");
   });
@@ -106,7 +107,7 @@ describe.each([
     await Promise.all([one.started(), other.started()]);
     await write();
     damage(await one.next());
-    expect(Object((await other.next()).value).entry.value).toEqual(stored["flags/bytes"]);
+    expect((await other.next()).value).toHaveProperty("entry.value", stored["flags/bytes"]);
   });
 
   it("a consumer cannot change what a group's watch yields next", async () => {

@@ -1,3 +1,4 @@
+import { propertiesOf } from "@quorate/base";
 import { expect, onTestFinished, vi } from "vitest";
 
 /**
@@ -7,7 +8,7 @@ import { expect, onTestFinished, vi } from "vitest";
 export function expectWarnings(...patterns: readonly RegExp[]): void {
   const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   onTestFinished(() => {
-    const warnings = spy.mock.calls.map(([message, options]) => `${Object(options).code}: ${message}`);
+    const warnings = spy.mock.calls.map(([message, options]) => `${propertiesOf(options).code}: ${message}`);
     spy.mockRestore();
     const unexpected = warnings.filter((warning) => !patterns.some((pattern) => pattern.test(warning)));
     const missing = patterns.filter((pattern) => !warnings.some((warning) => pattern.test(warning)));

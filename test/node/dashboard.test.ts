@@ -1,3 +1,4 @@
+import { propertiesOf } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
@@ -46,7 +47,7 @@ async function idleState(cluster: Cluster): Promise<object> {
   const schedule = cluster.schedule("idle", yearly, () => {});
   await expect.poll(() => schedule.info(), polling).toBeDefined();
   await schedule.close();
-  return Object((await cluster.kv.get("quorate/schedule/idle"))?.value);
+  return propertiesOf((await cluster.kv.get("quorate/schedule/idle"))?.value);
 }
 
 it("an embedded node has no dashboard by default", async () => {
@@ -218,7 +219,7 @@ it("raises an alarm for a failing shard, and keeps the replica healthy", async (
 it("ends the alarm of a crashing leader once it has worked for a minute", () =>
   virtualCluster({ nodes: 1, heartbeatMs: 500, withinMs: 600_000 }, async (world) => {
     const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
-    const alarms = async () => Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
+    const alarms = async () => propertiesOf(await cluster.raw.request({ kind: "listAlarms" })).alarms;
     let starts = 0;
     for (let round = 1; round <= 3; round += 1) {
       if (round > 1) world.crash("app");
@@ -249,7 +250,7 @@ it("raises an alarm for an old backlog, and sooner if it has no workers", () =>
     const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
     const after = async (ms: number) => {
       await world.sleep(ms);
-      return Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
+      return propertiesOf(await cluster.raw.request({ kind: "listAlarms" })).alarms;
     };
     for (const body of [1, 2]) await cluster.queue("q").send(body);
     expect(await after(50_000)).toEqual([]);
@@ -266,7 +267,7 @@ it("raises no alarm for the time in which a message was held back or its queue w
     const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
     const after = async (ms: number) => {
       await world.sleep(ms);
-      return Object(await cluster.raw.request({ kind: "listAlarms" })).alarms;
+      return propertiesOf(await cluster.raw.request({ kind: "listAlarms" })).alarms;
     };
     const keyed = cluster.queue("keyed");
     const paused = cluster.queue("paused");

@@ -234,7 +234,7 @@ describe("a node's HTTP server", () => {
       "b/\xfe",
       "b/\xff",
     ])
-      stored.set(name, { ...Object(stored.get("web")), name });
+      stored.set(name, { ...stored.get("web")!, name });
     const { body } = await get(cluster, "/metrics");
     const namesOf = (metric: string) =>
       [...body.matchAll(new RegExp(`^quorate_${metric}{name="(.*)"}`, "gm"))].map(([, name]) => String(name));

@@ -12,6 +12,7 @@ import {
   type HandshakeResult,
   type Hello,
   invariant,
+  isRecord,
   type Listener,
   type Network,
   QuorateError,
@@ -374,9 +375,7 @@ function summary(frame: Uint8Array): readonly number[] {
 
 function same(left: unknown, right: unknown): boolean {
   const ordered = (_: string, value: unknown): unknown =>
-    value !== null && typeof value === "object" && !Array.isArray(value)
-      ? Object.fromEntries(Object.entries(value).sort())
-      : value;
+    isRecord(value) ? Object.fromEntries(Object.entries(value).sort()) : value;
   return JSON.stringify(left, ordered) === JSON.stringify(right, ordered);
 }
 

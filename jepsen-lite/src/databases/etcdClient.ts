@@ -134,7 +134,7 @@ export class EtcdClient implements Registers, Watches {
         yield result;
       }
     } catch (error) {
-      if (!/^(ECONN|EPIPE|ABORT_ERR)/.test(Object(error).code)) throw error;
+      if (!/^(ECONN|EPIPE|ABORT_ERR)/.test((error as NodeJS.ErrnoException).code ?? "")) throw error;
     } finally {
       clearInterval(timer);
       call.destroy();

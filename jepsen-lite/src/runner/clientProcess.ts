@@ -52,7 +52,7 @@ async function perform({ workload, number, worker }: Slot, invocation: Invocatio
   try {
     completion = await worker.invoke(invocation);
   } catch (error) {
-    const { outcome, code } = Object(error) as { outcome?: string; code?: string };
+    const { outcome, code } = (error ?? {}) as { outcome?: string; code?: string };
     completion = { type: outcome === "none" ? "fail" : "info", error: code ?? messageOf(error) };
     if (outcome === undefined) {
       await send({

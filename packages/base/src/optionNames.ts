@@ -21,7 +21,7 @@ export function rejectUnknownOptions(
   { call, names, hintFor = () => undefined }: AcceptedOptions,
 ): void {
   if (given === undefined) return;
-  if (typeof given !== "object" || given === null || Array.isArray(given)) {
+  if (!isRecord(given)) {
     const found = Array.isArray(given) ? "an array" : given === null ? "null" : `a ${typeof given}`;
     throw invalidArgument(`The options of ${call} must be an object, but got ${found}`);
   }

@@ -9,7 +9,7 @@
 import * as v from "valibot";
 import { invalidArgument } from "./errors.ts";
 import { type AcceptedOptions, rejectUnknownOptions } from "./optionNames.ts";
-import { isRecord, showValue } from "./pure/values.ts";
+import { isRecord, propertiesOf, showValue } from "./pure/values.ts";
 
 /** How a value is written in a variable or a flag. */
 export interface TextFormat {
@@ -215,14 +215,14 @@ export const callback: AnySchema<never> = satisfying("a function", (value) => ty
 /** Accepts an implementation of an interface. */
 export function withMethods(...names: readonly string[]): AnySchema<never> {
   return satisfying(`an object with ${names.map((name) => `${name}()`).join(", ")}`, (value) =>
-    names.every((name) => typeof Object(value)[name] === "function"),
+    names.every((name) => typeof propertiesOf(value)[name] === "function"),
   );
 }
 
 /** Avoids `instanceof`, which would reject a signal from another realm, as in Jest. */
 export const abortSignal: Schema<AbortSignal> = satisfying(
   "an AbortSignal",
-  (value) => typeof Object(value).addEventListener === "function",
+  (value) => typeof propertiesOf(value).addEventListener === "function",
 );
 
 export function oneOf<const Choice extends string | number>(choices: readonly Choice[]): Schema<Choice> {

@@ -1,6 +1,6 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
-import { invalidArgument, QuorateError, showValue } from "@quorate/base";
+import { invalidArgument, propertiesOf, QuorateError, showValue } from "@quorate/base";
 import { listOf, parseValue, satisfying } from "@quorate/base/options";
 import {
   encodeProposal,
@@ -40,7 +40,7 @@ import { executedOf, unexpected } from "./session/writer.ts";
 const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
 
-const withKind = satisfying("an object with a kind", (value) => typeof Object(value).kind === "string");
+const withKind = satisfying("an object with a kind", (value) => typeof propertiesOf(value).kind === "string");
 
 export function clusterMembers(ports: RequestPorts): ClusterMembers {
   const change = async (

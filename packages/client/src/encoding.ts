@@ -1,6 +1,6 @@
 /** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
-import { invalidArgument, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
+import { invalidArgument, propertiesOf, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -173,7 +173,7 @@ const descendingMark = "\x01d";
 const keySetNames = { key: true, prefix: true, from: true, to: true };
 
 export function rangeOf(keys: KeySet): KeyRange {
-  const fields = Object.keys(keySetNames).filter((name) => name in Object(keys));
+  const fields = Object.keys(keySetNames).filter((name) => name in propertiesOf(keys));
   if (!["key", "prefix", "from,to"].includes(fields.join())) {
     throw invalidArgument(
       "Select keys with { prefix }, with { key } for a single key, or with { from, to }." +

@@ -6,7 +6,7 @@ import type { ConnectOptions } from "quorate";
 const logger = new Logger("Quorate");
 
 export function logFailure(summary: string, error: unknown): void {
-  const { message = error } = Object(error) as { message?: unknown };
+  const { message = error } = (error ?? {}) as { message?: unknown };
   logger.error(`${summary}: ${typeof message === "string" ? message : inspect(message)}`, inspect(error));
 }
 

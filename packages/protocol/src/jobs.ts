@@ -1,4 +1,5 @@
 /** The records of leaders, shards and waiting work. */
+import { isRecord } from "@quorate/base/pure";
 import { recipeKey } from "./recipeKeys.ts";
 
 /**
@@ -37,7 +38,8 @@ export type Wait = {
 
 /** Accepts any value, because any client with write access can overwrite the key. */
 export function waitIn(value: unknown): Wait | undefined {
-  const { reason, crashesInRow, untilMs } = Object(value);
+  if (!isRecord(value)) return undefined;
+  const { reason, crashesInRow, untilMs } = value as unknown as Wait;
   const isValid =
     ["voter", "lastChance", "delay"].includes(reason) && [crashesInRow, untilMs].every(Number.isFinite);
   return isValid ? { reason, crashesInRow, untilMs } : undefined;
@@ -61,7 +63,8 @@ export type Attempts = {
 /** Accepts any value, because any client with write access can overwrite the key. */
 export function attemptsIn(value: unknown): Attempts {
   const none: Attempts = { term: 0, failures: 0, crashes: 0, crashedTerm: 0, reason: "" };
-  const isValid = Object.entries(none).every(([key, each]) => typeof Object(value)[key] === typeof each);
+  const isValid =
+    isRecord(value) && Object.entries(none).every(([key, each]) => typeof value[key] === typeof each);
   return isValid ? (value as Attempts) : none;
 }
 

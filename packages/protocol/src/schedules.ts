@@ -151,7 +151,7 @@ const maxDateMs = 8.6e15;
 
 /** Validates a stored value, because any client with write access can overwrite a schedule's key. */
 export function isScheduleState(value: unknown): value is ScheduleState {
-  const state = Object(value) as ScheduleState;
+  const state = (value ?? {}) as ScheduleState;
   const { active, lastRun, totals } = state;
   if (!Array.isArray(active)) return false;
   const runs = lastRun === null ? active : [...active, lastRun];

@@ -3,6 +3,7 @@
  * ignored.
  */
 
+import { propertiesOf } from "@quorate/base";
 import {
   boolean,
   callback,
@@ -80,7 +81,7 @@ export const profileOrName: Schema<ProfileName | Partial<Profile>> = dependingOn
 );
 
 const shared: Entries<Omit<ReplayOptions, "schedule">> = {
-  machine: satisfying("an object with the field machine", (value) => Boolean(Object(value).machine)),
+  machine: satisfying("an object with the field machine", (value) => Boolean(propertiesOf(value).machine)),
   keptLines: integer(0, 1_000_000),
   onLine: callback,
   recorder: withMethods("attach"),
@@ -100,7 +101,7 @@ const simulationOptions = optionSet<SimulationOptions>({
 });
 
 export function requireSimulationOptions(options: SimulationOptions | ReplayOptions): void {
-  const isReplay = "schedule" in Object(options);
+  const isReplay = "schedule" in propertiesOf(options);
   parseOptions<unknown>(isReplay ? replayOptions : simulationOptions, options, "this call");
   if ("schedule" in options) requireSchedule(options.schedule);
 }

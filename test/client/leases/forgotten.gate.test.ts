@@ -2,7 +2,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { deferred } from "@quorate/base";
+import { deferred, propertiesOf } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
 import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
@@ -21,7 +21,7 @@ function watchWarnings(): () => Promise<string[]> {
       await turn();
       gc();
     }
-    return spy.mock.calls.map(([message, options]) => `${Object(options).code}: ${message}`);
+    return spy.mock.calls.map(([message, options]) => `${propertiesOf(options).code}: ${message}`);
   };
 }
 
@@ -96,5 +96,5 @@ it("the simulator does not watch for collections, which are not repeatable", asy
   const register = vi.spyOn(FinalizationRegistry.prototype, "register");
   onTestFinished(() => register.mockRestore());
   await virtualCluster({ nodes: 1, seed: 1 }, (world) => world.connect("client").lease.acquire("x"));
-  expect(register.mock.calls.filter(([target]) => "term" in Object(target))).toEqual([]);
+  expect(register.mock.calls.filter(([target]) => "term" in propertiesOf(target))).toEqual([]);
 });

@@ -1,4 +1,5 @@
 /** Schedules that users create, edit and delete while the service runs. */
+import { propertiesOf } from "@quorate/base";
 import type { Cluster, ScheduleRun } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
@@ -30,7 +31,7 @@ async function withReplicas(test: (replicas: Replicas) => Promise<void>): Promis
       void runs.push(`${label} ${(run.scheduledMs - startMs) / 1_000}`);
     return test({ world, a: connect("a"), b: connect("b"), c: connect("c"), runs, job });
   });
-  return warn.mock.calls.map(([, options]) => Object(options).code);
+  return warn.mock.calls.map(([, options]) => propertiesOf(options).code);
 }
 
 const countKeys = async ({ kv }: Cluster): Promise<number> => (await kv.count({ prefix: "" })).count;

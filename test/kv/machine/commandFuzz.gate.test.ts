@@ -69,7 +69,7 @@ function contentOf(state: StoreState): unknown {
     if (name === "generation") return undefined;
     if (typeof value === "bigint" || value instanceof Uint8Array) return String(value);
     if (value instanceof Map) return Object.fromEntries(value);
-    return Object(value).toArray?.() ?? value;
+    return (value as { toArray?(): unknown } | null | undefined)?.toArray?.() ?? value;
   };
   // A node that restores between two pieces of an image ignores the image, so only the commands must agree.
   const offsets = [...machines].map(([name, { version, offset }]) => ({ name, version, offset }));

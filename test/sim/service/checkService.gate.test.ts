@@ -207,7 +207,7 @@ it.each<[string, Partial<typeof billing>, RegExp]>([
       replica: ({ cluster }) =>
         cluster
           .lock("l")
-          .run(() => Object(cluster).kw.get())
+          .run(() => (cluster as unknown as { kw: { get(): void } }).kw.get())
           .catch(() => {}),
     },
     /reading 'get'/,

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { propertiesOf } from "@quorate/base";
 import { checkService } from "@quorate/sim/property";
 import { expect, it } from "vitest";
 
@@ -19,7 +20,7 @@ it("the example service keeps its notes and its report through faults", async ()
       "each confirmed note is stored": async (keys, { kv }) =>
         (await Promise.all(keys.map((key) => kv.get(key)))).every(Boolean),
       "the report counts all notes": async (_, { kv }) =>
-        Object((await kv.get("report"))?.value).notes === (await kv.count({ prefix: "notes/" })).count,
+        propertiesOf((await kv.get("report"))?.value).notes === (await kv.count({ prefix: "notes/" })).count,
     },
     sometimes: { "notes are confirmed": (keys) => keys.length > 5 },
   });

@@ -118,7 +118,9 @@ it("fails the run after an unhandled rejection in a fake", () =>
 
 it("refuses a class, whose instances no fault could affect", () => {
   class Client {}
-  return expect(inProcess(({ remote }) => Reflect.construct(Object(remote(Client)), []))).rejects.toThrow(
+  return expect(
+    inProcess(({ remote }) => Reflect.construct(remote(Client) as unknown as typeof Client, [])),
+  ).rejects.toThrow(
     /^remote\(\) got the class Client, which was called with new at remote\.test\.ts:\d+\. Pass an instance/,
   );
 });

@@ -1,7 +1,9 @@
 /** What a check that passes says, and how the search divides its faults. */
+
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { propertiesOf } from "@quorate/base";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import { describe, expect, it, vi } from "vitest";
 import { brief, project } from "./project.ts";
@@ -11,7 +13,7 @@ async function check<State>(options: ServiceOptions<State>) {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   try {
     const report = await checkService({ timeline: false, durationMs: 3_000, ...options });
-    const warnings = warn.mock.calls.map(([message, given]) => [Object(given).code, message]);
+    const warnings = warn.mock.calls.map(([message, given]) => [propertiesOf(given).code, message]);
     return { ...report, warnings: Object.fromEntries(warnings) };
   } finally {
     warn.mockRestore();

@@ -1,8 +1,10 @@
 /** Connections that go silent. The times of TCP were measured with real sockets on Linux. */
+
 import { once } from "node:events";
 import { Agent, get } from "node:http";
 import net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { errorCode, propertiesOf } from "@quorate/base";
 import { checkService, type ServiceOptions, serviceFaultKinds } from "@quorate/sim/property";
 import { describe, expect, it } from "vitest";
 import { inLongWorld } from "./inWorld.ts";
@@ -15,7 +17,7 @@ describe("after the machine of its server has lost power", () => {
       world.process("server", () => net.createServer((socket) => socket.resume()).listen(80));
       await sleep(100);
       world.process("a", async () => {
-        const { cause, code = cause.code } = Object(await client());
+        const { cause, code = errorCode(cause) } = propertiesOf(await client());
         result = `${code} after ${Math.round((world.nowMs - crashMs) / 1_000)} s`;
       });
       await sleep(100);

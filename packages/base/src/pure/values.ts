@@ -40,6 +40,14 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
+/**
+ * Lets the caller read properties of any value, such as a thrown value or the exports of a module. Unlike `isRecord`,
+ * it includes those of functions, arrays and strings. Null and undefined have none.
+ */
+export function propertiesOf(value: unknown): Readonly<Record<PropertyKey, unknown>> {
+  return Object(value);
+}
+
 /** Returns the message of an error, or the text of any other thrown value. Never throws. */
 export function errorText(error: unknown): string {
   try {

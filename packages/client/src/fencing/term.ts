@@ -44,7 +44,7 @@ export class InvalidTermError extends QuorateError {
 
 /** Returns a copy of the two fields, which the caller then cannot change. */
 export function checkedOperation(operation: FencedOperation): FencedOperation {
-  const { resource, term }: Partial<FencedOperation> = Object(operation);
+  const { resource, term }: Partial<FencedOperation> = operation ?? {};
   requireResource(resource);
   requireTerm(term);
   return { resource, term };

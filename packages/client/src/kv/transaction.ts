@@ -3,6 +3,7 @@
 import {
   invalidArgument,
   isRecord,
+  propertiesOf,
   QuorateError,
   rejectUndefinedConditions,
   rejectUnknownOptions,
@@ -197,7 +198,7 @@ function isSet(op: object, name: "attached" | "prevKv" | "keepValue" | "keepSess
 
 function encodeOp(op: TxnOp, depth: number): TransactionOp {
   if (isRecord(op as unknown) && isNested(op)) return encodeLevel(op, depth + 1);
-  const [name, ...others] = opKinds.filter((name) => name in Object(op));
+  const [name, ...others] = opKinds.filter((name) => name in propertiesOf(op));
   if (name === undefined || others.length > 0) {
     throw invalidArgument(
       "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if, then, else }.",

@@ -1,6 +1,6 @@
 /** Runs one attempt of a leader's or a shard's work. The work learns from `lease.signal` to stop, for any reason. */
 
-import { AbortScope, errorCode, onAbort, QuorateError, whenAborted } from "@quorate/base";
+import { AbortScope, errorCode, onAbort, propertiesOf, QuorateError, whenAborted } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions, Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
@@ -69,7 +69,7 @@ export async function runLeasedAttempt<Result>(
   if (end.kind === "lost") verdict = { ...end, kind: verdictByLoss[end.error.reason] ?? "excused" };
   const cause = end.kind === "lost" && !isInterruption(end.error.cause) ? end.error.cause : undefined;
   if (cause !== undefined || verdict.kind === "failed" || verdict.kind === "crashed")
-    task.reportFailure(cause ?? Object(verdict).error, log.options.shard);
+    task.reportFailure(cause ?? ("error" in verdict ? verdict.error : undefined), log.options.shard);
   const recorded = record(verdict, end.hasTimedOut);
   if (lease.remainingMs() > 0) await recorded;
   return end;
@@ -112,6 +112,6 @@ export function isCountedLoss(error: unknown): boolean {
 
 /** Returns whether the error only reports an aborted signal or the end of the lease. */
 function isInterruption(error: unknown): boolean {
-  const { name, code } = Object(error) as { name?: unknown; code?: unknown };
+  const { name, code } = propertiesOf(error);
   return name === "AbortError" || code === "ABORTED" || code === "STALE_TERM" || code === "SESSION_ENDED";
 }

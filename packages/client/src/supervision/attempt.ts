@@ -4,6 +4,7 @@ import {
   AbortScope,
   backoffMs,
   errorText,
+  propertiesOf,
   QuorateError,
   type Random,
   sleep,
@@ -118,7 +119,7 @@ export function failureText(error: unknown, room: number = maxErrorChars): strin
   try {
     const errors = new Set([error]);
     for (const each of errors) {
-      const { cause, errors: inner } = Object(each);
+      const { cause, errors: inner } = propertiesOf(each);
       for (const next of [cause, ...Object.values(typeof inner === "object" ? { ...inner } : {})])
         if (next && errors.size < maxErrors) errors.add(next);
     }
@@ -134,7 +135,7 @@ export function failureText(error: unknown, room: number = maxErrorChars): strin
 }
 
 function describeError(error: unknown): string {
-  const { name, code } = Object(error);
+  const { name, code } = propertiesOf(error);
   const message =
     errorText(error) === String({}) ? inspect(error, { breakLength: Infinity }) : errorText(error);
   const label = [name, code !== undefined && `[${code}]`].filter(Boolean).join(" ");

@@ -10,6 +10,7 @@ import {
   errorText,
   type Outcome,
   onAbort,
+  propertiesOf,
   QuorateError,
   sleep,
   whenAborted,
@@ -146,7 +147,7 @@ export class Supervisor implements TaskOwner {
       const result = await within(done, this.#closed);
       return isStopRequested() ? result : await done;
     } catch (error) {
-      const isAborted = errorCode(error) === "ABORTED" || Object(error).name === "AbortError";
+      const isAborted = errorCode(error) === "ABORTED" || propertiesOf(error).name === "AbortError";
       if (this.#closeReason === undefined && !isAborted) task.reportStop(error);
       if (isStopRequested()) return undefined;
       throw error;

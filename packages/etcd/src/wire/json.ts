@@ -2,7 +2,7 @@
  * The encoding of the JSON gateway. Bytes are written in base64, enum values as names, and integers as strings. Fields
  * that have their default value are omitted.
  */
-import { errorText, type Steps } from "@quorate/base";
+import { errorText, isRecord, type Steps } from "@quorate/base";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import {
   type Codec,
@@ -46,11 +46,10 @@ function* enclosed(start: string, name: MessageName, message: Fields, end: strin
 }
 
 function read(name: MessageName, given: unknown): Fields {
-  if (typeof given !== "object" || given === null || Array.isArray(given))
-    throw new Error(`${name} must be an object`);
+  if (!isRecord(given)) throw new Error(`${name} must be an object`);
   const message = emptyMessage(name);
   for (const field of fieldsOf[name]) {
-    const value = (given as Fields)[field.camelName] ?? (given as Fields)[field.name];
+    const value = given[field.camelName] ?? given[field.name];
     if (value === undefined || value === null) continue;
     const values = field.label === "repeated" ? value : [value];
     if (!Array.isArray(values)) throw new Error(`${field.name} must be an array`);

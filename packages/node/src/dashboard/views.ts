@@ -3,7 +3,9 @@
  * store. The rows come from this node's copy of the store, so the lists also work without a quorum. The store may
  * change after one row is read and before the next.
  */
+
 import type { Steps } from "@quorate/base";
+import { isRecord } from "@quorate/base";
 import type { MachineHost } from "@quorate/kv";
 import {
   type Acquisition,
@@ -231,7 +233,8 @@ export const runsView: View<RunRow> = {
 
 /** Checks every field, because any client with write access can overwrite a record. */
 function runRow(key: string, record: unknown): RunRow | undefined {
-  const { id, status, startedMs, finishedMs, attempts, holder, error, reason } = Object(record);
+  if (!isRecord(record)) return undefined;
+  const { id, status, startedMs, finishedMs, attempts, holder, error, reason } = record;
   if (typeof id !== "string" || typeof status !== "string") return undefined;
   return {
     key,

@@ -1,6 +1,6 @@
 /** Converts between the streams of an application and the chunks of the snapshot store. */
 import { PassThrough, Readable } from "node:stream";
-import { type Clock, isBytes, onAbort, showValue, Wakeup } from "@quorate/base";
+import { type Clock, isBytes, onAbort, propertiesOf, showValue, Wakeup } from "@quorate/base";
 import type { RestorationPort } from "@quorate/raft";
 
 const chunkBytes = 65_536;
@@ -48,9 +48,11 @@ export async function* chunksOf(
 
 function piecesOf(source: unknown): Iterable<unknown> | AsyncIterable<unknown> {
   if (typeof source === "string" || isBytes(source)) return [source];
-  const object = Object(source);
-  if (typeof object.getReader === "function") return Readable.fromWeb(object, { objectMode: true });
-  if (Symbol.asyncIterator in object || Symbol.iterator in object) return object;
+  const object = propertiesOf(source);
+  if (typeof object.getReader === "function")
+    return Readable.fromWeb(source as ReadableStream, { objectMode: true });
+  if (Symbol.asyncIterator in object || Symbol.iterator in object)
+    return source as Iterable<unknown> | AsyncIterable<unknown>;
   throw new TypeError(`It returned ${showValue(source)} instead of a stream, an iterable, a string or bytes`);
 }
 

@@ -1,4 +1,4 @@
-import { invalidArgument, isRecord, requireFunction } from "@quorate/base";
+import { invalidArgument, isRecord, propertiesOf, requireFunction } from "@quorate/base";
 import { listOf, parseValue, satisfying } from "@quorate/base/options";
 
 /**
@@ -25,7 +25,7 @@ export interface Operation<I, O> {
 }
 
 const anOperation = satisfying("an object with client, input, calledAt and end", (value) =>
-  isRecord(Object(value).end),
+  isRecord(propertiesOf(value).end),
 );
 
 export function requireOperations(operations: unknown): void {

@@ -3,7 +3,7 @@
  * error says which field is invalid. This module does no file I/O.
  */
 
-import { errorText, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
+import { errorText, invalidArgument, isRecord, propertiesOf, QuorateError, showValue } from "@quorate/base";
 import {
   type AnySchema,
   boolean,
@@ -139,7 +139,8 @@ function tagged(
   const anyFields = (value: object) =>
     Object.fromEntries(Object.keys(value).map((name) => [name, unchecked]));
   return dependingOn(
-    (value) => schemas.get(Object(value)[tag]) ?? fields({ ...anyFields(Object(value)), [tag]: kind }),
+    (value) =>
+      schemas.get(propertiesOf(value)[tag]) ?? fields({ ...anyFields(propertiesOf(value)), [tag]: kind }),
   );
 }
 
@@ -165,7 +166,7 @@ export function faultSchema(nodes: readonly string[], clients: readonly string[]
     { ...kinds, partition: { groups, forMs: lengthMs } },
     { crash: { inMachine: oneOf(["apply", "restore"]) } },
   );
-  return dependingOn((value) => ("cuts" in Object(value) ? withCuts : withGroups));
+  return dependingOn((value) => ("cuts" in propertiesOf(value) ? withCuts : withGroups));
 }
 
 function faultFields(nodes: readonly string[], host: Schema<string>): Readonly<Record<FaultKind, Fields>> {

@@ -3,6 +3,7 @@
  * removes items from lists, reduces the number of nodes and makes the network healthy. Times and seeds do not shrink,
  * because a smaller number does not make a run simpler.
  */
+import { propertiesOf } from "@quorate/base";
 import {
   boolean,
   dependingOn,
@@ -200,7 +201,7 @@ export const machineFaultKinds: readonly FaultKind[] = storeFaultKinds.filter((k
 
 export const arbitrary: Schema<Arbitrary<unknown>> = satisfying(
   "a fast-check arbitrary",
-  (value) => "generate" in Object(value),
+  (value) => "generate" in propertiesOf(value),
 );
 export const nodeCounts: Schema<number | readonly number[]> = dependingOn((value) =>
   Array.isArray(value) ? listOf(nodeCount, 1) : nodeCount,

@@ -67,7 +67,8 @@ export class MachineCalls {
 
   /** The call that started the running code. */
   get current(): Call | undefined {
-    return this.#calls.get(Object(contexts.getStore()));
+    const context = contexts.getStore();
+    return context && this.#calls.get(context);
   }
 
   /** Starts a call. `ended` runs as early as possible, before the work that the call has left behind. */

@@ -8,7 +8,7 @@
  */
 import { Readable } from "node:stream";
 import { isDeepStrictEqual } from "node:util";
-import { isThenable, sleep } from "@quorate/base";
+import { isThenable, propertiesOf, sleep } from "@quorate/base";
 import {
   type CommandEntry,
   chunksOf,
@@ -109,7 +109,7 @@ export class CheckedInstance {
       };
       // The adapter validates the machine's shape.
       for (const name of Object.keys(methods)) {
-        const given: unknown = Object(machine)[name];
+        const given = propertiesOf(machine)[name];
         if (typeof given !== "function") Reflect.set(methods, name, given);
       }
       return methods;
@@ -349,10 +349,10 @@ export class CheckedInstance {
   async #dispose(): Promise<void> {
     // Cancelling would not stop the source of a pipe, which would then fail unhandled when its file is removed.
     if (this.#snapshotting !== undefined) await this.#calls.advance(this.#snapshotting.call);
-    const machine = Object(this.#machine);
+    const machine = propertiesOf(this.#machine);
     await this.#call("close()", () => {
       this.#ending.abort();
-      const dispose: unknown = machine[Symbol.asyncDispose] ?? machine[Symbol.dispose] ?? machine.close;
+      const dispose = machine[Symbol.asyncDispose] ?? machine[Symbol.dispose] ?? machine.close;
       this.#storage.isLeftOpen = this.#storage.usesDirectory && dispose === undefined;
       return typeof dispose === "function" ? dispose.call(machine) : undefined;
     });

@@ -1,6 +1,6 @@
 /** Property testing for an application's own code. */
 import { types } from "node:util";
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { invalidArgument, propertiesOf, QuorateError } from "@quorate/base";
 import { RunRecorder } from "@quorate/sim-cluster";
 import fc from "fast-check";
 import { traced } from "../nodejs/net/asyncSites.ts";
@@ -258,7 +258,7 @@ class Search {
       recorder,
       timeline: isRepeatable && timeline,
     });
-    Reflect.defineProperty(Object(error), "replay", { value: replay, configurable: true });
+    Reflect.defineProperty(propertiesOf(error), "replay", { value: replay, configurable: true });
     if (found.withoutResult.has(String(found.failure)))
       withStory(
         error,

@@ -1,5 +1,5 @@
 /** The outside of a service: the hosts that it calls, and the load that it gets. */
-import { errorText, invalidArgument, isRecord, showValue } from "@quorate/base";
+import { errorText, invalidArgument, isRecord, propertiesOf, showValue } from "@quorate/base";
 import { placeOf } from "../story/callSites.ts";
 import type { Host, VirtualWorld } from "../virtualCluster/virtualWorld.ts";
 import type { LoadContext, ResolvedServiceOptions } from "./options.ts";
@@ -30,7 +30,7 @@ export function startLoad(
   const stopping = new AbortController();
   const { signal } = stopping;
   const ended = (async () => load?.({ ...context, fetch, signal }))().catch((error: unknown) => {
-    const { name, code } = Object(error);
+    const { name, code } = propertiesOf(error);
     if (!signal.aborted || (name !== "AbortError" && code !== "ABORTED")) run.fail(explained(error));
   });
   return async () => {
@@ -40,7 +40,7 @@ export function startLoad(
 }
 
 function explained(error: unknown): unknown {
-  const { cause, message } = Object(error);
+  const { cause, message } = propertiesOf(error);
   if (message !== "fetch failed") return error;
   const place = placeOf(error);
   return invalidArgument(

@@ -1,5 +1,5 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
-import { type Cancel, isThenable, QuorateError, unreachable } from "@quorate/base";
+import { type Cancel, isThenable, propertiesOf, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { holds, type RunRecorder, type Stage } from "@quorate/sim-cluster";
 import { type Connection, gatewayTimeoutMs } from "../nodejs/net/connection.ts";
@@ -107,7 +107,7 @@ export class ServiceRun {
   /** Identifies what failed, or is undefined if the run passed. */
   get failure(): string | undefined {
     const [violation] = this.stage.history.violations;
-    if (violation?.invariant === "callback succeeds") return `error ${Object(violation.cause).name}`;
+    if (violation?.invariant === "callback succeeds") return `error ${propertiesOf(violation.cause).name}`;
     return violation?.invariant === "always" || violation?.invariant === "eventually"
       ? violation.message
       : violation?.invariant;

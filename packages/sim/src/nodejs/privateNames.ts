@@ -5,8 +5,10 @@
  * That layer has no public interface. `test/sim/privateNames.test.ts` compares each name with the running Node.js, and
  * checks that no other file uses one.
  */
+
 import type { Agent, ClientRequest } from "node:http";
 import type { AddressInfo, Server, Socket } from "node:net";
+import { propertiesOf } from "@quorate/base";
 import { realProcess } from "./real.ts";
 
 const net = realProcess.getBuiltinModule("node:net");
@@ -66,9 +68,10 @@ export function hasEnded(timer: NodeJS.Timeout): boolean {
 
 /** Returns the class of the emitter that has thrown `error`, because its `error` event had no listener. */
 export function emitterOf(error: unknown): string | undefined {
-  const symbols = Object.getOwnPropertySymbols(Object(error));
+  const properties = propertiesOf(error);
+  const symbols = Object.getOwnPropertySymbols(properties);
   const key = symbols.find(({ description }) => description === "kEnhanceStackBeforeInspector");
-  const report = key && Reflect.get(Object(error), key).call(error);
+  const report = key && (properties[key] as () => string).call(error);
   return /^Emitted 'error' event on (\S+) instance/m.exec(report ?? "")?.[1];
 }
 

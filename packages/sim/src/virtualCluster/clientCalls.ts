@@ -3,7 +3,7 @@
  * The methods are replaced on the objects themselves, because the client recognizes these objects by their identity.
  */
 import { types } from "node:util";
-import { isPlainObject, isThenable, onAbort } from "@quorate/base";
+import { isPlainObject, isThenable, onAbort, propertiesOf } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import { outcomeOf } from "@quorate/sim-cluster";
 import { beginWaiting, contexts } from "../nodejs/runtime/context.ts";
@@ -130,7 +130,7 @@ export class ClientCalls {
           "ok",
           value === undefined
             ? undefined
-            : { kind: "value", value: brief(name === "next" ? (Object(value).value ?? value) : value) },
+            : { kind: "value", value: brief(name === "next" ? (propertiesOf(value).value ?? value) : value) },
         );
         // A method that runs a callback returns the application's own value.
         if (given.every((each) => typeof each !== "function")) this.#received(value, subject, site);

@@ -1,5 +1,5 @@
 /** Starts and stops the processes in which application code runs. */
-import { deferred } from "@quorate/base";
+import { deferred, propertiesOf } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import type { SimulatedCluster, SimulatedHost, SimulatedProcess } from "@quorate/sim-cluster";
 import { contexts, inRealTime } from "../nodejs/runtime/context.ts";
@@ -173,7 +173,7 @@ export class Processes {
         remote: (object, options) => this.#remotes.connect(object, options),
       });
     const failed = (error: unknown): void => {
-      const { code, name } = Object(error);
+      const { code, name } = propertiesOf(error);
       const isStopped = name === "AbortError" || code === "ABORTED" || code === "CLOSED";
       if (!isStopped || !stopping.signal.aborted) runtime.uncaught(error, "uncaughtException");
     };

@@ -1,6 +1,6 @@
 /** Turns an object into a service at the other end of a network. */
 import { types } from "node:util";
-import { deferred, invalidArgument, isPlainObject, showValue } from "@quorate/base";
+import { deferred, invalidArgument, isPlainObject, propertiesOf, showValue } from "@quorate/base";
 import { number, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
 import { type Context, contexts, currentContext, follow, inRealTime } from "../nodejs/runtime/context.ts";
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
@@ -118,7 +118,8 @@ export class Remotes {
   }
 
   serviceOf(given: object): Service {
-    if (Object(given) !== given || types.isPromise(given))
+    const isObject = typeof given === "function" || (typeof given === "object" && given !== null);
+    if (!isObject || types.isPromise(given))
       throw invalidArgument(`Expected an object or a function, but got ${showValue(given)}.`);
     const object = this.#targets.get(given) ?? given;
     const service = this.services.get(object) ?? { object, downUntilMs: 0, onOutage: new Set(), faults: [] };
@@ -252,7 +253,7 @@ export class Remotes {
       }
       const methods = isPlainObject(value) && !this.#served.has(value) ? methodsOf(value) : [];
       if (methods.length === 0) return value;
-      return { ...Object(value), ...Object.fromEntries(methods.map(([key, each]) => [key, pass(each)])) };
+      return { ...(value as object), ...Object.fromEntries(methods.map(([key, each]) => [key, pass(each)])) };
     };
     this.#inline = callbacks;
     try {
@@ -270,7 +271,8 @@ export class Remotes {
       const passed = given.map((each) => this.#returned(request, each));
       const invoke = (): unknown => contexts.run(caller, Reflect.apply, callback, self, passed);
       // An emitter ignores the result, so an error is an uncaught error of the listener's process.
-      if ("emit" in Object(self) || "dispatchEvent" in Object(self)) return caller.dispatch(invoke);
+      if ("emit" in propertiesOf(self) || "dispatchEvent" in propertiesOf(self))
+        return caller.dispatch(invoke);
       // A predicate or an update function is part of the request, like a stored procedure.
       const isInline = this.#inline.includes(callback) && !types.isAsyncFunction(callback);
       const isDelayed = runtime?.isRunning === false && !isInline;

@@ -10,7 +10,7 @@
  */
 
 import { dirname, join } from "node:path";
-import { QuorateError, type RequiredVersion, unsupportedVersion } from "@quorate/base";
+import { isRecord, QuorateError, type RequiredVersion, unsupportedVersion } from "@quorate/base";
 import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
 import { isSnapshotName } from "../snapshots/format.ts";
 import { newerFormat, parseJson, preReleaseFormat } from "../stateRecord.ts";
@@ -105,6 +105,7 @@ export async function recordVersion(
   identity: Identity,
   required: RequiredVersion,
 ): Promise<void> {
-  const recorded = Object(parseJson(String(await readIfPresent(path)))).version ?? 1;
-  if (required.version > recorded) await writeIdentity(path, identity, required);
+  const recorded = parseJson(String(await readIfPresent(path)));
+  const version = isRecord(recorded) ? recorded.version : undefined;
+  if (required.version > Number(version ?? 1)) await writeIdentity(path, identity, required);
 }

@@ -129,7 +129,7 @@ export interface RowUpdateStatements {
 const maxColumns = 100;
 
 export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdateStatements {
-  const { table, key, set, term, fence = "fence" }: RowUpdate = Object(update);
+  const { table, key, set, term, fence = "fence" } = update ?? {};
   // A further condition, such as `where`, must not be dropped.
   rejectUnknownOptions(update, { call: "a row update", names: { table, key, set, term, fence } });
   requireTerm(term);

@@ -9,6 +9,7 @@ import {
   type Cancel,
   errorCode,
   invariant,
+  propertiesOf,
   QuorateError,
   randomHex,
   sleep,
@@ -119,7 +120,10 @@ function membersOf<Data>(
   kept: readonly GroupMember<Data>[] = [],
 ): GroupMember<Data>[] {
   const members = new Map(kept.map((member) => [member.id, member]));
-  const keys = entries.map((entry) => ({ ...parseKey(entry), value: Object(entry.value) }));
+  const keys = entries.map((entry) => ({
+    ...parseKey(entry),
+    value: (entry.value ?? {}) as GroupMember<Data>,
+  }));
   for (const { id, term, value } of keys.filter(({ term }) => term >= 0).sort((a, b) => a.term - b.term))
     members.set(id, { id, term: term || value.term, data: value.data });
   return [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
@@ -344,7 +348,7 @@ class Member<Data> implements Registration<Data> {
         { timeoutMs: maxRequestTimeoutMs },
       )
       .catch((error: unknown) => {
-        if (key !== undefined && Object(error).outcome !== "none") this.#keys.set(key, clusterId);
+        if (key !== undefined && propertiesOf(error).outcome !== "none") this.#keys.set(key, clusterId);
         throw error;
       });
     if (lease !== undefined && !succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");

@@ -4,6 +4,7 @@ import { AbortScope, afterEffect, invalidArgument, QuorateError, withTimeout } f
 import {
   cancelKey,
   cancelledTrigger,
+  type Expression,
   expressionKey,
   isSameExpression,
   isScheduleState,
@@ -62,7 +63,7 @@ async function infoOf(
   const expression = entries.find(({ key }) => key === expressionKey(name));
   // Show a change at once, even if the runner has not applied it yet.
   const { cron, timeZone, nextMs } =
-    expression === undefined || isSameExpression(Object(expression.value), stored)
+    expression === undefined || isSameExpression((expression.value ?? {}) as Expression, stored)
       ? stored
       : changedTo(expressionIn(name, expression, entries), stored, Number.POSITIVE_INFINITY);
   const current = {

@@ -56,7 +56,7 @@ export function expressionIn(
   requests: readonly KeyValue[],
   known?: ParsedExpression,
 ): StoredExpression {
-  const { cron, timeZone } = Object(entry.value) as Expression;
+  const { cron, timeZone } = (entry.value ?? {}) as Expression;
   const sinceMs = Number(requests.find(({ key }) => key === sinceKey(name))?.value) || 0;
   try {
     const isKnown = known !== undefined && isSameExpression(known, { cron, timeZone });

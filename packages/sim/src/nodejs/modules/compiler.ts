@@ -8,6 +8,7 @@
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { compileFunction } from "node:vm";
+import { errorText } from "@quorate/base";
 import type * as Tsconfig from "get-tsconfig";
 import type * as Oxc from "oxc-transform";
 import { nativeRequire } from "../real.ts";
@@ -113,7 +114,7 @@ function wrap(filename: string, head: string, code: string, scope = commonJsScop
   } catch (cause) {
     const remedy =
       "If Node.js lacks this syntax, such as standard decorators, use the compiled file as the entry.";
-    throw new SyntaxError(`${Object(cause).message} in ${filename}. ${remedy}`, { cause });
+    throw new SyntaxError(`${errorText(cause)} in ${filename}. ${remedy}`, { cause });
   }
 }
 

@@ -1,7 +1,7 @@
 /** One module of one process, and the order in which modules are evaluated (ECMA-262 §16.2.1.5.3). */
 
 import { dirname } from "node:path";
-import { type Deferred, deferred } from "@quorate/base";
+import { type Deferred, deferred, propertiesOf } from "@quorate/base";
 import type { Compiled } from "./compiler.ts";
 
 /** What `import * as` yields. Oxc turns each use of an import into a read of a property of it. */
@@ -85,7 +85,7 @@ export class Module {
   exposeExports(): void {
     const { exports, kind, namespace } = this;
     if (exports === namespace || "default" in namespace) return;
-    const object = Object(exports);
+    const object = propertiesOf(exports);
     namespace.default = kind === "provided" && "default" in object ? object.default : exports;
     // The named exports of CommonJS are copies. A getter is not called before it is needed.
     if (kind === "commonjs")

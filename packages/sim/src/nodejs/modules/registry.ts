@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { cached } from "@quorate/base";
+import { cached, errorText, propertiesOf } from "@quorate/base";
 import { nativeRequire } from "../real.ts";
 import { inRealTime } from "../runtime/context.ts";
 import { viewOfAddon } from "./addons.ts";
@@ -128,7 +128,7 @@ export class Registry {
       // The modules that were linked since may import this one.
       const keys = Object.keys(this.#files);
       for (const later of keys.slice(keys.indexOf(key))) delete this.#files[later];
-      if (Object(error).name === "SyntaxError") this.#host.fail(error);
+      if (propertiesOf(error).name === "SyntaxError") this.#host.fail(error);
       throw error;
     }
   }
@@ -223,16 +223,20 @@ function readJson(path: string): unknown {
   try {
     return JSON.parse(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
   } catch (cause) {
-    throw new SyntaxError(`${Object(cause).message} in ${path}`, { cause });
+    throw new SyntaxError(`${errorText(cause)} in ${path}`, { cause });
   }
 }
 
 /** Reads an import as the CommonJS output of `tsc` does. */
 function asCommonJs({ exports, kind, loaded, namespace }: Module, key: PropertyKey): unknown {
-  if (key === "default" && exports !== namespace && (kind === "provided" || !Object(exports).__esModule))
+  if (
+    key === "default" &&
+    exports !== namespace &&
+    (kind === "provided" || !propertiesOf(exports).__esModule)
+  )
     return namespace.default;
   try {
-    return Object(exports)[key];
+    return propertiesOf(exports)[key];
   } catch (error) {
     // In a cycle, an export is undefined until it is initialized.
     if (loaded) throw error;

@@ -4,7 +4,7 @@ import { ifError } from "node:assert";
 import type { FileHandle } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { runInThisContext } from "node:vm";
-import { deferred } from "@quorate/base";
+import { deferred, propertiesOf } from "@quorate/base";
 import { nativeRequire } from "../real.ts";
 import { currentContext } from "../runtime/context.ts";
 import { runOutside } from "../runtime/externalCall.ts";
@@ -58,8 +58,8 @@ export function awaitThreadPool(runtime: Runtime, overlay: Overlay): void {
   });
   const promising = (real: BuiltIn, self: unknown, given: unknown[]): Promise<unknown> => {
     // `writeFile` accepts a stream, which may need virtual time to pass.
-    const at = given.findIndex((each) => Symbol.asyncIterator in Object(each));
-    const { signal } = Object(given.at(-1));
+    const at = given.findIndex((each) => Symbol.asyncIterator in propertiesOf(each));
+    const { signal } = (given.at(-1) ?? {}) as { signal?: AbortSignal };
     const chunks = at >= 0 && Readable.from(given[at] as AsyncIterable<unknown>).toArray({ signal });
     if (chunks) return chunks.then((all) => promising(real, self, given.with(at, all)));
     return runOutside(runtime, async () => {

@@ -7,7 +7,7 @@ import { request as httpsRequest } from "node:https";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createBrotliDecompress, createUnzip } from "node:zlib";
-import { onAbort } from "@quorate/base";
+import { onAbort, propertiesOf } from "@quorate/base";
 
 /** The `headersTimeout` and `bodyTimeout` of the built-in function, and its delay of TCP keep-alive. */
 const idleTimeoutMs = 300_000;
@@ -44,7 +44,7 @@ export async function virtualFetch(input: URL | Request, init?: RequestInit): Pr
   const signal = init?.signal ?? ("signal" in input ? input.signal : request.signal);
   try {
     // Any other body is read first, so that it has a length and can be sent again after a redirect.
-    const isStream = Symbol.asyncIterator in Object(init?.body);
+    const isStream = Symbol.asyncIterator in propertiesOf(init?.body);
     const body = request.body && (isStream ? request.body : Buffer.from(await request.arrayBuffer()));
     const { headers, method, redirect } = request;
     let attempt: Attempt = { url: new URL(request.url), method, headers, body: body ?? undefined };
@@ -65,7 +65,7 @@ export async function virtualFetch(input: URL | Request, init?: RequestInit): Pr
 /** Returns the error of the built-in function, whose codes the lists of retry libraries contain. */
 function failureOf(message: string, error: unknown, signal: AbortSignal): unknown {
   if (signal.aborted) return signal.reason;
-  const { code, syscall } = Object(error);
+  const { code, syscall } = propertiesOf(error);
   const closed = Object.assign(new Error("other side closed"), {
     name: "SocketError",
     code: "UND_ERR_SOCKET",

@@ -1,5 +1,6 @@
 /** Lists the built-in functions that behave differently inside a run. */
 
+import { propertiesOf } from "@quorate/base";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { replacedMethods } from "../privateNames.ts";
 import { realProcess } from "../real.ts";
@@ -251,7 +252,7 @@ const processMethods: Readonly<Record<string, Replacement>> = {
  */
 export function realIo(kind: "network" | "process"): Replacement {
   return ({ context, real, self }) => {
-    context.usedResource(kind, Object(self));
+    context.usedResource(kind, propertiesOf(self));
     if (context instanceof Runtime) throw context.run.failure?.error ?? exited;
     return real();
   };

@@ -1,7 +1,7 @@
 /**
  * A *run* is one execution of a test in one virtual cluster. This file has its failure, and its holds on virtual time.
  */
-import { deferred, invalidArgument, type QuorateError } from "@quorate/base";
+import { deferred, invalidArgument, propertiesOf, type QuorateError } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { type CallSite, currentSite } from "../../story/callSites.ts";
@@ -47,8 +47,12 @@ const maxStepsPerEvent = 2_000_000;
  * looks at the causes of an error.
  */
 export function isAssertion(error: unknown, depth: number = 0): boolean {
-  const { name, cause, errors, matcherResult, constructor: type } = Object(error);
-  if (name === "AssertionError" || matcherResult !== undefined || /^Jest\w+Error$/.test(type?.name))
+  const { name, cause, errors, matcherResult, constructor: type } = propertiesOf(error);
+  if (
+    name === "AssertionError" ||
+    matcherResult !== undefined ||
+    /^Jest\w+Error$/.test(String(propertiesOf(type).name))
+  )
     return true;
   return depth < 4 && [cause, errors].flat().some((inner) => inner && isAssertion(inner, depth + 1));
 }
@@ -115,7 +119,7 @@ export class Run {
    * hide it. In a search, so does a programming error that occurs before the first fault.
    */
   failIfBug(error: unknown): void {
-    const { name, code, cause } = Object(error);
+    const { name, code, cause } = propertiesOf(error);
     // `fetch` reports a failure of the network as a TypeError with a cause.
     const isMistake =
       (name === "TypeError" && !cause) || name === "ReferenceError" || code === "INVALID_ARGUMENT";
