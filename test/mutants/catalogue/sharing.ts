@@ -3,7 +3,7 @@ import { type Mutant, unsearched } from "../mutant.ts";
 
 const search = unsearched("its test runs the recipe under seeded faults");
 const locks = {
-  file: "packages/kv/src/machine/leaseQueues.ts",
+  file: "packages/kv/src/machine/leaseWaiters.ts",
   killedBy: "test/client/recipes/sharedLocks.gate.test.ts",
   search,
 };

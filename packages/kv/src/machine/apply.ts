@@ -1,7 +1,7 @@
 /**
  * The replicated state machine: applies one committed entry and returns its result.
  *
- *     entry ─► decode ─► authorize ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
+ *     entry ─► decode ─► authorize ─► deduplicate ─► run ─► grant to waiters ─► record history ─► result
  *
  * The result depends only on the entry and the state. Applying an entry throws only if the entry needs a later release,
  * or if an invariant fails. A failed invariant stops every node, so neither a command nor a snapshot that `sections`
@@ -28,8 +28,8 @@ import { refundHeadroom } from "./headroom.ts";
 import { addImagePiece, runMachineCommand } from "./hostedCommands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites, removePair } from "./kv.ts";
-import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
+import { grantToWaiters } from "./leaseWaiters.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
 import { queueHandlers } from "./queue/handlers.ts";
@@ -146,7 +146,7 @@ function* runCommand(context: ApplyContext, command: Command): Steps<CommandResu
   }
   chargeKeys(context, keyBytes);
   refundHeadroom(context, bytes);
-  settleQueues(context);
+  grantToWaiters(context);
   recordWrites(context);
   return result ?? nothing;
 }

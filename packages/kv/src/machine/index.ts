@@ -32,7 +32,7 @@ export {
   type StoredCommand,
   smallImageBytes,
 } from "./hostedState.ts";
-export { canGrant } from "./leaseQueues.ts";
+export { canGrant } from "./leaseWaiters.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";

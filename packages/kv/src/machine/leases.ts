@@ -18,16 +18,16 @@ import {
 import { shareRefusal } from "./accounts.ts";
 import { endGrace, recordGrace, skipGracePeriod } from "./grace.ts";
 import {
+  addWaiter,
   canGrant,
   drop,
   endDelay,
-  enqueue,
   grantTo,
+  grantToWaiters,
   hasRoom,
   leaseOf,
   replaceGrant,
-  settleQueues,
-} from "./leaseQueues.ts";
+} from "./leaseWaiters.ts";
 import { bytesOfAcquisition, leaseQuotaRefusal } from "./limits.ts";
 import { endIfUnused } from "./sessions.ts";
 import type { ApplyContext, Handlers, SessionState } from "./state.ts";
@@ -86,9 +86,9 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
     grantTo(context, acquisition);
     return { kind: "leaseGranted", term: context.state.revision };
   }
-  enqueue(context, acquisition);
+  addWaiter(context, acquisition);
   if (command.preempt === true) preempt(context, names, priority);
-  settleQueues(context);
+  grantToWaiters(context);
   const { term } = sender.session.acquisitions.get(sender.sequence) as Acquisition;
   if (term > 0) return { kind: "leaseGranted", term };
   if (command.requestHandover) {

@@ -17,7 +17,7 @@ import {
   type StoredKeyValue,
 } from "@quorate/protocol";
 import { userById } from "./access/forbidden.ts";
-import { leaseOf } from "./leaseQueues.ts";
+import { leaseOf } from "./leaseWaiters.ts";
 import { type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { type Acquisition, grantOf, type LeaseState, type SessionState, type StoreState } from "./state.ts";
 

@@ -21,7 +21,7 @@ import {
 } from "@quorate/protocol";
 import { charge, shareRefusal } from "./accounts.ts";
 import { dropResponses } from "./exactlyOnce.ts";
-import { dropAll } from "./leaseQueues.ts";
+import { dropAll } from "./leaseWaiters.ts";
 import { returnMessages } from "./queue/handlers.ts";
 import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
 import {

@@ -409,8 +409,8 @@ export interface ApplyContext {
   /** The number of sessions that expired. */
   expired: number;
   /**
-   * Leases whose grant, queue or lock delay changed. `settleQueues` grants them to their next waiters at the end of the
-   * entry, so a lease is granted at most once per revision.
+   * Leases whose grant, queue or lock delay changed. `grantToWaiters` grants them to their next waiters at the end of
+   * the entry, so a lease is granted at most once per revision.
    */
   readonly touched: Set<ByteString>;
   /** Sessions that ended or whose acquisitions changed. */

@@ -62,7 +62,7 @@ import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
 import { type HostedMachine, type LoggedCommand, piecesOf, storeCommand } from "../hostedState.ts";
 import { countPair } from "../kv.ts";
-import { hasRoom, idleKey, isFree, leaseOf } from "../leaseQueues.ts";
+import { hasRoom, idleKey, isFree, leaseOf } from "../leaseWaiters.ts";
 import { countAcquisition, countDelay } from "../limits.ts";
 import { addChange, type Change, changeAt } from "../mvcc/history.ts";
 import { type KeyTimer, type MessageTimer, setKeyTimer } from "../mvcc/keyTimers.ts";

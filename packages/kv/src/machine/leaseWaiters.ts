@@ -1,6 +1,6 @@
 /**
- * Maintains the queue and the grants of each lease on behalf of the command handlers. `settleQueues` runs at the end of
- * each command and grants the leases that have become free.
+ * Maintains the waiters and the grants of each lease on behalf of the command handlers. `grantToWaiters` runs at the
+ * end of each command and grants the leases that have become free.
  *
  * If a waiter has requested several leases, it receives them when all are free and it is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
@@ -60,7 +60,7 @@ export function hasRoom({ grants, delayMs }: LeaseState, capacity: number): bool
 }
 
 /** Adds the acquisition to the queue of each of its names. */
-export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
+export function addWaiter(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
     const at = partitionPoint(0, lease.queue.length, (n) =>
@@ -133,7 +133,7 @@ export function endDelay(context: ApplyContext, lease: LeaseState): void {
  * For each lease that this command changed, grants the lease to the next waiter if possible. Then evicts the oldest
  * idle leases if there are more than `maxIdleLeases`.
  */
-export function settleQueues(context: ApplyContext): void {
+export function grantToWaiters(context: ApplyContext): void {
   const { state, touched } = context;
   if (touched.size === 0) return;
   for (const name of [...touched].sort()) {
