@@ -18,6 +18,7 @@ describe("the file rules", () => {
     ["instanceof with a built-in class", "a = b instanceof Uint8Array;\n", /another realm/],
     ["a comparison with a built-in prototype", "a = b === Object.prototype;\n", /another realm/],
     ["a comparison with a built-in constructor", "a = b.constructor !== Object;\n", /another realm/],
+    ["the private keyword", "class A {\n  private b = 1;\n}\n", /with #/],
     ["a silenced compiler", `// @${"ts-nocheck"}\n`, /fix the type error/],
     ["a task left for later", `// ${"TO"}${"DO"}: later\n`, /open an issue/],
   ])("reject %s", (_title, text, violation) => {

@@ -83,7 +83,11 @@ export const realms: Rule = (file, masked) => {
   );
 };
 
-const codeRules: readonly Rule[] = [lineWidth, names, comments, purity, realms];
+/** Allows `private constructor` and `declare private`, which have no `#` form. */
+export const privateMembers: Rule = (file, masked) =>
+  matches(file, masked.code, /(?<=^ *)private (?!constructor\b)\w+/gm, "mark a private member with #");
+
+const codeRules: readonly Rule[] = [lineWidth, names, comments, purity, realms, privateMembers];
 
 export function fileViolations(file: RepoFile): string[] {
   const masked = mask(file.text);
