@@ -46,8 +46,10 @@ const guides: Readonly<Record<string, string>> = {
   tls: "[Securing a cluster](../guide/operating/security.md)",
   insecure: "[Securing a cluster](../guide/operating/security.md)",
   ui: "[Dashboard](../guide/operating/dashboard.md)",
-  minRevision: "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
-  smallRevisions: "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
+  minRevision:
+    "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
+  smallRevisions:
+    "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
   diskStallMs: "[Readiness](nodes.md#readiness)",
   machines: "[State machines](../guide/machines/state-machines.md)",
 };
