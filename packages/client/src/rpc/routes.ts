@@ -21,7 +21,7 @@ type LeaderState =
 
 /** The route of writes. */
 export class LeaderRoute {
-  /** The endpoint that the next search tries first. It can arrive in any state, with the failure of an older request. */
+  /** The endpoint that the next search tries first. The failure of an older request can set it in any state. */
   hint: string | undefined;
   /** A response that arrived after its search round, and that the next round uses. */
   lateStatus: NodeStatus | undefined;
@@ -127,7 +127,7 @@ export class HomeRoute {
     this.#failedAtMs.set(connection.endpoint, this.#clock.nowMs());
   }
 
-  /** Returns the order in which a search tries the endpoints. `candidatesAfter` lists them all, after the given ones. */
+  /** Returns the endpoints in the order of a search. `candidatesAfter` lists them all, with the given ones first. */
   startSearch(leader: string | undefined, candidatesAfter: (first: string[]) => string[]): string[] {
     const first = [this.#preferred, leader].flatMap((at) =>
       at === undefined || at === this.#avoided ? [] : at,
