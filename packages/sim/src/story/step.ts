@@ -21,7 +21,7 @@ export type Subkind = "inbound" | "message" | "bytes" | "sigterm" | "exit" | "fa
 /** What a call has got back. Each `value` is abridged. That of an HTTP response begins with the status. */
 export type Result =
   | { readonly kind: "value"; readonly value: string }
-  | { readonly kind: "error"; readonly value: string; readonly code?: unknown }
+  | { readonly kind: "error"; readonly value: string; readonly code?: string | undefined }
   | { readonly kind: "rows"; readonly value: string; readonly count: number }
   | { readonly kind: "changed"; readonly verb: string; readonly count: number }
   | { readonly kind: "rollback" }
@@ -74,11 +74,7 @@ export function isExit({ subkind }: Facts): boolean {
 
 /** True if the callee has refused the call. An error of the connection says nothing about the callee's data. */
 export function isRejected({ outcome, result }: Facts): boolean {
-  return outcome === "failed" && result?.kind === "error" && !isConnectionCode(result.code);
-}
-
-function isConnectionCode(code: unknown): boolean {
-  return typeof code === "string" && code.startsWith("ECONN");
+  return outcome === "failed" && result?.kind === "error" && !result.code?.startsWith("ECONN");
 }
 
 export function isSameCall(one: Facts, other: Facts): boolean {

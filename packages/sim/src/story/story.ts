@@ -143,7 +143,8 @@ export function formatSteps(chosen: readonly Step[]): readonly string[] {
 }
 
 export function thrown(error: unknown): Result {
-  return { kind: "error", value: brief(error), code: isError(error) ? errorCode(error) : undefined };
+  const code = isError(error) ? errorCode(error) : undefined;
+  return { kind: "error", value: brief(error), code: typeof code === "string" ? code : undefined };
 }
 
 /** Returns the words that follow a call, or "". The process gives the result of an inbound call, and gets any other. */
