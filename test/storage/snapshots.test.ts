@@ -80,13 +80,14 @@ describe("A local snapshot", () => {
 
   it("fails on a full disk without affecting the log, and succeeds when space is available", async () => {
     let isFull = false;
-    const full = (files: SnapshotFiles): SnapshotFiles =>
-      Object.assign(Object.create(files) as SnapshotFiles, {
-        append: async (name: string, bytes: Uint8Array) => {
-          if (isFull) throw new Error("ENOSPC: no space left on device");
-          await files.append(name, bytes);
-        },
-      });
+    const full = (files: SnapshotFiles): SnapshotFiles => {
+      const append = files.append.bind(files);
+      files.append = async (name, bytes) => {
+        if (isFull) throw new Error("ENOSPC: no space left on device");
+        await append(name, bytes);
+      };
+      return files;
+    };
     const { store } = await logOf(5, 6, full);
     const writer = await store.snapshots.write(at(3), configurationAt(store));
     isFull = true;
