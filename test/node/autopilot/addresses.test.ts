@@ -66,6 +66,8 @@ class Hosts {
   async result<T>(promise: Promise<T>): Promise<T> {
     const settled = vi.fn();
     promise.then(settled, settled);
+    // join() loads the node on demand, which takes real time.
+    await vi.dynamicImportSettled();
     await this.until(() => settled.mock.calls.length > 0);
     return promise;
   }
