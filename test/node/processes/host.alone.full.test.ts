@@ -16,7 +16,8 @@ function quorate(...args: readonly string[]): string {
 
 function mountVolume(): string {
   const path = temporaryDirectory();
-  execFileSync("mount", ["-t", "tmpfs", "tmpfs", path]);
+  // This is the mode of a new disk. By default, all users can write to a tmpfs, and root does not restore into that.
+  execFileSync("mount", ["-t", "tmpfs", "-o", "mode=755", "tmpfs", path]);
   onTestFinished(() => void execFileSync("umount", ["-l", path]));
   mkdirSync(join(path, "lost+found"));
   return path;
