@@ -113,7 +113,7 @@ describe("the built site", () => {
 
   it("leads with Previous and Next through every guide, in the order of the index", () => {
     const pager = (path: string, side: string): string | undefined =>
-      new RegExp(`class="pager-link ${side}" href="${base}([^"]*)"|$`)
+      new RegExp(`pager-link ${side}" href="${base}([^"]*)"`)
         .exec(pages.get(path) ?? "")?.[1]
         ?.replace(/\/$/, "/index.html");
     const visited = ["overview.html"];
