@@ -1,6 +1,7 @@
 /** Finds the links to the repository's files, and checks them. */
 import { existsSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
+import { cached } from "@quorate/base";
 import { filesBelow, type RepoFile, root } from "../tidy/repoFiles.ts";
 
 interface Link {
@@ -44,10 +45,15 @@ export function localLinks(): Link[] {
   return filesBelow(root).flatMap((file) => (file.path.endsWith(".md") ? linksOfPage : linksOfSource)(file));
 }
 
+const anchorsByPage = new Map<string, readonly string[]>();
+
+function anchorsOfPage(path: string): readonly string[] {
+  return (withoutCode(readFileSync(path, "utf8")).match(/(?<=^#+ ).*/gm) ?? []).map(anchorOf);
+}
+
 export function resolves({ target, anchor }: Link): boolean {
   const path = join(root, target);
   if (!existsSync(path)) return false;
   if (anchor === undefined || !target.endsWith(".md")) return true;
-  const headings = withoutCode(readFileSync(path, "utf8")).match(/(?<=^#+ ).*/gm) ?? [];
-  return headings.map(anchorOf).includes(anchor);
+  return cached(anchorsByPage, path, () => anchorsOfPage(path)).includes(anchor);
 }
