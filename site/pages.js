@@ -13,6 +13,8 @@ export const pagesFolder = `${root}site/dist/pages`;
 const sources = await openSources();
 const { mutantTable } = await sources.load("test/mutants/page.ts").finally(sources.close);
 
+const mutantsMarker = "<!-- mutants -->";
+
 const read = (path) => readFileSync(root + path, "utf8");
 const renamed = {
   "site/home.md": "index.md",
@@ -46,7 +48,7 @@ function destinationOf(path) {
   if (path.endsWith(".md")) {
     const name = path.replace(/^docs\//, "").replace(/README\.md$/, "index.md");
     // The table of mutants has nearly every word of the project, so it would match most searches.
-    const head = path === "docs/reference/mutants.md" ? "---\nsearch: false\n---\n\n" : "";
+    const head = read(path).includes(mutantsMarker) ? "---\nsearch: false\n---\n\n" : "";
     const text = () => head + withSiteLinks(withIncludes(read(path)), path);
     return { page: renamed[path] ?? name.toLowerCase(), write: (page) => writePage(page, text()) };
   }
@@ -97,7 +99,7 @@ function withSiteLinks(markdown, path) {
 function withIncludes(markdown) {
   return markdown
     .replace(/<!-- example: (\S+) -->/g, (_, path) => /^```[jt]s[\s\S]*?^```/m.exec(read(path))[0])
-    .replace("<!-- mutants -->", () => mutantTable);
+    .replace(mutantsMarker, () => mutantTable);
 }
 
 /**
