@@ -9,7 +9,8 @@ async function draw(source, isDark) {
   // The size of each box depends on the font.
   await document.fonts.ready;
   const { fontFamily } = getComputedStyle(document.body);
-  mermaid.initialize({ startOnLoad: false, theme: isDark ? "dark" : "neutral", fontFamily });
+  const theme = isDark ? "dark" : "neutral";
+  mermaid.initialize({ startOnLoad: false, suppressErrorRendering: true, theme, fontFamily });
   drawn += 1;
   return (await mermaid.render(`diagram-${drawn}`, source)).svg;
 }
@@ -19,11 +20,19 @@ export const Diagram = defineComponent({
   setup(props) {
     const { isDark } = useData();
     const svg = ref("");
+    const failure = ref();
     onMounted(() =>
       watchEffect(async () => {
-        svg.value = await draw(decodeURIComponent(props.source), isDark.value);
+        try {
+          svg.value = await draw(decodeURIComponent(props.source), isDark.value);
+        } catch (error) {
+          failure.value = `Cannot draw the diagram. ${error.message}`;
+        }
       }),
     );
-    return () => h("div", { class: "diagram", innerHTML: svg.value });
+    return () =>
+      failure.value
+        ? h("pre", { class: "diagram" }, failure.value)
+        : h("div", { class: "diagram", innerHTML: svg.value });
   },
 });
