@@ -6,11 +6,14 @@
  * A copy of a socket file refuses connections, and so does the original on another kernel. The name of the file
  * therefore records the boot and the inode to which the socket was bound. A bound socket keeps its inode and its mount
  * in use, so no other file can get these numbers while the process lives. For that reason, the socket is never closed.
+ *
+ * Do not use `rm` on a socket. It calls `lstat`, after which Node.js stops following symbolic links when it resolves
+ * the application's modules (nodejs/node#51142).
  */
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { rmSync } from "node:fs";
-import { chmod, open, readdir, readFile, rename, rm, stat, statfs } from "node:fs/promises";
+import { unlinkSync } from "node:fs";
+import { chmod, open, readdir, readFile, rename, stat, statfs, unlink } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { errorCode, errorText, type Logger } from "@quorate/base";
@@ -63,9 +66,9 @@ export async function createLifelineFile(dataDir: string, logger: Logger): Promi
 
 export function deleteLifelineFile(path: string, logger: Logger): void {
   try {
-    rmSync(path, { force: true });
+    unlinkSync(path);
   } catch (err) {
-    logger.debug({ err }, `Left ${path} in place.`);
+    if (errorCode(err) !== "ENOENT") logger.debug({ err }, `Left ${path} in place.`);
   }
 }
 
@@ -82,7 +85,7 @@ export async function collectLifelineFiles(
     // If the backlog of a blocked process is full, the error is EAGAIN.
     if (errorCode(error) !== "ECONNREFUSED") return;
     if (inode === boundInode) await ended(tag);
-    await rm(join(dataDir, name));
+    await unlink(join(dataDir, name));
   };
   for (const name of await readdir(dataDir))
     if (name.startsWith(tagPrefix)) await collect(name).catch(failed);

@@ -4,7 +4,7 @@
  * missing, damaged or from another place, those sessions expire after their TTL. The file also lists the tags of the
  * processes whose lifeline files proved their end, because the node may crash again before it has reported them.
  */
-import { readFile, rm, stat, writeFile } from "node:fs/promises";
+import { readFile, stat, unlink, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
@@ -57,7 +57,7 @@ class HostLifelines implements Lifelines {
       for (const name of names)
         if (scope === this.#file.scope || name.startsWith(tagPrefix)) this.#reached.add(name);
     } catch (error) {
-      if (errorCode(error) !== "ENOENT") this.#failed(error);
+      this.#failed(error);
     }
     const ended = (tag: string): Promise<void> => {
       this.#remember(tag);
@@ -84,7 +84,7 @@ class HostLifelines implements Lifelines {
       if (process.platform === "linux" || !this.wasReached(lifeline)) return;
       // A socket file can be deleted, and macOS also refuses a connection if the backlog is full.
       isAbsent &&= isGone(Number.parseInt(lifeline, 10));
-      if (isAbsent && process.platform !== "win32") rm(path, { force: true }).catch(this.#failed);
+      if (isAbsent && process.platform !== "win32") unlink(path).catch(this.#failed);
     });
     socket.on("close", () => {
       this.#connected.delete(name);
@@ -108,6 +108,7 @@ class HostLifelines implements Lifelines {
   }
 
   readonly #failed = (error: unknown): void => {
+    if (errorCode(error) === "ENOENT") return;
     this.#logger.debug({ error: errorText(error) }, "Failed to access a file of the witness.");
   };
 }

@@ -197,7 +197,8 @@ function source(
   return () => {
     if (piped !== undefined) return piped;
     try {
-      const stats = statSync(path);
+      // Without `bigint`, the `stat` of a pipe breaks how Node.js resolves linked modules (nodejs/node#51142).
+      const stats = statSync(path, { bigint: true });
       if (stats.size <= maxFileBytes) {
         const text = readFileSync(path, "utf8");
         if (!stats.isFile()) piped = text; // A pipe can be read only once.
