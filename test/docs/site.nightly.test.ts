@@ -162,6 +162,7 @@ describe("the site in Chromium", () => {
       ["lock", "guide/leases/locks.html", "Locks"],
       ["leader election", "guide/leases/elections.html", "Leader election"],
       ["retry", "guide/recipes/retries.html", "Retry"],
+      ["job crash", "guide/recipes/retries.html", "Retry"],
       ["backup", "guide/operating/backups.html", "Backup"],
       ["fencing", "guide/leases/fencing.html", "Fencing"],
       ["sqlFence", "api/quorate/fencing/sql/", "sqlFence"],
