@@ -47,9 +47,12 @@ function destinationOf(path) {
   }
   if (path.endsWith(".md")) {
     const name = path.replace(/^docs\//, "").replace(/README\.md$/, "index.md");
-    // The table of mutants has nearly every word of the project, so it would match most searches.
-    const head = read(path).includes(mutantsMarker) ? "---\nsearch: false\n---\n\n" : "";
-    const text = () => head + withSiteLinks(withIncludes(read(path)), path);
+    const text = () => {
+      const source = read(path);
+      // The table of mutants has nearly every word of the project, so it would match most searches.
+      const head = source.includes(mutantsMarker) ? "---\nsearch: false\n---\n\n" : "";
+      return head + withSiteLinks(withIncludes(source), path);
+    };
     return { page: renamed[path] ?? name.toLowerCase(), write: (page) => writePage(page, text()) };
   }
   if (/\.(png|svg)$/.test(path))

@@ -28,6 +28,7 @@ async function expectLinksFollowedAfter(action: () => unknown): Promise<void> {
 const lifelineFilesIn = (dataDir: string) =>
   readdirSync(dataDir).filter((name) => name.startsWith(".lifeline-"));
 
+// Lifeline files exist only on Linux.
 describe.runIf(process.platform === "linux")("the application still resolves linked modules", () => {
   it("after a node has closed", async () => {
     const dataDir = temporaryDirectory();

@@ -57,13 +57,13 @@ class HostLifelines implements Lifelines {
       for (const name of names)
         if (scope === this.#file.scope || name.startsWith(tagPrefix)) this.#reached.add(name);
     } catch (error) {
-      this.#failed(error);
+      this.#failedUnlessAbsent(error);
     }
     const ended = (tag: string): Promise<void> => {
       this.#remember(tag);
       return this.saved;
     };
-    await collectLifelineFiles(dataDir, ended, this.#failed).catch(this.#failed);
+    await collectLifelineFiles(dataDir, ended, this.#failedUnlessAbsent).catch(this.#failed);
   }
 
   wasReached(lifeline: string): boolean {
@@ -84,7 +84,7 @@ class HostLifelines implements Lifelines {
       if (process.platform === "linux" || !this.wasReached(lifeline)) return;
       // A socket file can be deleted, and macOS also refuses a connection if the backlog is full.
       isAbsent &&= isGone(Number.parseInt(lifeline, 10));
-      if (isAbsent && process.platform !== "win32") unlink(path).catch(this.#failed);
+      if (isAbsent && process.platform !== "win32") unlink(path).catch(this.#failedUnlessAbsent);
     });
     socket.on("close", () => {
       this.#connected.delete(name);
@@ -107,8 +107,11 @@ class HostLifelines implements Lifelines {
     });
   }
 
+  readonly #failedUnlessAbsent = (error: unknown): void => {
+    if (errorCode(error) !== "ENOENT") this.#failed(error);
+  };
+
   readonly #failed = (error: unknown): void => {
-    if (errorCode(error) === "ENOENT") return;
     this.#logger.debug({ error: errorText(error) }, "Failed to access a file of the witness.");
   };
 }
