@@ -127,8 +127,9 @@ async function transcript(steps: readonly Step[], resp: number, address?: NetCon
   return player.lines.filter((line) => line !== "");
 }
 
+// No seed runs in the gate, because only the full run installs the servers.
 describeServers(() => {
-  itWithSeeds("redis() replies as a plain server does", { count: 30, inGate: 2 }, async (seed) => {
+  itWithSeeds("redis() replies as a plain server does", { count: 30, inGate: 0 }, async (seed) => {
     const [steps = []] = fc.sample(fc.noBias(randomSteps), { seed, numRuns: 1 });
     const resp = 2 + (seed % 2);
     const expected = await transcript(steps, resp, await startPlainServer());
