@@ -186,6 +186,7 @@ export class SimulatedCluster {
         (running) => {
           if (!process.isAlive) return;
           host.running = running;
+          this.#exits.watchStop(host, process, running);
           host.application?.start(process);
           running.closed.then(
             async () => {
@@ -427,7 +428,7 @@ export class SimulatedCluster {
     if (host.damage === "rolledBack") this.checks.history.probe("older directory refused");
     if (error !== undefined && !this.#exits.isExpected(host, error)) {
       this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
-    } else if (host.isJoining && host.joins !== undefined) {
+    } else if (this.#exits.wasJoining(host) && host.joins !== undefined) {
       // A fault prevented the join, so restart the node, as a process supervisor would.
       this.world.scheduler.schedule(restartDelayMs, undefined, () => this.start(host));
     }

@@ -9,8 +9,9 @@
 import { type Notice, QuorateError } from "@quorate/base";
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { defaultLinkSettings } from "@quorate/transport/links";
+import type { SimulatedProcess } from "../environment/process.ts";
 import type { World } from "../environment/world.ts";
-import type { SimulatedHost } from "./host.ts";
+import type { RunningNode, SimulatedHost } from "./host.ts";
 import { areQuorum, belongs, type CheckedHosts, isDismissed } from "./membership.ts";
 
 const sampleIntervalMs = 10;
@@ -26,6 +27,8 @@ export class ExitChecker {
   readonly #cluster: CheckedHosts & { readonly world: World };
   /** The hosts that should have joined by now, because a member was available for long enough. */
   readonly #overdue = new Set<SimulatedHost>();
+  /** The processes whose node was joining when it began to stop. */
+  readonly #stoppedWhileJoining = new WeakSet<SimulatedProcess>();
   /**
    * A partition can drop a connection attempt. For each healed path, this map holds the time by which a dropped attempt
    * has timed out.
@@ -50,7 +53,7 @@ export class ExitChecker {
           ? !belongs(this.#cluster, host)
           : isDismissed(this.#cluster, host);
       case "TIMED_OUT":
-        return host.autopilot === undefined && host.isJoining && !this.#overdue.has(host);
+        return host.autopilot === undefined && this.wasJoining(host) && !this.#overdue.has(host);
       case "MEMBERSHIP_CHANGE_REJECTED":
         return host.isJoining && host.running === undefined && !this.#overdue.has(host);
       case "UNSUPPORTED_VERSION":
@@ -67,6 +70,18 @@ export class ExitChecker {
       default:
         return false;
     }
+  }
+
+  /** Returns true if the exiting node had not joined. Its bootstrap record can become durable while it stops. */
+  wasJoining({ isJoining, process }: SimulatedHost): boolean {
+    return isJoining || (process !== undefined && this.#stoppedWhileJoining.has(process));
+  }
+
+  watchStop(host: SimulatedHost, process: SimulatedProcess, { raft }: RunningNode): void {
+    raft.observe((event) => {
+      const isStop = event.kind === "standingChanged" && event.standing === "closed";
+      if (isStop && host.isJoining) this.#stoppedWhileJoining.add(process);
+    });
   }
 
   powerLost({ member }: SimulatedHost): void {
