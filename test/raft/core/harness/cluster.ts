@@ -132,7 +132,7 @@ export function entriesOf(terms: readonly number[]): Entry[] {
   }));
 }
 
-function restoredFrom(disk: Disk, configuration: Configuration): RestoredState {
+export function restoredFrom(disk: Disk, configuration: Configuration): RestoredState {
   const termRuns: TermRun[] = [];
   for (const { term, index } of disk.entries) {
     if (termRuns.at(-1)?.term !== term) termRuns.push({ firstIndex: index, term });
