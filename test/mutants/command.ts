@@ -49,11 +49,11 @@ async function runTests(chosen: readonly Mutant[]): Promise<number> {
 
 /** Returns the number of survivors. */
 async function search(chosen: readonly Mutant[]): Promise<number> {
-  const isSearchable = ({ search }: Mutant): boolean => search.kind === "seeds";
+  const isSearchable = ({ search }: Mutant): boolean => search.kind !== "none";
   let survivors = 0;
-  await searchAll(chosen.filter(isSearchable), ({ id }, { schedule, description }) => {
+  await searchAll(chosen.filter(isSearchable), ({ id }, { seed, description }) => {
     process.stdout.write(`${id}: ${description}\n`);
-    if (schedule === undefined) survivors += 1;
+    if (seed === undefined) survivors += 1;
   });
   return survivors;
 }
@@ -63,7 +63,7 @@ async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
   for (const mutant of chosen) {
     const shrunk = await shrink(mutant);
     if (shrunk === undefined) {
-      const why = mutant.search.kind === "none" ? mutant.search.because : "no seed kills the mutant";
+      const why = mutant.search.kind === "none" ? mutant.search.because : "no simulation kills the mutant";
       process.stdout.write(`${mutant.name}: no schedule: ${why}\n`);
       failures += 1;
       continue;

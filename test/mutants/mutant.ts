@@ -13,7 +13,7 @@ export interface Mutant extends Patch {
   /** The test file that passes without the patch and fails with it. */
   readonly killedBy: string;
   /** How to search for a seed that kills the mutant, or why no seed can. */
-  readonly search: Search | Unsearched;
+  readonly search: Search | ReadSearch | Unsearched;
   /** The index of the quick bound within which the lease explorer finds the bug, and the violation that it reports. */
   readonly explorer?: { readonly within: number; readonly finds: RegExp };
 }
@@ -30,6 +30,13 @@ export interface Search {
   readonly overrides?: Partial<Profile>;
   /** A seed kills the mutant only if it violates one of these invariants. */
   readonly as: readonly InvariantName[];
+}
+
+/** Searches with the read explorer, for a bug in the Raft core that the simulator does not show. */
+export interface ReadSearch {
+  readonly kind: "readExplorer";
+  /** A seed kills the mutant only if it violates this invariant. */
+  readonly as: string;
 }
 
 export interface Unsearched {

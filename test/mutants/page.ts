@@ -3,13 +3,17 @@ import { mutants } from "./catalogue.ts";
 import type { Mutant } from "./mutant.ts";
 
 export const mutantTable: string = [
-  "| Id | Bug | Source | Test file | Found by the simulator |",
+  "| Id | Bug | Source | Test file | Found by a random search |",
   "|---|---|---|---|---|",
   ...mutants.map(rowOf),
 ].join("\n");
 
 function rowOf({ id, name, source, killedBy, search }: Mutant): string {
-  const found = search.kind === "none" ? `No: ${search.because}` : `Yes (${search.layer} layer)`;
-  const cells = [`\`${id}\``, name, source, `\`${killedBy}\``, found];
+  const cells = [`\`${id}\``, name, source, `\`${killedBy}\``, foundBy(search)];
   return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`;
+}
+
+function foundBy(search: Mutant["search"]): string {
+  if (search.kind === "none") return `No: ${search.because}`;
+  return search.kind === "seeds" ? `Yes (simulator, ${search.layer} layer)` : "Yes (read explorer)";
 }

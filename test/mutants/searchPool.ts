@@ -18,7 +18,7 @@ export async function searchAll(
     for (const mutant of queue) {
       const result = await searchInWorker(worker, mutant.name, readCache().seeds[mutant.id]);
       updateCache(({ seeds }) => {
-        if (result.schedule !== undefined) seeds[mutant.id] = result.schedule.seed;
+        if (result.seed !== undefined) seeds[mutant.id] = result.seed;
       });
       onResult(mutant, result);
     }

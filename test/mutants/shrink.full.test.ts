@@ -17,7 +17,7 @@ const chosen = [
 describe("the schedule that kills a mutant shrinks to at most 15 events", () => {
   it.each(mutants.filter(({ id }) => chosen.includes(id)))("$name", { timeout: 240_000 }, async (mutant) => {
     const shrunk = await shrink(mutant);
-    if (shrunk === undefined || mutant.search.kind === "none") expect.fail("no seed kills the mutant");
+    if (shrunk === undefined || mutant.search.kind !== "seeds") expect.fail("no seed kills the mutant");
     expect(mutant.search.as).toContain(shrunk.violation.invariant);
     expect(sizeOf(shrunk.schedule)).toBeLessThanOrEqual(15);
     expect(readSchedule(writeSchedule(shrunk.schedule))).toEqual(shrunk.schedule);

@@ -26,9 +26,11 @@ const changing = {
   },
   as,
 } as const;
-const needsElectionInChange = unsearched(
-  "it needs an election on the other side of a partition while one step of a change is uncommitted, which is too rare",
-);
+/**
+ * The simulator rarely has an election beyond a partition while one step of a change is uncommitted, and none of its
+ * frames outlives a connection.
+ */
+const explored = { kind: "readExplorer", as: "a read index covers every earlier commit" } as const;
 
 /** One mutant for each condition under which a leader may respond to a follower's request without a round. */
 const followerReads: readonly Mutant[] = [
@@ -58,7 +60,7 @@ const followerReads: readonly Mutant[] = [
     name: "a read request and the leader need be a majority only of the new voters",
     find: withSender,
     replace: withSender.replace("configurationOf(log)", "{ ...configurationOf(log), outgoing: [] }"),
-    search: needsElectionInChange,
+    search: explored,
   },
   {
     ...followerRead,
@@ -70,7 +72,7 @@ const followerReads: readonly Mutant[] = [
       "const isVoter = configuration.voters.some(({ id }) => id === options.self);\n" +
       "const own = isVoter ? options.self : configuration.voters.find(({ id }) => id !== sender)?.id;\n" +
       "return hasQuorum(configuration, (id) => id === sender || id === own);",
-    search: needsElectionInChange,
+    search: explored,
   },
   {
     ...followerRead,
@@ -136,7 +138,7 @@ const followerReads: readonly Mutant[] = [
     name: "a follower accepts a read response for the run before its restart",
     find: " || response.requestId.bootCount !== state.bootCount",
     replace: "",
-    search: unsearched("a frame does not outlive its connection, so no response reaches the next run"),
+    search: explored,
   },
 ];
 

@@ -162,7 +162,7 @@ export const snapshots: readonly Mutant[] = [
     find: '} else incoming.phase = "received";',
     replace: '} else {\n    incoming.phase = "received";\n    acknowledge(state, header);\n  }',
     killedBy: receiving,
-    search: unsearched("the acknowledgement is limited to the durable index, so it is harmless"),
+    search: { kind: "readExplorer", as: "all nodes commit the same entry" },
   },
   {
     id: "append-during-install",
