@@ -43,7 +43,7 @@ it("every node lists the leases in the order of their expiry, and then of their 
     expect(await listedBy(survivor)).toEqual([2, 3, 1, 4]);
   }));
 
-it("a node without a leader ends only the watches that require one, and reports no lease as ended", () =>
+it("a node without a leader ends its watches, starts no others, and reports no lease as ended", () =>
   virtualCluster({}, async (world) => {
     await callNode(world, "n1", "LeaseGrant", { ID: 1n, TTL: 60 });
     const strict = await callNode(world, "n1", "Watch", { create_request: { key: "k" } });
@@ -55,14 +55,39 @@ it("a node without a leader ends only the watches that require one, and reports 
         responses: [],
         error: { code: 14 },
       });
-    await world.sleep(1_000);
     expect(strict.error?.message).toBe("etcdserver: no leader");
+    expect(other.error).toMatchObject({ code: 14, message: "etcdserver: request timed out" });
+    expect(await callNode(world, "n1", "Watch", { create_request: { key: "k" } })).toMatchObject({
+      responses: [],
+      error: { code: 14 },
+    });
     expect((await callNode(world, "n1", "Range", { key: "k", serializable: true })).responses).toHaveLength(
       1,
     );
-    await callNode(world, "n2", "Put", { key: "k" });
-    world.heal();
-    await world.until(() => other.responses.length === 2);
+  }));
+
+it("a follower that has fallen behind ends its watches and refuses reads, but renews leases", () =>
+  virtualCluster({}, async (world) => {
+    const sick = world.leader === "n1" ? "n2" : "n1";
+    await callNode(world, sick, "LeaseGrant", { ID: 1n, TTL: 60 });
+    const watch = await callNode(world, sick, "Watch", { create_request: { key: "other" } });
+    const keepAlive = await callNode(world, sick, "LeaseKeepAlive", { ID: 1n });
+    for (const call of [watch, keepAlive]) call.requiresLeader = true;
+    world.inject({ kind: "hangingDisk", node: sick });
+    for (let count = 0; count < 300; count += 1) await world.node("n3").kv.put("k", count);
+    await world.until(() => watch.isEnded);
+    // The Go client resumes after this error, but gives up after "no leader".
+    expect(watch.error).toMatchObject({ code: 14, message: "etcdserver: request timed out" });
+    const refusal = async () =>
+      (await callNode(world, sick, "Watch", { create_request: { key: "k" } })).error;
+    expect(await refusal()).toEqual(watch.error);
+    await world.sleep(20_000);
+    const startMs = world.nowMs;
+    expect((await refusal())?.message).toBe("etcdserver: no leader");
+    expect((await callNode(world, sick, "Range", { key: "k" })).error?.code).toBe(14);
+    expect(world.nowMs - startMs).toBeLessThan(1_500);
+    keepAlive.request({ ID: 1n });
+    await world.until(() => keepAlive.responses.length === 2);
   }));
 
 it("bounds the keep-alives in flight, and the timers of reads and progress requests that wait", () =>

@@ -443,7 +443,10 @@ export const responseExamples = examples<ResponseBody>({
     },
   ],
   upgraded: [{ version: 2 }],
-  announcement: [{ term, leader: "a", configuration: 4 }],
+  announcement: [
+    { term, leader: "a", configuration: 4 },
+    { term, leader: "a", configuration: 4, notCurrent: true },
+  ],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
   sessionExpiries: [{ expiriesMs: [60_000, -1] }],

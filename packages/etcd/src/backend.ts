@@ -18,7 +18,7 @@ import type {
 import type { MemberId, RaftNode } from "@quorate/raft";
 
 export interface Backend {
-  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;
+  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "observe" | "hasCaughtUp" | "isCurrent">;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

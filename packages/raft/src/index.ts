@@ -21,4 +21,5 @@ export type {
   WaitOptions,
 } from "./node/raftNode.ts";
 export type { MembershipOptions, StartOptions } from "./node/startOptions.ts";
+export { notCurrent } from "./node/waiters.ts";
 export * from "./ports/index.ts";

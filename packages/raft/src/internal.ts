@@ -2,5 +2,5 @@
 
 export type { CoreObserver } from "./node/coreDriver.ts";
 export { isLow } from "./node/diskSpace.ts";
-export { maxLag } from "./node/readiness.ts";
+export { currentLimitMs } from "./node/readProbe.ts";
 export { isStopping } from "./node/status.ts";

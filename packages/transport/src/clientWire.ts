@@ -174,17 +174,20 @@ export function serverHello(
     ...(clusterId && { cluster: clusterId }),
     ...(announcement?.leader && { term: String(announcement.term), leader: announcement.leader }),
     ...(announcement?.configuration && { configuration: String(announcement.configuration) }),
+    ...(announcement?.notCurrent && { "not-current": "1" }),
     ...(seesOtherCluster && { "other-cluster": "1" }),
   };
 }
 
 /** Returns the announcement in a server's hello. The term is 0 if it names no leader. */
-export function announcementIn({ term, leader = "", configuration }: Hello): Announcement {
+export function announcementIn(hello: Hello): Announcement {
+  const { term, leader = "", configuration } = hello;
   return {
     kind: "announcement",
     term: readCount(term) ?? 0,
     leader,
     configuration: readCount(configuration) ?? 0,
+    ...(hello["not-current"] !== undefined && { notCurrent: true }),
   };
 }
 

@@ -16,7 +16,7 @@ import {
   type MachineHost,
   type ServerLimits,
 } from "@quorate/kv";
-import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
+import type { Announcement, RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
 import { clientHello, memoryNetwork, readResponses, requestFrames } from "@quorate/transport/links";
 import { membershipService } from "../../../packages/node/src/autopilot/requests.ts";
 import { AlarmScan } from "../../../packages/node/src/jobs/jobAlarms.ts";
@@ -27,7 +27,7 @@ export class ClientWire implements Channel {
   closeReason: string | undefined;
   frames = 0;
   readonly responses: Response[] = [];
-  readonly announcements: { readonly term: number; readonly leader: string }[] = [];
+  readonly announcements: Pick<Announcement, "term" | "leader" | "notCurrent">[] = [];
   #handlers: ChannelHandlers | undefined;
   #nextId = 1;
   #isClosed = false;
@@ -39,7 +39,8 @@ export class ClientWire implements Channel {
   send(frame: Uint8Array): void {
     this.frames += 1;
     for (const { id, body } of readResponses(frame) ?? []) {
-      if (body.kind === "announcement") this.announcements.push({ term: body.term, leader: body.leader });
+      if (body.kind === "announcement")
+        this.announcements.push({ term: body.term, leader: body.leader, notCurrent: body.notCurrent });
       else this.responses.push({ id, body });
     }
   }

@@ -34,6 +34,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   readonly proposed: Uint8Array[] = [];
   reads = 0;
   hasCaughtUp = true;
+  isCurrent = true;
   readonly admitted: Promise<void> = Promise.resolve();
   /** Return a promise to delay or fail the proposal. */
   onPropose: () => Promise<void> | undefined = () => undefined;
@@ -116,6 +117,11 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
       leader: leads ? this.member : undefined,
     };
     for (const listener of this.#listeners) listener(event);
+  }
+
+  setCurrent(isCurrent: boolean): void {
+    this.isCurrent = isCurrent;
+    for (const listener of this.#listeners) listener({ kind: "currentChanged", isCurrent });
   }
 
   async changeMembers(

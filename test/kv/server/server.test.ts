@@ -187,6 +187,7 @@ describe("the server", () => {
     node.commit((put("key") as Extract<RequestBody, { kind: "execute" }>).proposal);
     await settle();
     node.hasCaughtUp = false;
+    node.setCurrent(false);
     node.onRead = () => Promise.reject(new QuorateError("NOT_LEADER", "No.", { retryable: true }));
     const wire = connected();
     const range = { from: "", to: "" };
@@ -374,18 +375,18 @@ describe("limits", () => {
 });
 
 describe("a wait for a lease", () => {
-  it("fails with a retryable error if the node has no leader for several seconds", async () => {
+  it("fails with a retryable error while the node is not current, but not for an election", async () => {
     const wire = connected();
     const wait: RequestBody = { kind: "awaitLease", name: "x", changed: 0 };
     wire.requestWithin(30_000, wait);
-    await clock.pass(6_000);
     node.startTerm(2, false);
-    await clock.pass(2_000);
+    await clock.pass(10_000);
     expect(wire.codes()).toEqual([]);
-    await clock.pass(2_000);
-    expect(wire.responses.map(({ body }) => body)).toMatchObject([
-      { kind: "failed", failure: { code: "UNAVAILABLE", retryable: true, outcome: "none" } },
-    ]);
+    node.setCurrent(false);
+    wire.requestWithin(30_000, wait);
+    await settle();
+    const failed = { kind: "failed", failure: { code: "UNAVAILABLE", retryable: true, outcome: "none" } };
+    expect(wire.responses.map(({ body }) => body)).toMatchObject([failed, failed]);
   });
 
   it("no longer counts towards the limit after unwatch, and gets no response", async () => {
@@ -468,6 +469,16 @@ describe("an announcement", () => {
     for (const term of [1, 2, 3]) node.startTerm(term, false);
     await settle();
     expect(wire.announcements).toEqual([{ term: 2, leader: "" }]);
+  });
+
+  it("tells every client that the node is not current, and a later client in the hello", async () => {
+    const wire = connected();
+    node.setCurrent(false);
+    await settle();
+    expect(server.accept(clientHello(), { kind: "open" })).toMatchObject({ hello: { "not-current": "1" } });
+    node.setCurrent(true);
+    await settle();
+    expect(wire.announcements.map(({ notCurrent }) => notCurrent)).toEqual([true, undefined]);
   });
 
   it("reaches a client whose handshake was in progress", async () => {

@@ -266,19 +266,18 @@ describe("a watch on a node", () => {
     expect(mostVisited).toBeLessThanOrEqual(maxChangesInResponse + 1_024);
   });
 
-  it("fails with a retryable error if the node has no leader for several seconds", async () => {
+  it("fails with a retryable error while the node is not current, but not for an election", async () => {
     const wire = connected();
     const id = wire.watch();
-    await clock.pass(5_000);
-    expect(wire.received(id)).toEqual([]);
+    await settle();
     node.startTerm(2, false);
-    await clock.pass(2_000);
+    await clock.pass(10_000);
     expect(wire.received(id)).toEqual([]);
-    await clock.pass(2_000);
-    expect(wire.of(id).at(-1)).toMatchObject({
-      kind: "failed",
-      failure: { code: "UNAVAILABLE", retryable: true },
-    });
+    node.setCurrent(false);
+    const later = wire.watch({ from: 1 });
+    await settle();
+    const failed = { kind: "failed", failure: { code: "UNAVAILABLE", retryable: true } };
+    expect([wire.of(id).at(-1), wire.of(later)]).toMatchObject([failed, [failed]]);
   });
 
   it("receives new progress once per second, unless a watch is behind", async () => {

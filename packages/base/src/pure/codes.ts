@@ -20,6 +20,8 @@ export const warningCodes = [
   "ELECTION_TIMEOUT_SHORT",
   "ELECTIONS_REPEATING",
   "DISK_STALLED",
+  "NOT_CURRENT",
+  "WRITES_STALLED",
   // The store and its host
   "DISK_LOW",
   "QUOTA_LOW",
@@ -58,6 +60,7 @@ export const problemCodes = [
   "NO_QUORUM",
   "NODE_NOT_READY",
   "SESSION_UNCONFIRMED",
+  "WATCH_STALLED",
   "RECIPE_BLOCKED",
   "CLOSED",
 ] as const;

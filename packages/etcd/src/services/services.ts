@@ -42,15 +42,20 @@ const unaryMethods: {
   }),
 };
 
-const leaderCheckMs = 1_000;
-const maxLeaderlessChecks = 3;
 const maxUnverifiedWaits = 256;
+/**
+ * etcd's Go client resumes a watch at any of its endpoints after a timeout, but gives up after "no leader". A node that
+ * has fallen behind reports timeouts for this long, which outlasts a large write on a slow link. A client that still
+ * returns has found no current node, and must be told.
+ */
+const resumeWithinMs = 20_000;
 
 export class Services {
   readonly backend: Backend;
   readonly #shared: Shared;
   readonly #calls = new Map<Call<Method>, Method>();
-  #cancelCheck: Cancel | undefined;
+  readonly #stopObserving: Cancel;
+  #fellBehindMs = Number.NEGATIVE_INFINITY;
   #unverifiedWaits = 0;
   #isClosed = false;
 
@@ -61,7 +66,9 @@ export class Services {
       largeReads: new LargeReads(backend),
       keepAlivesInFlight: 0,
     };
-    this.#checkLeader(0);
+    this.#stopObserving = backend.node.observe((event) => {
+      if (event.kind === "currentChanged" && !event.isCurrent) this.#fellBehind();
+    });
   }
 
   /** Returns true if the call is served without authentication. */
@@ -76,7 +83,8 @@ export class Services {
   async open<Name extends Method>(method: Name, typed: Call<Name>): Promise<Handler<Name>> {
     const call = typed as Call<Method>;
     const { caller } = call;
-    if (call.requiresLeader && this.backend.node.status().leader === undefined) throw etcdError("noLeader");
+    const { clock, node, store } = this.backend;
+    if (call.requiresLeader && node.status().leader === undefined) throw etcdError("noLeader");
     if (method === "Check")
       return unary(call, (request) => health(this.backend, request as RequestOf<"Check">));
     if (method === "Authenticate")
@@ -84,8 +92,12 @@ export class Services {
     if (this.isPublic(method, caller)) return unary(call, () => anonymousMemberList(this.backend));
     // Before its first catch-up, a restarted node would go back in time. A new store must reach revision 1, because
     // clients treat revision 0 as "no revision".
-    const isStarting = !this.backend.node.hasCaughtUp || this.backend.store.revision === 0;
-    if (isStarting && method !== "Status" && caller.kind !== "anonymous") await this.#catchUp(caller);
+    const isStarting = !node.hasCaughtUp || store.revision === 0;
+    const wouldMissChanges = (): boolean => method === "Watch" && !node.isCurrent;
+    if (wouldMissChanges() && clock.nowMs() - this.#fellBehindMs < resumeWithinMs)
+      throw etcdError("timedOut");
+    if ((isStarting || wouldMissChanges()) && method !== "Status" && caller.kind !== "anonymous")
+      await this.#catchUp(caller);
     const guard = await this.#guardOf(caller);
     if (guard === undefined)
       throw etcdError(
@@ -96,6 +108,7 @@ export class Services {
             : "permissionDenied",
       );
     if (this.#isClosed) throw etcdError("stopped");
+    if (wouldMissChanges()) throw etcdError("noLeader");
     const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
     // End the call if the caller's access is revoked. The client's retry is checked against the new permissions.
     const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
@@ -115,7 +128,7 @@ export class Services {
 
   close(): void {
     this.#isClosed = true;
-    this.#cancelCheck?.();
+    this.#stopObserving();
     for (const [call, method] of this.#calls) call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
   }
 
@@ -151,15 +164,17 @@ export class Services {
     throw etcdError(isAuthEnabled(this.backend, caller) ? "authFailed" : "authNotEnabled");
   }
 
-  #checkLeader(misses: number): void {
-    const { clock, node } = this.backend;
-    if (misses >= maxLeaderlessChecks) {
-      for (const [call, method] of this.#calls)
-        if (call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
+  /**
+   * Ends the watches, which clients resume on another node. Keep-alives continue while there is a leader, because it
+   * answers them.
+   */
+  #fellBehind(): void {
+    this.#fellBehindMs = this.backend.clock.nowMs();
+    const hasLeader = this.backend.node.status().leader !== undefined;
+    for (const [call, method] of this.#calls) {
+      if (!hasLeader && call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
+      else if (method === "Watch") call.end(etcdError("timedOut"));
     }
-    this.#cancelCheck = clock.after(leaderCheckMs, () =>
-      this.#checkLeader(node.status().leader === undefined ? misses + 1 : 0),
-    );
   }
 }
 

@@ -169,10 +169,18 @@ class Server implements ClientServer {
     });
     this.#followMachine(checker);
     const { term, leader, configurationIndex: configuration } = node.status();
-    this.#announcement = { kind: "announcement", term, leader: leaderName(leader), configuration };
+    const notCurrent = node.isCurrent ? undefined : true;
+    this.#announcement = {
+      kind: "announcement",
+      term,
+      leader: leaderName(leader),
+      configuration,
+      notCurrent,
+    };
     this.#announcementFrame = announcementFrame(this.#announcement);
     this.#stopObserving = node.observe((event) => {
       if (event.kind === "roleChanged") this.#roleChanged(event.term, leaderName(event.leader));
+      if (event.kind === "currentChanged") this.#currentChanged(event.isCurrent);
       if (event.kind === "membershipChanged" && event.index !== this.#announcement.configuration)
         this.#announce({ configuration: event.index });
     });
@@ -188,6 +196,13 @@ class Server implements ClientServer {
     const hasLed = last.leader === nodeIdOf(this.#ports.node.member);
     const isNews = leader === "" ? isNewTerm && hasLed : isNewTerm || last.leader === "";
     if (isNews) this.#announce({ term, leader });
+  }
+
+  #currentChanged(isCurrent: boolean): void {
+    this.#announce({ notCurrent: isCurrent ? undefined : true });
+    if (isCurrent) return;
+    this.#watches.fellBehind();
+    this.#waits.fellBehind();
   }
 
   #announce(change: Partial<Announcement>): void {

@@ -23,7 +23,7 @@ import {
   type PeerStatus,
   type RaftNode,
 } from "@quorate/raft";
-import { isLow, isStopping, maxLag } from "@quorate/raft/internal";
+import { currentLimitMs, isLow, isStopping } from "@quorate/raft/internal";
 import { type EvictionPorts, Evictions } from "./evictions.ts";
 import type { AutopilotSettings } from "./options.ts";
 import {
@@ -91,6 +91,8 @@ export class Autopilot {
   #samples = new Map<MemberId, Sample>();
   /** The commit index at the previous check. A member counts as keeping up if its log has reached this index. */
   #commitIndex = 0;
+  /** The end of the log at each recent check, newest first. */
+  #lastIndexes: readonly number[] = [];
   /** The number of checks since a member last announced its stop, or since a node was last admitted. */
   #quietChecks = 0;
 
@@ -220,9 +222,13 @@ export class Autopilot {
     }
   }
 
-  #sample({ peers, commitIndex }: NodeStatus): void {
+  #sample({ peers, commitIndex, lastIndex }: NodeStatus): void {
     const intervalMs = this.#options.electionTimeoutMaxMs;
     const samples = new Map<MemberId, Sample>();
+    const checks = Math.ceil(currentLimitMs(intervalMs) / intervalMs);
+    this.#lastIndexes = [lastIndex, ...this.#lastIndexes.slice(0, checks)];
+    // A member is far behind if it lacks entries as old as those of a node that is not current.
+    const dueIndex = this.#lastIndexes[checks] ?? 0;
     for (const { member, connected, lastResponseMs, matchIndex = 0, snapshot } of peers) {
       const before = this.#samples.get(member);
       const hasResponded = lastResponseMs !== before?.lastResponseMs;
@@ -233,7 +239,7 @@ export class Autopilot {
       const stored = matchIndex + (snapshot?.sentBytes ?? 0);
       const keepsUp = hasResponded && !isBehind;
       const isStalled = isBehind && stored === before?.stored;
-      const hasFailed = !hasResponded || isStalled || this.#commitIndex - matchIndex > maxLag;
+      const hasFailed = !hasResponded || isStalled || matchIndex < dueIndex;
       samples.set(member, {
         lastResponseMs,
         isReachable,

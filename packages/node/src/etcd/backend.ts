@@ -37,6 +37,8 @@ export interface EtcdBackend extends Backend {
 }
 
 const retryMs = 25;
+/** etcd's Go client tries a read 100 times, with almost no delay of its own. */
+const refusalDelayMs = 500;
 const minIdleMs = 60_000;
 
 export function etcdBackend(parts: NodeParts, ports: BackendPorts): EtcdBackend {
@@ -88,10 +90,7 @@ export function etcdBackend(parts: NodeParts, ports: BackendPorts): EtcdBackend 
   };
 }
 
-/**
- * Creates separate hubs for etcd watches. Unlike native watches, etcd watches stay open if the client is slow
- * or the node has no leader.
- */
+/** Creates separate hubs for etcd watches. Unlike native watches, etcd watches stay open if the client is slow. */
 function hubsOf({ raft, host }: NodeParts): WatchHubs {
   const hubs = new WatchHubs({ scheduler: raft.scheduler, store: () => host.store });
   host.observe({ applied: () => hubs.applied(), restored: () => hubs.replaced() });
@@ -130,7 +129,7 @@ function watchOf(hubs: WatchHubs, request: WatchRequest, sink: WatchSink, accoun
 
 /**
  * Returns a function that waits until this node can serve a linearizable read. During an election, the function retries
- * until the request timeout expires.
+ * until the request timeout expires. It gives up sooner if the node has fallen behind, so that the client can move on.
  */
 function catchUpOf({ raft, host }: NodeParts, { clock, local }: BackendPorts): () => Promise<void> {
   type Read = (error?: QuorateError) => void;
@@ -153,8 +152,12 @@ function catchUpOf({ raft, host }: NodeParts, { clock, local }: BackendPorts): (
     };
     raft.readIndex().then(
       () => (host.store.revision > 0 ? settle() : retry(reads)),
-      (error: QuorateError) =>
-        error.code === "CLOSED" || error.code === "OVERLOADED" ? settle(error) : retry(reads),
+      (error: QuorateError) => {
+        const hasFallenBehind = error.code === "UNAVAILABLE" && raft.hasCaughtUp;
+        if (hasFallenBehind) clock.after(refusalDelayMs, () => settle(error));
+        else if (error.code === "CLOSED" || error.code === "OVERLOADED") settle(error);
+        else retry(reads);
+      },
     );
   };
   return () =>

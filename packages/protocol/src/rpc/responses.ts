@@ -10,6 +10,7 @@ import {
   boolean,
   byteArray,
   type Field,
+  flag,
   fromFrame,
   integer,
   listOf,
@@ -141,11 +142,12 @@ export const responseBody = union({
   /** `version` is the cluster version afterwards. */
   upgraded: { version: positive },
   /**
-   * Sent with id 0: when the node learns of a new leader or configuration, when it stops leading, and at intervals
-   * while a request takes long. `leader` is a node id, or empty if the node knows no leader in the Raft term `term`.
+   * Sent with id 0: when the node learns of a new leader or configuration, when it stops leading, when `notCurrent`
+   * changes, and at intervals while a request takes long. `leader` is a node id, or empty if the node knows no leader
+   * in the Raft term `term`.
    * `configuration` is the index of the newest configuration, so that a client learns of new members.
    */
-  announcement: { term: nonNegative, leader: idField, configuration: nonNegative },
+  announcement: { term: nonNegative, leader: idField, configuration: nonNegative, notCurrent: flag },
   /** The times are on the leader's clock, so only their order has a meaning. -1 means that the session has ended. */
   sessionExpiries: { expiriesMs: listOf(integer(-1), maxListLimit) },
   /** `remainingMs` is -1 if the key does not exist, and 2^53 - 1 if it has no TTL. */

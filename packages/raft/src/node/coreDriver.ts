@@ -67,6 +67,11 @@ export interface DriverPorts<Result> {
 
 /** The time from a write until its checkpoint begins, so that the checkpoint normally ends within a second. */
 const checkpointDelayMs = 900;
+/**
+ * A follower refuses a read after this time, or after an election timeout if that is longer. Another node can then
+ * serve the read within a client's default timeout.
+ */
+const minReadLimitMs = 2_000;
 
 export class CoreDriver<Result> {
   readonly state: RaftState;
@@ -188,10 +193,19 @@ export class CoreDriver<Result> {
    */
   readIndex(signal: AbortSignal | undefined): Promise<ReadPoint> {
     if (signal === undefined && this.#nextRead !== undefined) return this.#nextRead;
-    const read = this.#ports.waiters.read(signal, (id) => this.push({ kind: "readRequested", id }));
+    const { clock, options, waiters } = this.#ports;
+    const deadlineMs = clock.nowMs() + Math.max(minReadLimitMs, options.electionTimeoutMaxMs);
+    const read = waiters.read(signal, this.#requestRead, deadlineMs);
     if (signal === undefined) this.#nextRead = read;
     return read;
   }
+
+  /** Like `readIndex`, but the read is not refused for being slow. */
+  probeRead(signal?: AbortSignal): Promise<ReadPoint> {
+    return this.#ports.waiters.read(signal, this.#requestRead);
+  }
+
+  readonly #requestRead = (id: number): void => this.push({ kind: "readRequested", id });
 
   stop(): void {
     this.#stopped = true;
@@ -265,6 +279,8 @@ export class CoreDriver<Result> {
     const isOnDisk = this.#ports.machine.storedIndex !== undefined;
     this.#applier.advance(isOnDisk ? this.#lastOnDisk(effects.commitIndex) : effects.commitIndex);
     for (const outcome of effects.reads) waiters.onReadOutcome(outcome, this.#applier.appliedIndex);
+    // Every read needs the leader, so no other node could serve the leader's reads sooner.
+    if (this.state.role !== "leader") waiters.expireReads(nowMs);
     this.#snapshots?.progressed(this.#snapshotIndex);
     this.#ports.turnEnded?.(nowMs);
     this.#armTimer(effects.nextDeadlineMs, nowMs);

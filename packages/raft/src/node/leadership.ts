@@ -103,7 +103,7 @@ export class LeadershipTransfer {
    * node may be needed for the quorum and to redirect clients.
    */
   async #waitUntilServing(driver: CoreDriver<unknown>, signal: AbortSignal): Promise<void> {
-    await this.#ports.waiters.read(signal, (id) => driver.push({ kind: "readRequested", id }));
+    await driver.probeRead(signal);
   }
 
   #hasSuccessor({ role, log }: RaftState): boolean {

@@ -30,6 +30,7 @@ import {
 } from "../core/index.ts";
 import type { BootstrapRecord, Departure } from "../ports/index.ts";
 import { continuesFromLog } from "../ports/stateMachine.ts";
+import { CommitMonitor } from "./commitMonitor.ts";
 import { CoreDriver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
 import { LeaderlessWarning } from "./leaderlessWarning.ts";
@@ -52,6 +53,7 @@ import type {
   WaitOptions,
 } from "./raftNode.ts";
 import { Readiness } from "./readiness.ts";
+import { ReadProbe } from "./readProbe.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
 import { StandingDriver } from "./standing/driver.ts";
 import { type RunningOptions, resolvePeers, type StartOptions } from "./startOptions.ts";
@@ -98,6 +100,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #listeners = new Set<(event: NodeEvent) => void>();
   readonly #leadership: LeadershipTransfer;
   #driver: CoreDriver<Result> | undefined;
+  #probe: ReadProbe | undefined;
+  #commits: CommitMonitor | undefined;
   #readiness: Readiness | undefined;
   #reportedReason: string | undefined;
   readonly #localMembership: LocalMembership;
@@ -189,7 +193,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     const reason = this.#options.machine.stallReason?.();
     if (reason !== undefined)
       return Promise.reject(new QuorateError("UNAVAILABLE", reason, { retryable: true }));
-    return driver.readIndex(signal);
+    const refusal = this.#probe?.refusal;
+    return refusal === undefined ? driver.readIndex(signal) : Promise.reject(refusal);
   }
 
   changeMembers(
@@ -218,7 +223,11 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   get hasCaughtUp(): boolean {
-    return this.#readiness?.hasCaughtUp ?? false;
+    return this.#probe?.hasCaughtUp ?? false;
+  }
+
+  get isCurrent(): boolean {
+    return this.#probe?.isCurrent ?? false;
   }
 
   markUsed(): void {
@@ -238,6 +247,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       member: this.member,
       log: this.#options.log,
       driver: this.#driver,
+      stalls: [this.#probe?.warning, this.#commits?.warning],
       readiness: this.#readiness,
       peers: this.#peers.registry,
       brokenLinks: this.#options.transport.brokenLinks(),
@@ -318,7 +328,15 @@ class RunningNode<Result> implements RaftNode<Result> {
       membershipChanged: (view) => this.#membershipChanged(view),
       failed: (error) => this.#fail(error),
     });
-    this.#readiness = new Readiness(this.#driver, clock, logger, () => this.#reportReadiness());
+    this.#probe = new ReadProbe({
+      driver: this.#driver,
+      clock,
+      logger,
+      changed: (isCurrent) => this.#emit({ kind: "currentChanged", isCurrent }),
+      caughtUp: () => this.#reportReadiness(),
+    });
+    this.#commits = new CommitMonitor(this.#driver.state, logger);
+    this.#readiness = new Readiness(this.#driver, this.#probe, clock, logger);
     this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
     this.#followConfiguration(this.#driver.state);
     for (const difference of this.#peers.registry.differences()) {
@@ -328,6 +346,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #turnEnded(nowMs: number): void {
+    this.#probe?.turnEnded(nowMs);
+    this.#commits?.turnEnded(nowMs);
     this.#readiness?.turnEnded(nowMs);
     this.#reportReadiness();
   }

@@ -167,6 +167,8 @@ export type NodeEvent =
       readonly term: Term;
       readonly leader: MemberId | undefined;
     }
+  /** A node is current while its own linearizable reads finish within 5 s, or five election timeouts if longer. */
+  | { readonly kind: "currentChanged"; readonly isCurrent: boolean }
   /** `configuration` is the newest one in this node's log, committed or not. */
   | {
       readonly kind: "membershipChanged";
@@ -196,7 +198,8 @@ export interface RaftRequests<Result, Change = ConfigurationChange> {
    * machine at that point is linearizable. Calls that pass no signal are batched.
    *
    * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
-   * `ABORTED`.
+   * `ABORTED`. A follower rejects with `UNAVAILABLE` if the read takes more than 2 s, or an election timeout if that
+   * is longer. Repeat the call, or read on the leader, which has no such limit.
    */
   readIndex(options?: WaitOptions): Promise<ReadPoint>;
   /**
@@ -245,6 +248,8 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
    * may be older than it was before the restart, so do not serve reads from it. The value never returns to false.
    */
   readonly hasCaughtUp: boolean;
+  /** True if a linearizable read of this node has recently finished. Otherwise, the node may be missing changes. */
+  readonly isCurrent: boolean;
   /** Resolves once the first challenges allow the node to start, or at once if it needs none. See `DuplicateGuard`. */
   readonly admitted: Promise<void>;
   /** Call before each request of a client. The node then never stops for another cluster. See `DuplicateGuard`. */

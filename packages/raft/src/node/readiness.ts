@@ -5,7 +5,6 @@
 
 import type { Clock, Logger } from "@quorate/base";
 import {
-  type Index,
   isBehind,
   isJoint,
   isMember,
@@ -15,66 +14,36 @@ import {
   possibleConfigurations,
   type RaftState,
   stalledMs,
-  type Term,
 } from "../core/index.ts";
 import type { BrokenLink } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
-
-/** A node is not ready if it has more than this many committed entries still to store or apply. */
-export const maxLag = 10_000;
+import type { ReadProbe } from "./readProbe.ts";
 
 const diskWarning =
   "The disk of this node does not respond within diskStallMs, so the node stores no entries. " +
   "Check the disk, or replace the node.";
 
-type Driver = Pick<CoreDriver<unknown>, "state" | "appliedIndex" | "readIndex" | "machineCaughtUp">;
+type Driver = Pick<CoreDriver<unknown>, "state">;
+type Probe = Pick<ReadProbe, "isCurrent" | "firstIndex">;
 
-/**
- * A node cannot tell from its own log how far behind it is. It therefore performs one linearizable read after it has
- * started, and again whenever it has been without a leader.
- */
 export class Readiness {
-  /** See `RaftNode.hasCaughtUp`. */
-  hasCaughtUp = false;
   readonly #driver: Driver;
+  readonly #probe: Probe;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #onRead: () => void;
-  #read:
-    | { readonly kind: "due" | "pending" }
-    | { readonly kind: "applied"; readonly index: Index; readonly term: Term } = { kind: "due" };
   #wasStalled = false;
 
-  /** `onRead` is called when the read has completed, which can make the node ready between two turns. */
-  constructor(driver: Driver, clock: Clock, logger: Logger, onRead: () => void) {
-    this.#onRead = onRead;
+  constructor(driver: Driver, probe: Probe, clock: Clock, logger: Logger) {
     this.#driver = driver;
+    this.#probe = probe;
     this.#clock = clock;
     this.#logger = logger;
   }
 
   turnEnded(nowMs: number): void {
-    const { state } = this.#driver;
     const isStalled = this.#isStalled(nowMs);
     if (isStalled && !this.#wasStalled) this.#logger.warn({}, diskWarning);
     this.#wasStalled = isStalled;
-    const isOutdated = state.leader === undefined || isBehind(state);
-    if (this.#read.kind === "applied" && (isOutdated || this.#read.term !== state.currentTerm))
-      this.#read = { kind: "due" };
-    if (this.#read.kind !== "due" || isOutdated) return;
-    this.#read = { kind: "pending" };
-    this.#driver.readIndex(undefined).then(
-      async ({ index, term }) => {
-        this.hasCaughtUp = true;
-        await this.#driver.machineCaughtUp();
-        this.#read = { kind: "applied", index, term };
-        this.#onRead();
-      },
-      // The next turn repeats the read. Until then, the node reports that it is catching up.
-      () => {
-        this.#read = { kind: "due" };
-      },
-    );
   }
 
   /** Set while a read or write has been pending for longer than `diskStallMs`. */
@@ -84,7 +53,7 @@ export class Readiness {
 
   /** Returns undefined if the node is ready. The reasons are public, so they contain no names or addresses. */
   notReadyReason(brokenLinks: readonly BrokenLink[]): string | undefined {
-    const { state, appliedIndex } = this.#driver;
+    const { state } = this.#driver;
     if (this.diskWarning !== undefined) return diskWarning;
     if (!isMember(newestConfiguration(state.log).configuration, state.options.self))
       return "This node is not a member of its cluster.";
@@ -96,9 +65,10 @@ export class Readiness {
     if (isBehind(state)) return "This node is receiving a snapshot.";
     if (state.recoveryTarget !== undefined) return "This node lost log entries and cannot vote yet.";
     // A follower can apply an entry before it has stored it, but only stored entries count towards a quorum.
-    const reached = Math.min(appliedIndex, state.disk.durableIndex);
-    if (this.#read.kind !== "applied" || reached < this.#read.index || state.commitIndex - reached > maxLag)
+    const { firstIndex, isCurrent } = this.#probe;
+    if (firstIndex === undefined || state.disk.durableIndex < firstIndex)
       return "This node is catching up with the leader.";
+    if (!isCurrent) return "This node is not current: its reads do not finish in time.";
     return awaitsVote(state) ? "This node is waiting to become a voter." : undefined;
   }
 

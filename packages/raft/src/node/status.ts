@@ -36,6 +36,8 @@ export interface StatusSources<Result> {
   readonly member: MemberId;
   readonly log: LogStore;
   readonly driver: CoreDriver<Result> | undefined;
+  /** The warnings about reads and writes that do not finish. */
+  readonly stalls: readonly (Notice | undefined)[];
   readonly readiness: Readiness | undefined;
   readonly peers: PeerRegistry;
   readonly brokenLinks: readonly BrokenLink[];
@@ -172,6 +174,7 @@ function warningsOf<Result>(
     );
   const brokenLinks = sources.brokenLinks.filter((link) => !hasStopped(link));
   const warnings = [...brokenLinks.map((link) => linkWarning(member, link)), ...sources.warnings];
+  for (const stall of sources.stalls) if (stall !== undefined) warnings.push(stall);
   if (diskWarning !== undefined) warnings.push(notice("DISK_STALLED", diskWarning));
   if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
   return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLost] : warnings;

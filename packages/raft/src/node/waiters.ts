@@ -27,8 +27,13 @@ interface Appended<Result> {
 }
 
 interface PendingRead {
-  readonly point: ReadPoint;
   readonly waiter: Waiter<ReadPoint>;
+  /** See `expireReads`. */
+  readonly deadlineMs: number;
+}
+
+interface ConfirmedRead extends PendingRead {
+  readonly point: ReadPoint;
 }
 
 /** Maximum number of writes that wait for a new leader. Further writes are rejected immediately. */
@@ -41,7 +46,7 @@ export class Waiters<Result> {
   /** Proposals that are in the log but are not yet applied, keyed by log index. */
   readonly #appended = new InFlightMap<Index, Appended<Result>>();
   /** Reads that are waiting for a read index. */
-  readonly #reading = new InFlightMap<number, Waiter<ReadPoint>>();
+  readonly #reading = new InFlightMap<number, PendingRead>();
   /** True from the end of a leadership transfer until the new leader is known. */
   #awaitsSuccessor = false;
   /**
@@ -50,7 +55,9 @@ export class Waiters<Result> {
   #handedOver: Waiter<Applied<Result>>[] = [];
   readonly #transferring = new Map<number, Waiter<void>>();
   /** Reads that wait for their read index to be applied. The list is unsorted, because it is short. */
-  #confirmed: PendingRead[] = [];
+  #confirmed: ConfirmedRead[] = [];
+  /** No read has an earlier deadline. */
+  #nextExpiryMs = Number.POSITIVE_INFINITY;
 
   /** Number of pending requests. */
   get size(): number {
@@ -66,10 +73,15 @@ export class Waiters<Result> {
     });
   }
 
-  read(signal: AbortSignal | undefined, start: (id: number) => void): Promise<ReadPoint> {
+  read(
+    signal: AbortSignal | undefined,
+    start: (id: number) => void,
+    deadlineMs: number = Number.POSITIVE_INFINITY,
+  ): Promise<ReadPoint> {
     const id = this.#nextId++;
+    this.#nextExpiryMs = Math.min(this.#nextExpiryMs, deadlineMs);
     return waiting(signal, "none", (waiter) => {
-      this.#reading.set(id, waiter);
+      this.#reading.set(id, { waiter, deadlineMs });
       start(id);
     });
   }
@@ -122,8 +134,9 @@ export class Waiters<Result> {
   }
 
   onReadOutcome(outcome: ReadOutcome, appliedIndex: Index): void {
-    const waiter = this.#reading.get(outcome.id);
-    if (waiter === undefined) return;
+    const read = this.#reading.get(outcome.id);
+    if (read === undefined) return;
+    const { waiter, deadlineMs } = read;
     this.#reading.delete(outcome.id);
     if (outcome.kind === "refused") {
       waiter.reject(refusal(outcome.reason));
@@ -132,7 +145,25 @@ export class Waiters<Result> {
     const { index, term, asLeader } = outcome;
     const point = { index, term, asLeader };
     if (index <= appliedIndex) waiter.resolve(point);
-    else this.#confirmed.push({ point, waiter });
+    else this.#confirmed.push({ waiter, deadlineMs, point });
+  }
+
+  /** Rejects the reads whose deadline has passed, so that their callers can ask another node. */
+  expireReads(nowMs: number): void {
+    if (nowMs < this.#nextExpiryMs) return;
+    this.#nextExpiryMs = Number.POSITIVE_INFINITY;
+    let error: QuorateError | undefined;
+    const expire = ({ waiter, deadlineMs }: PendingRead): boolean => {
+      if (deadlineMs > nowMs) {
+        this.#nextExpiryMs = Math.min(this.#nextExpiryMs, deadlineMs);
+        return false;
+      }
+      error ??= notCurrent();
+      waiter.reject(error);
+      return true;
+    };
+    for (const [id, read] of this.#reading) if (expire(read)) this.#reading.delete(id);
+    this.#confirmed = this.#confirmed.filter((read) => !expire(read));
   }
 
   entryApplied(index: Index, term: Term, result: Result): void {
@@ -199,7 +230,7 @@ export class Waiters<Result> {
 
   /** Rejects all waiters when the node stops. */
   end(error: (outcome: "none" | "unknown") => QuorateError): void {
-    const reads = [...this.#reading.values(), ...this.#confirmed.map((read) => read.waiter)];
+    const reads = [...this.#reading.values(), ...this.#confirmed].map((read) => read.waiter);
     const notAppended = [...this.#handedOver];
     const proposals = [
       ...this.#transferring.values(),
@@ -248,6 +279,12 @@ function aborted(outcome: "none" | "unknown", signal: AbortSignal | undefined): 
     outcome,
     cause: signal?.reason,
   });
+}
+
+export function notCurrent(): QuorateError {
+  const message =
+    "This node is not current, because it does not get the latest changes in time. Try another node.";
+  return new QuorateError("UNAVAILABLE", message, { retryable: true });
 }
 
 function lost(): QuorateError {

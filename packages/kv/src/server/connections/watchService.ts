@@ -1,33 +1,33 @@
 /**
- * Starts watches and sends periodic progress notifications. Ends all watches if the node has been without a leader for
- * too long.
+ * Starts watches and sends periodic progress notifications. Only a node that is current serves watches, because to a
+ * client, a node that gets no changes looks the same as an idle store.
  */
 
 import { type Cancel, type Clock, QuorateError, type Steps, type WorkQueue } from "@quorate/base";
 import { idKey, type ResponseBody, type WatchRequest } from "@quorate/protocol";
-import type { RaftNode } from "@quorate/raft";
+import { notCurrent, type RaftNode } from "@quorate/raft";
 import type { Account } from "../access/accounts.ts";
 import type { ReadBatch } from "../handlers/reads.ts";
-import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
 import type { ServerLimits } from "../limits.ts";
 import { ServedWatch, type WatchHubPorts, type WatchSink } from "../watches/hub.ts";
 import { WatchHubs } from "../watches/hubs.ts";
 import type { ResponseWriter } from "./responseWriter.ts";
 
 export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
-  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler" | "hasCaughtUp">;
+  readonly node: Pick<RaftNode<unknown>, "scheduler" | "isCurrent">;
   readonly clock: Clock;
   readonly reads: ReadBatch;
   readonly limits: ServerLimits;
   readonly failed: (error: QuorateError) => ResponseBody;
 }
 
+const roundMs = 1_000;
+
 export class WatchService {
   readonly hubs: WatchHubs;
   readonly #ports: WatchServicePorts;
   readonly #connections: Set<ConnectionWatches> = new Set();
   readonly #starting: Set<ServedWatch> = new Set();
-  readonly #leaderMonitor: LeaderMonitor;
   readonly #queue: WorkQueue;
   #cancelRound: Cancel | undefined;
   #isStopped = false;
@@ -36,7 +36,6 @@ export class WatchService {
     this.#ports = ports;
     this.hubs = new WatchHubs({ store: ports.store, scheduler: ports.node.scheduler });
     this.#queue = ports.node.scheduler.queue("node");
-    this.#leaderMonitor = new LeaderMonitor(() => ports.node.status().leader !== undefined);
   }
 
   get limits(): ServerLimits {
@@ -62,12 +61,12 @@ export class WatchService {
 
   /**
    * A watch without a start revision first waits for a read index, so that it starts after all acknowledged
-   * writes. Before the node's first catch-up, every watch waits, because the history is still incomplete.
+   * writes. While the node is not current, every watch waits, because the history may be incomplete.
    */
   begin(id: number, request: WatchRequest, sink: WatchSink, account: Account): ServedWatch {
     const watch = new ServedWatch(id, request, sink, account);
     this.#armRound();
-    if (request.from > 0 && this.#ports.node.hasCaughtUp) {
+    if (request.from > 0 && this.#ports.node.isCurrent) {
       this.hubs.begin(watch);
       return watch;
     }
@@ -76,6 +75,7 @@ export class WatchService {
       () =>
         this.#queue.add(() => {
           if (!this.#starting.delete(watch)) return;
+          if (!this.#ports.node.isCurrent) return watch.end(this.#ports.failed(notCurrent()));
           if (request.from === 0) watch.next = this.#ports.store().revision + 1;
           this.hubs.begin(watch);
         }),
@@ -93,6 +93,11 @@ export class WatchService {
     watch.hub?.remove(watch);
   }
 
+  /** Ends all watches, which their clients then resume on another node. */
+  fellBehind(): void {
+    this.#queue.run(this.#endAll());
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#cancelRound?.();
@@ -100,24 +105,21 @@ export class WatchService {
     this.hubs.stop();
   }
 
-  /** Schedules the next progress notification and leader check. */
+  /** Schedules the next progress notification. */
   #armRound(): void {
     if (this.#isStopped) return;
-    this.#cancelRound ??= this.#ports.clock.after(leaderCheckMs, () => this.#queue.run(this.#round()));
+    this.#cancelRound ??= this.#ports.clock.after(roundMs, () => this.#queue.run(this.#round()));
   }
 
   *#round(): Steps {
-    if (this.#leaderMonitor.hasTimedOut()) yield* this.#endAll();
-    else {
-      yield* this.hubs.endSlow();
-      for (const connection of this.#connections) yield connection.sendProgress();
-    }
+    yield* this.hubs.endSlow();
+    for (const connection of this.#connections) yield connection.sendProgress();
     this.#cancelRound = undefined;
     if (this.size > 0) this.#armRound();
   }
 
   *#endAll(): Steps {
-    const failed = this.#ports.failed(leaderlessError());
+    const failed = this.#ports.failed(notCurrent());
     for (const watch of [...this.#starting]) if (this.#starting.delete(watch)) yield watch.end(failed);
     yield* this.hubs.endAll(failed);
   }

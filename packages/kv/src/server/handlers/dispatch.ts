@@ -23,7 +23,7 @@ import type {
   ResponseBody,
   WriteResponse,
 } from "@quorate/protocol";
-import { membersOf, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
+import { membersOf, type NodeStatus, nodeIdOf, notCurrent, type RaftNode } from "@quorate/raft";
 import {
   graceWarning,
   machineProblem,
@@ -33,7 +33,6 @@ import {
 } from "../../machine/index.ts";
 import type { Accounts } from "../access/accounts.ts";
 import { asQuorateError, failureOf, notCaughtUp, notLeader } from "../errors.ts";
-import { leaderlessError } from "../leaderMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
 import type { Leadership } from "../tasks/leadership.ts";
@@ -104,8 +103,9 @@ export class RequestHandler {
 
   /** Returns a cancel function if the request waits for a change. The wait can last up to `timeoutMs`. */
   handle(body: UnaryRequest, context: RequestContext): Cancel | undefined {
-    if (!this.#ports.node.hasCaughtUp && isLocalRead(body)) {
-      context.respond(this.failed(notCaughtUp()));
+    const refusal = refusalOf(this.#ports.node, body);
+    if (refusal !== undefined) {
+      context.respond(this.failed(refusal));
       return undefined;
     }
     switch (body.kind) {
@@ -166,7 +166,7 @@ export class RequestHandler {
     };
     const fail = (error: QuorateError): void => read(() => this.failed(error));
     const onEnd = (reason: WaitEnd): void => {
-      if (reason === "leaderless") fail(leaderlessError());
+      if (reason === "notCurrent") fail(notCurrent());
       else this.#reads.add(() => whenCaughtUp(host, name, (offset) => read(() => response(offset))), fail);
     };
     // Respond before the client times out, so that it can tell an idle machine from an unavailable one.
@@ -211,9 +211,11 @@ export class RequestHandler {
         return;
       case "status": {
         // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
+        // Every client needs `WRITES_STALLED` for its health.
         const isMonitor = context.guard.lacks("monitor") === undefined;
         const status = this.#status(isMonitor);
-        respond({ kind: "status", status: isMonitor ? status : { ...status, warnings: [] } });
+        const warnings = status.warnings.filter(({ code }) => code === "WRITES_STALLED");
+        respond({ kind: "status", status: isMonitor ? status : { ...status, warnings } });
         return;
       }
       case "listAccess":
@@ -366,9 +368,12 @@ export class RequestHandler {
   }
 }
 
-/** Returns true if the node answers the request from its store without asking the leader. */
-function isLocalRead(body: UnaryRequest): boolean {
-  return body.kind === "awaitLease" || ("consistency" in body && body.consistency === "local");
+/** Checks the requests that rely on the node's store without asking the leader. */
+function refusalOf(node: HandlerPorts["node"], body: UnaryRequest): QuorateError | undefined {
+  if (body.kind === "awaitLease" || body.kind === "awaitLeases" || body.kind === "awaitMachine")
+    return node.isCurrent ? undefined : notCurrent();
+  const isLocal = "consistency" in body && body.consistency === "local";
+  return isLocal && !node.hasCaughtUp ? notCaughtUp() : undefined;
 }
 
 export interface ReportSources extends Pick<HandlerOptions, "jobState"> {

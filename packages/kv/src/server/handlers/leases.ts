@@ -16,7 +16,7 @@ import {
   prefixRange,
   type ResponseBody,
 } from "@quorate/protocol";
-import type { NodeStatus } from "@quorate/raft";
+import { type NodeStatus, notCurrent } from "@quorate/raft";
 import {
   type Applied,
   getLease,
@@ -28,7 +28,6 @@ import {
   revision,
 } from "../../machine/index.ts";
 import { notLeader } from "../errors.ts";
-import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { Leadership } from "../tasks/leadership.ts";
 import type { KeepAliveResult } from "../tasks/sessionTracker.ts";
@@ -174,7 +173,7 @@ export class LeaseRequests {
   #awaitLease({ name, changed }: AwaitLease, { timeoutMs, read }: RequestContext): Cancel | undefined {
     const { host, waits, failed } = this.#ports;
     const onEnd = (reason: WaitEnd): void => {
-      if (reason === "leaderless") read(() => failed(leaderlessError()));
+      if (reason === "notCurrent") read(() => failed(notCurrent()));
       else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
     };
     // If this node lags, the client may already know a later state of the lease than this node does. Respond
@@ -188,7 +187,7 @@ export class LeaseRequests {
     const { host, waits, reads, failed } = this.#ports;
     const fail = (error: QuorateError): void => read(() => failed(error));
     const onEnd = (reason: WaitEnd): void => {
-      if (reason === "leaderless") fail(leaderlessError());
+      if (reason === "notCurrent") fail(notCurrent());
       else reads.add(() => read(() => waits.recent.changesAfter(host.store, changed, prefix)), fail);
     };
     // Respond before the client times out, even if nothing changed. The response gives the client a recent log index
@@ -236,7 +235,7 @@ export class LeaseRequests {
 }
 
 /** Why a wait ended. */
-export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
+export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "notCurrent";
 
 /**
  * Holds the requests that wait for a change to a lease, to the leases of a session or to an application's machine. A
@@ -252,21 +251,16 @@ export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 export class LeaseWaits {
   readonly recent: RecentLeaseChanges;
   readonly #queue: WorkQueue;
-  readonly #clock: Clock;
   readonly #bySession: WaitList<number>;
   readonly #byLease: WaitList<ByteString>;
   readonly #byPrefix: WaitList<ByteString>;
   readonly #byMachine: WaitList<string>;
   /** The prefixes in `#byPrefix`. */
   readonly #prefixes: IntervalTree<ByteString> = new IntervalTree();
-  readonly #leaderMonitor: LeaderMonitor;
-  #cancelCheck: Cancel | undefined;
 
   constructor(clock: Clock, queue: WorkQueue, status: () => NodeStatus) {
     this.recent = new RecentLeaseChanges(() => status().appliedIndex);
     this.#queue = queue;
-    this.#clock = clock;
-    this.#leaderMonitor = new LeaderMonitor(() => status().leader !== undefined);
     this.#bySession = new WaitList(clock, queue);
     this.#byLease = new WaitList(clock, queue);
     this.#byMachine = new WaitList(clock, queue);
@@ -285,28 +279,16 @@ export class LeaseWaits {
   }
 
   forLease(name: ByteString, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
-    this.#scheduleCheck();
     return this.#byLease.add(name, timeoutMs, end);
   }
 
   forPrefix(prefix: ByteString, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
-    this.#scheduleCheck();
     this.#prefixes.add(prefixRange(prefix), prefix);
     return this.#byPrefix.add(prefix, timeoutMs, end);
   }
 
   forMachine(name: string, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
-    this.#scheduleCheck();
     return this.#byMachine.add(name, timeoutMs, end);
-  }
-
-  #scheduleCheck(): void {
-    this.#cancelCheck ??= this.#clock.after(leaderCheckMs, () => {
-      this.#cancelCheck = undefined;
-      const lists = [this.#byLease, this.#byPrefix, this.#byMachine];
-      if (this.#leaderMonitor.hasTimedOut()) for (const list of lists) list.endAll("leaderless");
-      if (lists.some((list) => !list.isEmpty)) this.#scheduleCheck();
-    });
   }
 
   applied({ leases, sessions, machine }: Applied, index: number): void {
@@ -341,8 +323,12 @@ export class LeaseWaits {
     this.#bySession.endAll("leadershipLost");
   }
 
+  /** Ends the requests that any node can serve, so that their clients move to one that is current. */
+  fellBehind(): void {
+    for (const list of [this.#byLease, this.#byPrefix, this.#byMachine]) list.endAll("notCurrent");
+  }
+
   stop(): void {
-    this.#cancelCheck?.();
     this.#bySession.clear();
     this.#byLease.clear();
     this.#byPrefix.clear();

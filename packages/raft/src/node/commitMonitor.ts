@@ -1,0 +1,50 @@
+/**
+ * Reports a leader that cannot commit. Reads need only heartbeats, so every node can be current while the disks of a
+ * majority hang and all writes time out.
+ */
+
+import { type Logger, type Notice, notice } from "@quorate/base";
+import { nodeIdOf, type RaftState } from "../core/index.ts";
+import { currentLimitMs } from "./readProbe.ts";
+
+/** The monitor counts checks instead of time, so that a pause of the process raises no alarm. */
+const checksPerLimit = 5;
+
+export class CommitMonitor {
+  readonly #state: RaftState;
+  readonly #logger: Logger;
+  readonly #limitMs: number;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
+  /** The end of the log at each recent check as the leader, newest first. */
+  #lastIndexes: readonly number[] = [];
+  #isStalled = false;
+
+  constructor(state: RaftState, logger: Logger) {
+    this.#state = state;
+    this.#logger = logger;
+    this.#limitMs = currentLimitMs(state.options.electionTimeoutMaxMs);
+  }
+
+  get warning(): Notice | undefined {
+    if (!this.#isStalled) return undefined;
+    const name = nodeIdOf(this.#state.options.self);
+    return notice(
+      "WRITES_STALLED",
+      `The leader ${name} has not committed a write within ${this.#limitMs / 1_000} s, because a majority of the ` +
+        "voters has not stored it. Check the disks of the voters that report DISK_STALLED. If none does, the link " +
+        `of ${name} is probably saturated. Then stop ${name} so that another node takes over, or reduce the writes.`,
+    );
+  }
+
+  turnEnded(nowMs: number): void {
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + this.#limitMs / checksPerLimit;
+    const { role, commitIndex, log } = this.#state;
+    const wasStalled = this.#isStalled;
+    this.#lastIndexes =
+      role === "leader" ? [log.lastIndex, ...this.#lastIndexes.slice(0, checksPerLimit)] : [];
+    this.#isStalled = commitIndex < (this.#lastIndexes[checksPerLimit] ?? 0);
+    const { warning } = this;
+    if (warning !== undefined && !wasStalled) this.#logger.warn({ code: warning.code }, warning.message);
+  }
+}

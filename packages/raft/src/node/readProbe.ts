@@ -1,0 +1,161 @@
+/**
+ * The one test of whether a node is current: a linearizable read of its own has recently finished. Contact with a
+ * leader proves nothing, because heartbeats also reach a node whose disk hangs or whose link is saturated. Neither does
+ * the node's commit index, which is as late as its entries.
+ *
+ * The probe has no timer. It runs in the turns of the core, so that it does not wake an idle node.
+ */
+
+import { type Clock, type Logger, type Notice, notice, type QuorateError } from "@quorate/base";
+import { type Index, isBehind, nodeIdOf, stalledMs, type Term } from "../core/index.ts";
+import type { CoreDriver } from "./coreDriver.ts";
+import { notCurrent } from "./waiters.ts";
+
+const minIntervalMs = 1_000;
+const limitIntervals = 5;
+
+/** Returns how long a node stays current after its last read. The limit outlasts a failover. */
+export function currentLimitMs(electionTimeoutMaxMs: number): number {
+  return limitIntervals * Math.max(minIntervalMs, electionTimeoutMaxMs);
+}
+
+export interface ProbePorts {
+  readonly driver: Pick<CoreDriver<unknown>, "state" | "probeRead" | "machineCaughtUp">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Called when `isCurrent` has changed. */
+  readonly changed: (isCurrent: boolean) => void;
+  /** Called when `firstIndex` has been set, which can make the node ready between two turns. */
+  readonly caughtUp: () => void;
+}
+
+/** A period in which the node knows one leader, and receives no snapshot. */
+interface Contact {
+  readonly term: Term;
+  readonly sinceMs: number;
+  hasRead: boolean;
+  firstIndex: Index | undefined;
+}
+
+export class ReadProbe {
+  /** See `RaftNode.hasCaughtUp`. */
+  hasCaughtUp = false;
+  /** See `RaftNode.isCurrent`. */
+  isCurrent = false;
+  readonly #ports: ProbePorts;
+  readonly #limitMs: number;
+  #contact: Contact | undefined;
+  /** True if the node is not current, although it has known its leader for the whole limit. */
+  #isLagging = false;
+  #isDue = false;
+  #isReading = false;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
+  #lastReadMs = Number.NEGATIVE_INFINITY;
+  #checksSinceRead = 0;
+
+  constructor(ports: ProbePorts) {
+    this.#ports = ports;
+    this.#limitMs = currentLimitMs(ports.driver.state.options.electionTimeoutMaxMs);
+  }
+
+  /** The index of the first read under the present leader, once the state machine has run that far. */
+  get firstIndex(): Index | undefined {
+    return this.#contact?.firstIndex;
+  }
+
+  /**
+   * A node that has not caught up since its start is only not ready, so that a slow restart raises no alarm. A stalled
+   * disk has its own warning, and this one would suggest the wrong remedy.
+   */
+  get warning(): Notice | undefined {
+    const { disk, leader, nowMs, options } = this.#ports.driver.state;
+    if (!this.#isLagging || !this.hasCaughtUp || leader === undefined) return undefined;
+    if (stalledMs(disk, nowMs) >= options.diskStallMs) return undefined;
+    const name = nodeIdOf(leader);
+    const time = `${this.#limitMs / 1_000} s`;
+    const remedy = `stop ${name} so that another node takes over, or reduce the writes.`;
+    return notice(
+      "NOT_CURRENT",
+      leader === options.self
+        ? `The leader ${name} has finished no read within ${time}, so it holds up the whole cluster. Its link is ` +
+            `probably saturated, so ${remedy}`
+        : `This node hears its leader, but has finished no read within ${time}. Check its link, disk and CPU. Only if ` +
+            `"quorate status" shows this for other nodes too, the link of the leader ${name} is saturated. Then ${remedy}`,
+    );
+  }
+
+  /** Returns an error if a read would probably wait in vain. A leader refuses none, because no node is faster. */
+  get refusal(): QuorateError | undefined {
+    return this.#isLagging && this.#ports.driver.state.role !== "leader" ? notCurrent() : undefined;
+  }
+
+  turnEnded(nowMs: number): void {
+    const { state } = this.#ports.driver;
+    const term = state.leader === undefined || isBehind(state) ? undefined : state.currentTerm;
+    if (term !== this.#contact?.term) {
+      this.#contact =
+        term === undefined ? undefined : { term, sinceMs: nowMs, hasRead: false, firstIndex: undefined };
+      this.#isLagging = false;
+    }
+    if (nowMs >= this.#nextCheckMs) this.#check(nowMs);
+    const contact = this.#contact;
+    if (contact !== undefined && !this.#isReading && (this.#isDue || !contact.hasRead))
+      this.#read(contact, nowMs);
+  }
+
+  #check(nowMs: number): void {
+    this.#nextCheckMs = nowMs + this.#limitMs / limitIntervals;
+    this.#isDue = true;
+    this.#checksSinceRead += 1;
+    // After a pause of the process, the node first gets an interval in which to read.
+    if (this.#checksSinceRead < 2 || nowMs - this.#lastReadMs < this.#limitMs) return;
+    if (!this.#isLagging && nowMs - (this.#contact?.sinceMs ?? nowMs) >= this.#limitMs) {
+      this.#isLagging = true;
+      const { warning } = this;
+      if (warning !== undefined) this.#ports.logger.warn({ code: warning.code }, warning.message);
+    }
+    this.#setCurrent(false);
+  }
+
+  #read(contact: Contact, startMs: number): void {
+    this.#isReading = true;
+    this.#isDue = false;
+    this.#ports.driver.probeRead().then(
+      ({ index }) => {
+        this.#isReading = false;
+        this.#finished(startMs);
+        if (!contact.hasRead) void this.#awaitMachine(contact, index);
+      },
+      // The next turn repeats the read.
+      () => {
+        this.#isReading = false;
+        this.#isDue = true;
+      },
+    );
+  }
+
+  #finished(startMs: number): void {
+    const nowMs = this.#ports.clock.nowMs();
+    this.hasCaughtUp = true;
+    // A late read shows only that the node has what was committed long ago.
+    if (nowMs - startMs >= this.#limitMs) return;
+    if (this.#isLagging) this.#ports.logger.info({}, "This node is current again.");
+    this.#lastReadMs = nowMs;
+    this.#checksSinceRead = 0;
+    this.#isLagging = false;
+    this.#setCurrent(true);
+  }
+
+  async #awaitMachine(contact: Contact, index: Index): Promise<void> {
+    contact.hasRead = true;
+    await this.#ports.driver.machineCaughtUp();
+    contact.firstIndex = index;
+    this.#ports.caughtUp();
+  }
+
+  #setCurrent(isCurrent: boolean): void {
+    if (isCurrent === this.isCurrent) return;
+    this.isCurrent = isCurrent;
+    this.#ports.changed(isCurrent);
+  }
+}
