@@ -15,6 +15,7 @@ import type { Json } from "../api/types.ts";
 import { keyTtl } from "../encoding.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { checkOptions } from "../options.ts";
+import { withStartLimit } from "../supervision/startLimit.ts";
 import { isHeldByEnclosingRun, runEnclosed } from "./lock.ts";
 import { runWithLease, type WorkPorts } from "./runWithLease.ts";
 
@@ -43,8 +44,10 @@ export async function runOnce<Result extends OnceValue>(
   requireFunction(work, "The work");
   const retention = keyTtl(retentionMs, "retentionMs");
   const record = prefix + key;
-  const recorded = async (): Promise<OnceResult<Result> | undefined> => {
-    const found = (await cluster.kv.get(record, request))?.value as OnceRecord<Result> | undefined;
+  const recorded = async (signal?: AbortSignal): Promise<OnceResult<Result> | undefined> => {
+    const found = (await cluster.kv.get(record, { ...request, signal }))?.value as
+      | OnceRecord<Result>
+      | undefined;
     if (found === undefined) return undefined;
     if (!("state" in found)) return { result: found.result, ran: false };
     if (found.state === "started") return undefined;
@@ -55,7 +58,7 @@ export async function runOnce<Result extends OnceValue>(
       { outcome: "unknown" },
     );
   };
-  const before = await recorded();
+  const before = await recorded(request.signal);
   if (before !== undefined) return before;
   rejectNested(cluster.lease, key);
   const lease = await cluster.lease.acquire(record, request);
@@ -63,9 +66,18 @@ export async function runOnce<Result extends OnceValue>(
     cluster,
     lease,
     async (held) => {
-      const existing = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
+      const existing = await withStartLimit(cluster.clock, held, request, async (signal) => {
+        const read = () => recorded(signal);
+        const found = await (request.timeoutMs === undefined ? retryWhileHeld(held, read) : read());
+        if (found === undefined)
+          await cluster.kv.put(
+            record,
+            { state: "started" },
+            { ...request, ...retention, signal, fence: held },
+          );
+        return found;
+      });
       if (existing !== undefined) return existing;
-      await cluster.kv.put(record, { state: "started" }, { ...request, ...retention, fence: held });
       held.check();
       let result: Result;
       try {

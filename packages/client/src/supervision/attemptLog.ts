@@ -10,6 +10,7 @@ import { recordWaitMs } from "../shutdownTimeouts.ts";
 import { failureText, retryWaitMs } from "./attempt.ts";
 import { innocentAfterMs, type WaitPorts, waitAfterCrash } from "./crashRule.ts";
 import type { SupervisorPorts } from "./ports.ts";
+import { withStartLimit } from "./startLimit.ts";
 import type { SupervisedTask } from "./task.ts";
 
 export type Verdict =
@@ -70,12 +71,17 @@ export class AttemptLog {
   /** Waits if the work has crashed, and records an attempt under `lease`. */
   async begin(lease: Lease, signal: AbortSignal): Promise<void> {
     const { name } = lease;
-    let found = await this.#read(lease, signal);
+    const report = (error: unknown): void => this.#task.reportFailure(error, this.options.shard);
+    const inTime = <Result>(calls: (limit: AbortSignal) => Promise<Result>): Promise<Result> =>
+      withStartLimit(this.#ports.clock, lease, { signal, report }, calls);
+    let found = await inTime((limit) => this.#read(lease, limit));
     const { crashes } = found.attempts;
     if (crashes > 0) await this.options.afterCrash?.(found.attempts, signal);
     await waitAfterCrash(this.#ports, this.#task, { job: name, id: name, crashesInRow: crashes }, signal);
-    // A holder that was only disconnected may have excused its attempt meanwhile.
-    while (!(await this.#recordStart(lease, found, signal))) found = await this.#read(lease, signal);
+    await inTime(async (limit) => {
+      // A holder that was only disconnected may have excused its attempt meanwhile.
+      while (!(await this.#recordStart(lease, found, limit))) found = await this.#read(lease, limit);
+    });
     this.#cancelTimer = this.#ports.clock.after(innocentAfterMs, () => {
       this.#isWorking = lease.remainingMs() > 0;
       if (this.#isWorking) void this.#record(lease, { kind: "healthy" });

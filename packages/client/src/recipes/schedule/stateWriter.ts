@@ -25,6 +25,7 @@ import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts"
 import type { RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
+import { withStartLimit } from "../../supervision/startLimit.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import type { NextAfter } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
@@ -64,6 +65,8 @@ export class StateWriter {
   readonly #plan: SchedulePlan;
   readonly #task: SupervisedTask<ScheduleRun>;
   readonly #lease: Lease;
+  /** The runs that the previous runner left as running. */
+  readonly #interrupted: readonly StoredRun[];
   /**
    * The promise of the latest write. It stays rejected after a failed write, so that no later write builds on an
    * uncertain state.
@@ -89,8 +92,11 @@ export class StateWriter {
     this.#revision = stored?.revision ?? 0;
     this.#expression = expression;
     this.state = stored?.state ?? initialState(expression, ports.clock.wallMs());
-    const hit = this.state.active.filter(({ isRunning }) => isRunning);
-    const crashesInRow = Math.max(this.state.crashesInRow, ...hit.map((run) => run.crashesIfHit));
+    this.#interrupted = this.state.active.filter(({ isRunning }) => isRunning);
+    const crashesInRow = Math.max(
+      this.state.crashesInRow,
+      ...this.#interrupted.map((run) => run.crashesIfHit),
+    );
     this.state = { ...this.state, crashesInRow };
   }
 
@@ -301,16 +307,27 @@ export class StateWriter {
     const task = this.#task;
     const { signal } = this.#lease;
     const shouldRetry = (error: unknown): boolean => {
-      const isRefused = error instanceof QuorateError && error.outcome === "none" && error.code !== "CLOSED";
-      if (!isRefused || error instanceof LeaseLostError || signal.aborted) return false;
+      if (!(error instanceof QuorateError) || error.outcome !== "none" || signal.aborted) return false;
+      if (error instanceof LeaseLostError || error.code === "CLOSED" || error.code === "TIMED_OUT")
+        return false;
       isFull ||= error.code === "QUOTA_EXCEEDED";
       task.setProblem(this, error, reportAfterMs);
       return true;
     };
     const { clock, random, requests } = this.#ports;
     return await retry({ clock, random }, { backoff, signal: task.interrupted, shouldRetry }, () =>
-      requests.run(signal, () => this.#commit(opOf(isFull), {})),
+      requests.run(signal, () => this.#commitInTime(opOf(isFull))),
     ).finally(() => task.clearProblem(this));
+  }
+
+  /** There is no limit while an attempt runs or records its result, because giving up the lease would repeat it. */
+  #commitInTime(op: Txn) {
+    const isWorking = this.state.active.some((run) => run.isRunning && !this.#interrupted.includes(run));
+    if (isWorking) return this.#commit(op, {});
+    const report = (error: unknown): void => this.#task.reportFailure(error);
+    return withStartLimit(this.#ports.clock, this.#lease, { report }, (signal) =>
+      this.#commit(op, { signal }),
+    );
   }
 
   async #commit<Op extends TxnOp>(op: Op, options: RequestOptions) {
