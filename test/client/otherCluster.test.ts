@@ -184,6 +184,13 @@ describe("a new client", () => {
     expect(error.code).toBe("WRONG_CLUSTER");
   });
 
+  it.each([400, 3_000])("warns if a successor responds after %i ms", async (dialMs) => {
+    expectWarnings(/QUORATE_OTHER_CLUSTER: ws:..10.0.0.3:7101 answered after this client had chosen/);
+    const fake = await withSuccessor(dialMs);
+    await advance(fake.clock, 210, fake.connect().kv.get("k"));
+    await fake.clock.pass(dialMs);
+  });
+
   it("waits only 200 ms for a silent endpoint", async () => {
     const fake = await withSuccessor(60_000);
     await advance(fake.clock, 210, fake.connect().kv.get("k"));

@@ -161,10 +161,10 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
 }
 
 /** The nodes log this too, but an embedded node has no logger by default. */
-function sawOtherCluster(endpoint: string): void {
+function sawOtherCluster(evidence: string): void {
   const message =
-    `The node at ${endpoint} shares addresses with another cluster, and both could grant the same lock. This client ` +
-    'may not see the data of the other. Run "quorate status", which names both clusters and the remedy.';
+    `${evidence} Both clusters could grant the same lock, and this client may not see the data of the other. ` +
+    'Run "quorate status", which names both clusters and the remedy.';
   process.emitWarning(message, { code: "QUORATE_OTHER_CLUSTER" });
 }
 

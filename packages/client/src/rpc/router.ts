@@ -29,13 +29,13 @@ import {
 } from "./discovery.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
 import { HomeRoute, LeaderRoute, type NodeStatus } from "./routes.ts";
-import { surveyClusters } from "./survey.ts";
+import { isRelated, surveyClusters } from "./survey.ts";
 
 export interface RouterPorts extends PoolPorts {
   readonly random: Random;
   readonly connectionClosed?: () => void;
-  /** Called at most once, if the client finds that two clusters share addresses. */
-  readonly sawOtherCluster?: (endpoint: string) => void;
+  /** Called at most once, with a sentence that says how the client has found that two clusters run. */
+  readonly sawOtherCluster?: (evidence: string) => void;
 }
 
 export interface RouterOptions {
@@ -314,10 +314,11 @@ export class Router {
     if (found.kind === "newest" && this.#needsSurvey) {
       this.#cluster.switchTo(found.status.clusterId, found.status.revision);
       this.endpointSet.setMembers(found.status.members);
-      this.#sawOtherCluster(found.endpoint);
+      this.#sawOtherCluster(sharesAddresses(found.endpoint));
       // The client remembers the newest cluster even so, or a restart of that one would send it to the older.
       if (found.conflict !== undefined) return found.conflict;
     }
+    if (this.#needsSurvey) this.#pool.afterPendingDials((late) => this.#checkLateAnswer(late));
     this.#needsSurvey = false;
     return search();
   }
@@ -551,9 +552,19 @@ export class Router {
     return this.clock.nowMs() < this.#membersExpireMs;
   }
 
-  #sawOtherCluster(endpoint: string): void {
-    if (!this.#hasSeenOtherCluster) this.#ports.sawOtherCluster?.(endpoint);
+  #sawOtherCluster(evidence: string): void {
+    if (!this.#hasSeenOtherCluster) this.#ports.sawOtherCluster?.(evidence);
     this.#hasSeenOtherCluster = true;
+  }
+
+  /** The client may have used a cluster by now, and switching would end its sessions. It therefore only warns. */
+  #checkLateAnswer(late: Connection): void {
+    const other = [...this.#pool.open.values()].find((open) => isRelated(open, late));
+    if (other === undefined) return;
+    this.#sawOtherCluster(
+      `${late.endpoint} answered after this client had chosen its cluster. It is in cluster ${late.clusterId}, but ` +
+        `${other.endpoint} is in cluster ${other.clusterId}, and one of them is a restore or rebuild.`,
+    );
   }
 
   #membersChanged(): void {
@@ -562,7 +573,7 @@ export class Router {
   }
 
   #observe(connection: Connection): void {
-    if (connection.seesOtherCluster) this.#sawOtherCluster(connection.endpoint);
+    if (connection.seesOtherCluster) this.#sawOtherCluster(sharesAddresses(connection.endpoint));
     this.#followAnnouncement(connection);
     connection.onAnnouncement(({ configuration }) => {
       if (connection.announcement.configuration !== configuration) this.#membersChanged();
@@ -579,6 +590,10 @@ export class Router {
       this.#ports.connectionClosed?.();
     });
   }
+}
+
+function sharesAddresses(endpoint: string): string {
+  return `The node at ${endpoint} shares addresses with another cluster.`;
 }
 
 function leads(status: ReportedStatus): boolean {

@@ -37,9 +37,7 @@ export async function surveyClusters(
   // An application that blocks the event loop while it starts makes a round time out, although the nodes respond.
   if (reached.length > 0 && reached.length < endpoints.length) reached = await connectToAll(ports, endpoints);
   if (reached.length === 0) return { kind: "undecided" };
-  const related = reached.filter(({ clusterId }) =>
-    reached.some((other) => other.clusterId !== clusterId && isSameLineage(other.clusterId, clusterId)),
-  );
+  const related = reached.filter((one) => reached.some((other) => isRelated(one, other)));
   if (related.length === 0) return { kind: "oneCluster" };
   const replies = await Promise.all(
     related.map(async ({ endpoint }) => {
@@ -59,6 +57,11 @@ export async function surveyClusters(
     `is in the newer cluster ${newest.status.clusterId}, which a restore or rebuild created. ${rival.endpoint} is in ` +
     `the older cluster ${rival.status.clusterId}. Stop the older cluster, or list only the endpoints of one.`;
   return { kind: "newest", ...newest, conflict: new QuorateError("WRONG_CLUSTER", message) };
+}
+
+/** Returns true if the connections lead to two clusters of the same origin. */
+export function isRelated(one: Connection, other: Connection): boolean {
+  return one.clusterId !== other.clusterId && isSameLineage(one.clusterId, other.clusterId);
 }
 
 async function connectToAll(
