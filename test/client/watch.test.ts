@@ -2,6 +2,7 @@ import { silentLogger } from "@quorate/base";
 import type { ChangeEvent } from "@quorate/client";
 import type { ResponseBody } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { noticeWith } from "../harness/notices.ts";
 import { errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
@@ -83,6 +84,29 @@ describe("a watch on failing nodes", () => {
     }
     await nodes.clock.pass(10_000);
     expect(froms).toEqual([0, 5, 5]);
+    await cluster.close();
+  });
+
+  it("is a health problem while each connection goes silent, as it does behind a wrong MTU", async () => {
+    let dropsLargePackets = true;
+    for (const node of nodes.nodes) {
+      let blockedDial = 0;
+      node.handler = ({ body }, respond) => {
+        if (body.kind === "unwatch" || (dropsLargePackets && blockedDial === node.dials)) return "silence";
+        if (body.kind !== "watch") return respond();
+        blockedDial = node.dials;
+        return { kind: "watching", revision: 4 };
+      };
+    }
+    const cluster = nodes.connect();
+    cluster.kv.watch({ key: "k" });
+    await nodes.clock.pass(15_000);
+    const problems = async () => (await advance(cluster.health(), 10_000)).problems;
+    const stalled = noticeWith("WATCH_STALLED", "Check the MTU");
+    expect(await problems()).toContainEqual(stalled);
+    dropsLargePackets = false;
+    await nodes.clock.pass(20_000);
+    expect(await problems()).not.toContainEqual(stalled);
     await cluster.close();
   });
 

@@ -52,7 +52,7 @@ import { SessionWriter } from "./session/sessionWriter.ts";
 import { sessionlessWriter } from "./session/writer.ts";
 import { Shutdown } from "./shutdown.ts";
 import { sessionCloseTimeoutMs } from "./shutdownTimeouts.ts";
-import type { EmbeddedNode } from "./supervision/ports.ts";
+import type { EmbeddedNode, SupervisorPorts } from "./supervision/ports.ts";
 import { Supervisor } from "./supervision/supervisor.ts";
 import { limitedWarnings } from "./supervision/warnings.ts";
 
@@ -116,7 +116,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const { leases: counts, meters } = collector;
   const members = clusterMembers(requestPorts);
   const warn = limitedWarnings(clock);
-  const supervisor = new Supervisor({ ...ports, hold, warn, meters, probe: members.list });
+  const supervisor = new Supervisor({ ...ports, hold, warn, meters, probe: probeOf(members, watches) });
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const shared = { clock, logger, random: ports.random, hold, holder, router, supervisor, ...requestPorts };
   const kv = keyValueStore({ ...shared, fenced, writer, watches });
@@ -143,7 +143,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     raw: rawMethods(requestPorts, router, writer),
     status: async (given = {}) => fetchClusterStatus(router, calls, checkOptions("cluster.status", given)),
     metrics: () => ({ ...collector.metrics(), blockedRecipes: supervisor.problems() }),
-    health: (given = {}) => checkHealth(cluster, { losses, supervisor }, preferredEndpoint, given),
+    health: (given = {}) => checkHealth(cluster, { losses, supervisor, watches }, preferredEndpoint, given),
     snapshot: async (given = {}) => takeSnapshot(requestPorts, checkOptions("cluster.snapshot", given)),
     upgrade: async (given = {}) => upgrade(requestPorts, checkOptions("cluster.upgrade", given)),
     transferLeadership: async (transferOptions = {}) =>
@@ -188,9 +188,24 @@ function createSessionWriter(
   );
 }
 
+/** Most recipes follow a watch, so they cannot use the cluster while the watches stall. */
+function probeOf(members: Cluster["members"], watches: Watches): SupervisorPorts["probe"] {
+  return async (options) => {
+    await members.list(options);
+    const { stall } = watches;
+    if (stall !== undefined) throw new QuorateError("UNAVAILABLE", stall, { retryable: true });
+  };
+}
+
+interface HealthPorts {
+  readonly losses: SessionLossReporter;
+  readonly supervisor: Supervisor;
+  readonly watches: Watches;
+}
+
 async function checkHealth(
   cluster: ClientCluster,
-  { losses, supervisor }: { readonly losses: SessionLossReporter; readonly supervisor: Supervisor },
+  { losses, supervisor, watches }: HealthPorts,
   ownEndpoint: string | undefined,
   given: RequestOptions,
 ): Promise<ClusterHealth> {
@@ -208,6 +223,7 @@ async function checkHealth(
       ...notices("ATTEMPT_FAILED", ...supervisor.failures()),
     ],
     blocked: (isWarning) => supervisor.problems(isWarning),
+    watchStall: watches.stall,
     ownEndpoint,
   });
 }

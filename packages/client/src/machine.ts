@@ -29,7 +29,7 @@ import type {
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "./iterators.ts";
 import { losslessJson, requireShallowJson } from "./json.ts";
 import { checkOptions } from "./options.ts";
-import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { awaitingChanges, type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { unexpected, type Writer } from "./session/writer.ts";
 
 /** Makes a definition a type error if `apply` can only return values that are not JSON. */
@@ -196,7 +196,7 @@ function watchQuery(ports: MachinePorts, query: Query, signal: AbortSignal): Asy
     }
     const { clusterId } = last;
     const { body } = await ports.calls.wait({ timeoutMs: longPollMs, signal, clusterId }, (context) =>
-      ports.retrier.call({ kind: "awaitMachine", ...query, offset }, reading, context),
+      ports.retrier.call({ kind: "awaitMachine", ...query, offset }, awaitingChanges, context),
     );
     if (body.kind !== "machineState") throw unexpectedResponse("a query", body, "none");
     offset = body.offset;

@@ -84,7 +84,7 @@ export interface ClusterHealth {
   readonly problems: readonly Notice<ProblemCode>[];
   /** Conditions that need attention, but do not make the client unhealthy. */
   readonly warnings: readonly Notice[];
-  /** True if a linearizable read succeeded during the check. */
+  /** True if a linearizable read succeeded during the check, and the leader's writes are not stalled. */
   readonly hasQuorum: boolean;
   /**
    * The leader's id, according to the nodes that have the highest Raft term. If they disagree, the most common answer

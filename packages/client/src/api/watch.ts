@@ -47,7 +47,8 @@ export type WatchEvent = ChangeEvent | ProgressEvent;
 
 /**
  * A stream of changes in revision order, without gaps or duplicates. The watch starts as soon as it is created. If the
- * node that serves the watch fails, the watch resumes on another node. Leaving a `for await` loop closes the watch.
+ * node that serves the watch fails or falls behind, the watch resumes on another node. Without a quorum, it waits.
+ * Leaving a `for await` loop closes the watch.
  * `cluster.close()` ends the iteration.
  *
  * On failure, the iterator first delivers all buffered events. It then rejects with `COMPACTED`

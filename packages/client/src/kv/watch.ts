@@ -66,11 +66,16 @@ interface WatchPlan {
 type StreamEnd =
   | { readonly kind: "lost"; readonly reason: string }
   | { readonly kind: "failed"; readonly failure: Failure }
+  | { readonly kind: "congested" }
   | { readonly kind: "over"; readonly error: unknown };
 
 const backoff: Backoff = { firstMs: 10, capMs: 1_000 };
 /** The backoff before this many tries adds up to about one second. */
 const triesBeforeWarning = 8;
+/** A move wastes the changes in transit, and does not help if this client's own link is the slow one. */
+const moveIntervalMs = 60_000;
+/** A watch has stalled if this many of its connections in a row went silent, each within `withinMs` of the last. */
+const silences = { limit: 3, withinMs: 15_000 };
 
 class KeyWatch implements Watch<WatchEvent> {
   readonly #ports: WatchPorts;
@@ -90,6 +95,10 @@ class KeyWatch implements Watch<WatchEvent> {
   #finishStream: (end: StreamEnd) => void = () => {};
   #sendCredit: (consumedBytes: number) => void = () => {};
   #stream = 0;
+  /** The connection of the open stream. */
+  #connection: Connection | undefined;
+  #movedMs = Number.NEGATIVE_INFINITY;
+  #silences = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   #hasStarted = false;
   #consumedBytes = 0;
   #creditedBytes = 0;
@@ -109,6 +118,20 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#removeAbortListener = onAbort(signal, abort);
     if (signal?.aborted) abort();
     void this.#run();
+  }
+
+  /** Says why the changes do not reach this client, although a current node sends them. */
+  get stall(): string | undefined {
+    if (this.#connection?.congestion.isCongested)
+      return `Changes from ${this.#connection.endpoint} arrive several seconds late, because the link is too slow for them.`;
+    return this.#recentSilences < silences.limit
+      ? undefined
+      : "Each connection goes silent before it delivers the next change. Check the MTU between this client and the nodes.";
+  }
+
+  get #recentSilences(): number {
+    const { count, lastMs } = this.#silences;
+    return count > 0 && this.#ports.clock.nowMs() - lastMs < silences.withinMs ? count : 0;
   }
 
   [Symbol.asyncIterator](): this {
@@ -181,7 +204,7 @@ class KeyWatch implements Watch<WatchEvent> {
       this.#context = context;
       try {
         if (pauseMs > 0) await sleep(clock, pauseMs, context);
-        const connection = await router.pick("home", context);
+        const connection = await router.pick("current", context);
         if (connection === undefined || this.#isOver) continue;
         if (this.#clusterId !== undefined && this.#clusterId !== connection.clusterId) {
           throw clusterChanged(this.#clusterId, connection.clusterId);
@@ -190,10 +213,14 @@ class KeyWatch implements Watch<WatchEvent> {
         if (this.#hasStarted) tries = 0;
         if (end.kind === "failed") {
           if (!end.failure.retryable) this.finish(errorOf(end.failure, "none"));
-          else router.reportFailure("home", connection, end.failure.message);
+          else router.reportFailure("current", connection, end.failure.message);
           if (tries === triesBeforeWarning)
             logger.warn({ reason: end.failure.message }, "The nodes refuse a watch, which keeps trying.");
+        } else if (end.kind === "congested") {
+          router.reportFailure("current", connection, "too slow for the changes of a watch");
         } else if (end.kind === "lost") {
+          if (connection.hasTimedOut)
+            this.#silences = { count: this.#recentSilences + 1, lastMs: clock.nowMs() };
           logger.debug(
             { endpoint: connection.endpoint, reason: end.reason },
             "Resuming a watch after a lost connection.",
@@ -225,12 +252,14 @@ class KeyWatch implements Watch<WatchEvent> {
       const finish = (end: StreamEnd): void => {
         this.#finishStream = () => {};
         this.#sendCredit = () => {};
+        this.#connection = undefined;
         if (opened.kind === "open") opened.close();
         resolve(end);
       };
       if (opened.kind === "open") {
         this.#finishStream = finish;
         this.#sendCredit = opened.credit;
+        this.#connection = connection;
       } else resolve({ kind: "lost", reason: opened.reason });
     });
   }
@@ -279,12 +308,23 @@ class KeyWatch implements Watch<WatchEvent> {
       this.#part.push({ event, bytes: changeBytes(change), stream: this.#stream });
     }
     if (more) return;
+    this.#silences.count = 0;
     this.#next = revision + 1;
     for (const item of this.#part.splice(0)) this.#queue.push(item);
+    if (this.#connection?.congestion.isCongested) this.#move();
+  }
+
+  /** Moves only after a whole revision, so that the watch advances however slow every link is. */
+  #move(): void {
+    const nowMs = this.#ports.clock.nowMs();
+    if (nowMs - this.#movedMs < moveIntervalMs) return;
+    this.#movedMs = nowMs;
+    this.#finishStream({ kind: "congested" });
   }
 
   #progressed(revision: number): void {
     if (!this.#hasStarted || revision < this.#next) return;
+    this.#silences.count = 0;
     this.#next = revision + 1;
     if (!this.#plan.progress) return;
     this.#queue.push({ event: { kind: "progress", revision }, bytes: 0, stream: this.#stream });
@@ -423,6 +463,12 @@ export class Watches {
 
   constructor(ports: Omit<WatchPorts, "ended">) {
     this.#ports = ports;
+  }
+
+  /** Describes the first watch that has stalled, if there is one. */
+  get stall(): string | undefined {
+    for (const { stall } of this.#open) if (stall !== undefined) return `A watch has stalled. ${stall}`;
+    return undefined;
   }
 
   /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */

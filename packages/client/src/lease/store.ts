@@ -41,7 +41,14 @@ import { StaleTermError } from "../fencing/term.ts";
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "../iterators.ts";
 import { checkOptions } from "../options.ts";
 import { CallContext } from "../rpc/context.ts";
-import { type RequestPorts, reading, runCall, type SuccessBody, unexpectedResponse } from "../rpc/retry.ts";
+import {
+  awaitingChanges,
+  type RequestPorts,
+  reading,
+  runCall,
+  type SuccessBody,
+  unexpectedResponse,
+} from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
 import { unexpected, type Writer } from "../session/writer.ts";
@@ -415,7 +422,7 @@ function prefixPoll(
     const { body, clusterId } = await calls.wait(
       { timeoutMs, signal, clusterId: from?.clusterId },
       (context) =>
-        retrier.call({ kind: "awaitLeases", prefix, changed: from?.changed ?? 0 }, reading, context),
+        retrier.call({ kind: "awaitLeases", prefix, changed: from?.changed ?? 0 }, awaitingChanges, context),
     );
     if (body.kind !== "leaseChanges") throw unexpectedResponse("a read", body, "none");
     const reports = body.complete ? body.leases : await relist(from?.changed ?? Number.POSITIVE_INFINITY);
@@ -454,7 +461,11 @@ async function nextReport(
         ),
       )
     : calls.wait({ timeoutMs: longPollMs, signal, clusterId: last.clusterId }, (context) =>
-        retrier.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, context),
+        retrier.call(
+          { kind: "awaitLease", name: leaseName(name), changed: last.changed },
+          awaitingChanges,
+          context,
+        ),
       ));
   return { ...reportIn(body), clusterId };
 }

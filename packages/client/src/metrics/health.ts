@@ -13,6 +13,7 @@ export interface HealthSources {
   /** Recent losses of sessions and failures of work. */
   readonly recentEvents: readonly Notice[];
   readonly blocked: (isWarning: boolean) => readonly RecipeProblem[];
+  readonly watchStall: string | undefined;
   /** The address of the embedded node, if there is one. */
   readonly ownEndpoint: string | undefined;
 }
@@ -23,19 +24,26 @@ export function healthOf({
   metrics,
   recentEvents,
   blocked,
+  watchStall,
   ownEndpoint,
 }: HealthSources): ClusterHealth {
-  const hasQuorum = !("problem" in members);
+  const leader = status.nodes.find(
+    ({ id, clusterId }) => id === status.leader && clusterId === status.clusterId,
+  );
+  const stall = leader?.warnings.find(({ code }) => code === "WRITES_STALLED");
+  const outage = "problem" in members ? `Cannot reach a quorum: ${members.problem}` : stall?.message;
+  const hasQuorum = outage === undefined;
   // The `peers` option may go on listing a node that autopilot has replaced.
   const nodes = status.nodes.filter(({ id }) => id !== null || ownEndpoint === undefined || !hasQuorum);
   const problems = [
-    ...("problem" in members ? [notice("NO_QUORUM", `Cannot reach a quorum: ${members.problem}`)] : []),
+    ...(hasQuorum ? [] : [notice("NO_QUORUM", outage)]),
     ...status.nodes
       .filter(({ endpoint, notReadyReason }) => endpoint === ownEndpoint && notReadyReason !== null)
       .map(({ id, notReadyReason }) =>
         notice("NODE_NOT_READY", `The embedded node ${id} is not ready. ${notReadyReason}`),
       ),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
+    ...(watchStall === undefined ? [] : [notice("WATCH_STALLED", watchStall)]),
     ...blocked(false).map((each) => notice("RECIPE_BLOCKED", recipeProblem(each))),
   ];
   const warnings = [

@@ -31,6 +31,7 @@ import {
   requestFrames,
   validateServerHello,
 } from "@quorate/transport/client";
+import { CongestionDetector } from "./congestion.ts";
 import type { CallContext } from "./context.ts";
 import { SilenceDetector, type SilenceLimits } from "./silence.ts";
 
@@ -126,7 +127,10 @@ export class Connection {
   announcement: Announcement = announcementIn({});
   /** True if the node had the warning `OTHER_CLUSTER` at the handshake. */
   seesOtherCluster = false;
+  /** True if this client has closed the connection because the node was silent. */
+  hasTimedOut = false;
   readonly silence: SilenceDetector;
+  readonly congestion: CongestionDetector;
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
@@ -153,6 +157,7 @@ export class Connection {
       limits,
       dialMs,
     );
+    this.congestion = new CongestionDetector(clock, () => this.#probe());
     channel.open({
       frame: (bytes) => this.#receive(bytes),
       progress: () => this.silence.restart(),
@@ -311,12 +316,14 @@ export class Connection {
       this.close("PROTOCOL_ERROR", `${this.endpoint} sent a malformed frame`);
       return;
     }
+    if (responses.some(({ body }) => body.kind === "changed")) this.congestion.changesReceived();
     for (const { id, body } of responses) {
       const pending = this.#pending.get(id);
       if (pending !== undefined) pending.finish({ kind: "answered", body });
       else if (body.kind === "announcement") this.#announced(body);
       else if (body.kind === "watchProgress")
         for (const stream of [...this.#streams.values()]) stream.received(body);
+      else if (id === 0) this.congestion.probeAnswered();
       else this.#streams.get(id)?.received(body);
     }
   }
@@ -324,7 +331,7 @@ export class Connection {
   #announced(announcement: Announcement): void {
     const before = this.announcement;
     this.announcement = announcement;
-    const fields = ["term", "leader", "configuration"] as const;
+    const fields = ["term", "leader", "configuration", "notCurrent"] as const;
     if (fields.some((field) => announcement[field] !== before[field])) this.#announcementListener?.(before);
   }
 
@@ -347,10 +354,14 @@ export class Connection {
     this.#disarmIdleTimer();
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
     const verdict = this.silence.check();
+    this.hasTimedOut = verdict.kind === "dead";
     if (verdict.kind === "dead") this.close("TIMED_OUT", `${this.endpoint} ${verdict.reason}`);
-    else if (verdict.kind === "overdue" && this.#due === 0)
-      this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
+    else if (verdict.kind === "overdue" && this.#due === 0) this.#probe();
     this.#armIdleTimer();
+  }
+
+  #probe(): void {
+    this.#post({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
   }
 
   #end(reason: string): void {

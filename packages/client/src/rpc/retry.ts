@@ -275,6 +275,9 @@ export const reading: CallPolicy = {
   skipsSendTime: true,
 };
 
+/** The policy for long polls that any current node can serve. */
+export const awaitingChanges: CallPolicy = { ...reading, target: "current" };
+
 /** Runs `body` as one tracked call, with the caller's signal and timeout. */
 export function runCall<T>(
   ports: RequestPorts,

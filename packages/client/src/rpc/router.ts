@@ -50,7 +50,8 @@ export interface RouterOptions {
   readonly omitsWarnings?: boolean;
 }
 
-export type Target = "leader" | "home";
+/** `current` is the home node too, but only while it is current. Requests that wait for changes need that. */
+export type Target = "leader" | "home" | "current";
 
 export type StatusResult =
   | ({ readonly kind: "answered" } & NodeStatus)
@@ -85,8 +86,7 @@ export class Router {
   readonly #options: RouterOptions;
   readonly #pool: ConnectionPool;
   readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
-  readonly #leaderDiscovery: Discovery;
-  readonly #homeDiscovery: Discovery;
+  readonly #discoveries: Readonly<Record<Target, Discovery>>;
   readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
   readonly #cluster: ClusterChoice;
@@ -107,12 +107,13 @@ export class Router {
     this.#needsSurvey = options.clusterId === undefined && options.endpoints.length > 1;
     this.endpointSet = new EndpointSet(options.endpoints);
     this.#pool = new ConnectionPool(ports, options, this.endpointSet, (opened) => this.#observe(opened));
-    this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () =>
-      this.#afterSurvey(() => this.#searchLeader()),
-    );
-    this.#homeDiscovery = new Discovery(ports.clock, ports.random, () =>
-      this.#afterSurvey(() => this.#searchHome()),
-    );
+    const discovery = (search: () => Promise<DiscoveryResult>): Discovery =>
+      new Discovery(ports.clock, ports.random, () => this.#afterSurvey(search));
+    this.#discoveries = {
+      leader: discovery(() => this.#searchLeader()),
+      home: discovery(() => this.#searchHome("home")),
+      current: discovery(() => this.#searchHome("current")),
+    };
     this.#warmConnections = new WarmConnections(ports, () => this.#connectToMembers());
   }
 
@@ -178,14 +179,23 @@ export class Router {
     if (context.ended !== undefined) return Promise.resolve(undefined);
     const known = this.known(target);
     if (known !== undefined) return Promise.resolve(known);
-    if (target === "home") this.#disconnectedMs ??= this.clock.nowMs();
-    return (target === "leader" ? this.#leaderDiscovery : this.#homeDiscovery).find(context);
+    if (target !== "leader") this.#disconnectedMs ??= this.clock.nowMs();
+    return this.#discoveries[target].find(context);
   }
 
   /** Returns the connection that `pick` would return without a search. */
   known(target: Target): Connection | undefined {
     if (target === "leader") return this.#ifUsable(this.#leader.connection);
-    return this.#home.shouldRetryPreferred ? undefined : this.#ifUsable(this.#home.connection);
+    const home = this.#home.shouldRetryPreferred ? undefined : this.#home.connection;
+    return home !== undefined && this.#mayBeHome(home, target) ? home : undefined;
+  }
+
+  /** A node that is not current serves as the home node only if no other is, because it can still serve local reads. */
+  #mayBeHome(connection: Connection, target: Target): boolean {
+    if (!this.#isUsable(connection)) return false;
+    if (!connection.announcement.notCurrent) return true;
+    const isCurrent = (other: Connection): boolean => this.#mayBeHome(other, "current");
+    return target === "home" && ![...this.#pool.open.values()].some(isCurrent);
   }
 
   /**
@@ -194,7 +204,7 @@ export class Router {
    */
   reportFailure(target: Target, connection: Connection, reason: string, hint: string = ""): void {
     this.endpointSet.record(connection.endpoint, reason);
-    if (target === "home") {
+    if (target !== "leader") {
       this.#home.reportFailure(connection);
       return;
     }
@@ -463,14 +473,14 @@ export class Router {
     this.#leader.followAnnounced(term, successor, endpoint);
   }
 
-  async #searchHome(): Promise<DiscoveryResult> {
+  async #searchHome(target: Target): Promise<DiscoveryResult> {
     const connection = await hedge<Connection | undefined>({
       clock: this.clock,
       candidates: this.#home.startSearch(this.leaderEndpoint, (first) => this.#candidates(first)),
       staggerMs,
       limitMs: roundMs,
       send: (endpoint) => this.#identify(endpoint),
-      accept: (result) => result !== undefined && this.#isUsable(result),
+      accept: (result) => result !== undefined && this.#mayBeHome(result, target),
     });
     // Only the search for a leader can switch clusters. Run it here, so that a client that never writes also finds out
     // that its cluster was replaced.
@@ -488,6 +498,8 @@ export class Router {
   async #identify(endpoint: string): Promise<Connection | undefined> {
     const connection = await this.#pool.connect(endpoint).catch(() => undefined);
     if (connection?.clusterId === "") await this.fetchStatus(endpoint);
+    else if (connection?.announcement.notCurrent && this.#isUsable(connection))
+      this.endpointSet.record(endpoint, "not current");
     return connection;
   }
 
@@ -578,8 +590,9 @@ export class Router {
     connection.onAnnouncement(({ configuration }) => {
       if (connection.announcement.configuration !== configuration) this.#membersChanged();
       this.#followAnnouncement(connection);
-      this.#leaderDiscovery.hurry(this.known("leader"));
-      this.#homeDiscovery.hurry();
+      this.#discoveries.leader.hurry(this.known("leader"));
+      this.#discoveries.home.hurry();
+      this.#discoveries.current.hurry();
     });
     connection.onClosed(() => {
       this.#membersChanged();
