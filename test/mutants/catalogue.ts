@@ -25,6 +25,7 @@ import { replication } from "./catalogue/replication.ts";
 import { restore } from "./catalogue/restore.ts";
 import { schedules } from "./catalogue/schedules.ts";
 import { sharing } from "./catalogue/sharing.ts";
+import { sickNodes } from "./catalogue/sickNodes.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
 import { keyValueStore } from "./catalogue/store.ts";
 import { votes } from "./catalogue/votes.ts";
@@ -38,6 +39,7 @@ export const mutants: readonly Mutant[] = [
   ...snapshots,
   ...restore,
   ...linearizableReads,
+  ...sickNodes,
   ...accessControl,
   ...disk,
   ...keyValueStore,

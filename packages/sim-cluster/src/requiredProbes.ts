@@ -13,6 +13,8 @@ const swarmProbes: readonly string[] = [
   "batch split by a cancelled call",
   "candidate timed out",
   "candidate found a leader",
+  "checked a sick node",
+  "client of a faulty node",
   "client left",
   "client crashed",
   "cluster grown from one node",

@@ -12,6 +12,7 @@ export const livenessNames = [
   "hung disk",
   "lost quorum reported",
   "slow links",
+  "sick node",
 ] as const;
 
 /** See `invariants` for descriptions. */
@@ -126,6 +127,8 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "lost quorum reported":
     "if a majority of the voters lost their data and a member survives, those voters stop with DATA_LOST",
   "slow links": "a large value is written and read over slow links, without an election or a reconnection",
+  "sick node":
+    "a client that reaches a healthy quorum reads, writes and starts its job, whatever its own node does",
   liveness:
     "after all faults are healed, all work ends, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",

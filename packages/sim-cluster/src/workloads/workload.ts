@@ -65,6 +65,8 @@ export interface Workload {
   checkFinalState(host: SimulatedHost): void;
   /** Starts the last steps of the optional workloads. Each name leaves the set when its workload has finished. */
   finish?(): ReadonlySet<WorkloadName>;
+  /** Starts a watch in the embedded client of `host`, which must keep running. */
+  watchThrough?(host: SimulatedHost): void;
   /** Describes any open watches that have not received all of their events. */
   incompleteWatches?(): string | undefined;
   /** Checks the recorded history for linearizability and returns the number of operations. */

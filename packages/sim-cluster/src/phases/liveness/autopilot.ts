@@ -13,7 +13,6 @@ import { checkIdle, checkService } from "./checks.ts";
 import { Deadline } from "./deadline.ts";
 import { isExcused } from "./excuses.ts";
 import type { HealthySet } from "./healthySet.ts";
-import { intactHosts } from "./pending.ts";
 
 interface Roles {
   readonly voters: readonly SimulatedHost[];
@@ -96,16 +95,12 @@ async function checkScaleDown(
 async function checkHungDisk(simulation: Simulation, all: HealthySet, voter: SimulatedHost): Promise<void> {
   const { history, world } = simulation;
   const invariant = "hung disk";
-  const checkOthers = (): Promise<boolean> => {
-    const hosts = intactHosts(simulation, all.hosts).filter((host) => host !== voter);
-    return checkService(simulation, all, { invariant, hosts });
-  };
   world.trace.note("##", `the disk of ${voter.name} hangs for good`);
   history.probe("hung disk with a spare");
   setHanging(voter.diskProfile, true);
   // A hung disk shows only when there is something to store.
-  if (!(await checkOthers())) return;
+  if (!(await checkService(simulation, all, { invariant }))) return;
   const isReplaced = (): boolean => !votes(simulation, voter);
   if (await new Deadline(simulation, all).until(isReplaced, invariant, `${voter.name} still votes`))
-    await checkOthers();
+    await checkService(simulation, all, { invariant });
 }

@@ -7,6 +7,7 @@ import { isDismissed, isRemoved } from "../../cluster/membership.ts";
 import { healthyLink } from "../../environment/network/paths.ts";
 import type { Simulation } from "../../setup.ts";
 import { checkService, checkSettled } from "./checks.ts";
+import { pendingWatches } from "./clients.ts";
 import { Deadline } from "./deadline.ts";
 import { isExcused } from "./excuses.ts";
 import { allNodes } from "./healthySet.ts";
@@ -42,13 +43,6 @@ function checkWorkloads(simulation: Simulation): Promise<boolean> {
     const [name] = unfinished;
     return name && { invariant: "liveness", message: `the workload ${name} has not finished` };
   });
-}
-
-/** Every watch must reconnect and catch up. */
-function pendingWatches({ workload }: Simulation): Pending | undefined {
-  const watches = workload.incompleteWatches?.();
-  if (watches === undefined) return undefined;
-  return { invariant: "complete watches", message: `watches are missing events: ${watches}` };
 }
 
 /** A node that an operator has removed must stop. */

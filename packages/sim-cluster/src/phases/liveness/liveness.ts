@@ -5,6 +5,7 @@ import type { DeterministicRandom } from "../../environment/random.ts";
 import type { Simulation } from "../../setup.ts";
 import { checkAutopilot } from "./autopilot.ts";
 import { checkHealthySet } from "./checks.ts";
+import { checkClients, checkSickNode } from "./clients.ts";
 import { checkConvergence } from "./convergence.ts";
 import { isExcused } from "./excuses.ts";
 import { allNodes, type HealthySet, healthySetOf, isRunning, namesOf } from "./healthySet.ts";
@@ -21,13 +22,18 @@ export async function checkLiveness(simulation: Simulation): Promise<void> {
   const random = world.random("liveness");
   const healthy = chooseHealthySet(simulation, random);
   healSet(simulation, healthy);
-  if ((await checkHealthySet(simulation, healthy)) && (await checkRestart(simulation, healthy, random)))
-    await checkLeases(simulation, healthy, world.random("lease liveness"));
+  const isLive =
+    (await checkHealthySet(simulation, healthy)) &&
+    (await checkClients(simulation, healthy)) &&
+    (await checkRestart(simulation, healthy, random));
+  if (isLive) await checkLeases(simulation, healthy, world.random("lease liveness"));
   if (history.violations.length > 0 || !(await checkConvergence(simulation))) return;
-  // Each of these checks leaves the cluster faulty. Slow links would stay in effect during the replacements.
+  // Each of these checks leaves the cluster faulty. Slow links and a sick node would stay so during the replacements.
   const { profile, workload } = simulation;
-  const hasSlowLinks = profile.faults.slowLink !== undefined && workload.leases !== undefined;
-  if (hasSlowLinks && !profile.replacements?.length && random.happens(0.3)) await checkSlowLinks(simulation);
+  const mayStayFaulty = workload.leases !== undefined && !profile.replacements?.length;
+  const hasSlowLinks = profile.faults.slowLink !== undefined;
+  if (mayStayFaulty && hasSlowLinks && random.happens(0.3)) await checkSlowLinks(simulation);
+  else if (mayStayFaulty && random.happens(0.2)) await checkSickNode(simulation, random);
   else await checkAutopilot(simulation, allNodes(simulation), random);
 }
 

@@ -96,6 +96,7 @@ export class StoreWorkload implements Workload {
   #replacedPuts = 0;
   #getsBegun = 0;
   readonly #clients: (StoreClient | undefined)[] = [];
+  readonly #embeddedWatches: WatchChecker[] = [];
   #clientsMade = 0;
   #lastSerial = 0;
   readonly #recorded = new ClientHistory();
@@ -297,12 +298,21 @@ export class StoreWorkload implements Workload {
     depart(this.#cluster, client, "client", isGraceful, isSilent);
   }
 
+  watchThrough({ name, running }: SimulatedHost): void {
+    if (running?.store === undefined) return;
+    const watchChecker = new WatchChecker(this.#cluster.checks.history, this.oracle, name, undefined);
+    this.#embeddedWatches.push(watchChecker);
+    void this.#watch(running.store, watchChecker);
+  }
+
   /** Describes the open watches that are missing events, or returns undefined if there are none. */
   incompleteWatches(): string | undefined {
-    const lacking = this.#clients.filter((client) => client !== undefined && !client.watchChecker.isComplete);
-    return lacking.length === 0
-      ? undefined
-      : lacking.map((client) => client?.watchChecker.description).join(", ");
+    const watches = [
+      ...this.#clients.flatMap((client) => client?.watchChecker ?? []),
+      ...this.#embeddedWatches,
+    ];
+    const lacking = watches.filter(({ isComplete }) => !isComplete);
+    return lacking.length === 0 ? undefined : lacking.map(({ description }) => description).join(", ");
   }
 
   /** Runs a watch until the client closes. Starts a new watch if the current watch ends because of compaction. */

@@ -76,7 +76,9 @@ export class LeaseOracle {
 
   /** `store` is the state after the command. */
   applied({ command, result, leases }: LoggedCommand, store: StoreState): void {
-    if (command.kind === "put" && command.fence !== undefined) this.#wroteFenced(command.fence, result);
+    const fence = command.kind === "put" ? command.fence : undefined;
+    if (fence !== undefined && leaseNames.some((name) => name === fence.name))
+      this.#wroteFenced(fence, result);
     probeCommand(this.#history, command, result);
     for (const name of leaseNames) {
       const now = store.leases.get(name);
