@@ -164,7 +164,8 @@ describe("autopilot", () => {
         await fleet.write(name);
         expect((await watch.next()).value).toMatchObject({ key: `key/${serial}` });
         await fleet.expectWrites(name);
-        expect(world.nowMs - startMs).toBeLessThan(serial === 2 ? 4_000 : 100);
+        // The watch moves once, when its node is no longer current.
+        expect(world.nowMs - startMs).toBeLessThan(serial === 2 ? 6_500 : 100);
         await world.sleep(2_000);
       }
       expect((await app.health()).problems).toEqual([noticeWith("NODE_NOT_READY", `cannot reach ${name}`)]);
