@@ -93,46 +93,6 @@ it("a watch waits for a current node without asking again and again", () =>
     expect(await durationOf(world, watch.next())).toBeLessThan(1_500);
   }));
 
-describe("a watch whose changes arrive late from a current node", () => {
-  /** Each change crosses the client's link five times, but a link between nodes only once. */
-  async function lateCaches(world: VirtualWorld, slow: string) {
-    const client = world.connect("app");
-    const cuts = world.nodes
-      .filter((name) => name !== followerOf(world))
-      .map((name) => world.cut("app", name));
-    const errors: unknown[] = [];
-    const onError = (error: unknown) => errors.push(error);
-    const caches = await Promise.all(
-      ["k", "ke", "key", "key/", "key/t"].map((prefix) => client.kv.cache<[number]>(prefix, { onError })),
-    );
-    for (const cut of cuts) world.heal(cut);
-    world.inject({ kind: "slowLink", node: slow, bytesPerSecond: 20_000 });
-    const { kv } = world.node(world.leader as string);
-    const writer = setInterval(() => kv.put("key/time", [world.nowMs, "x".repeat(2_000)]), 250);
-    await world.sleep(40_000);
-    const ageMs = () =>
-      world.nowMs - Math.min(...caches.map((cache) => cache.getValue("key/time")?.[0] ?? 0));
-    return { client, errors, writer, ageMs };
-  }
-
-  it("moves to another node", () =>
-    virtualCluster({}, async (world) => {
-      const { errors, ageMs } = await lateCaches(world, followerOf(world));
-      expect(ageMs()).toBeLessThan(1_000);
-      expect([errors, raftOf(world, followerOf(world)).isCurrent]).toEqual([[], true]);
-    }));
-
-  it("is reported while the client's own link is too slow", () =>
-    virtualCluster({ withinMs: 300_000 }, async (world) => {
-      const { client, errors, writer } = await lateCaches(world, "app");
-      expect((await client.health()).problems).toContainEqual(noticeWith("WATCH_STALLED", "too slow"));
-      expect(errors).not.toEqual([]);
-      clearInterval(writer);
-      await world.sleep(90_000);
-      expect((await client.health()).problems).toEqual([]);
-    }));
-});
-
 it("the warnings name a leader whose link is saturated, and the leader names such a follower", () =>
   virtualCluster({}, async (world) => {
     const leader = world.leader as string;

@@ -41,6 +41,7 @@ import type { Connection } from "../rpc/connection.ts";
 import { CallContext } from "../rpc/context.ts";
 import { errorOf } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
+import { StallMonitor } from "./stallMonitor.ts";
 
 export interface WatchPorts {
   readonly router: Router;
@@ -66,21 +67,18 @@ interface WatchPlan {
 type StreamEnd =
   | { readonly kind: "lost"; readonly reason: string }
   | { readonly kind: "failed"; readonly failure: Failure }
-  | { readonly kind: "congested" }
+  | { readonly kind: "late" }
   | { readonly kind: "over"; readonly error: unknown };
 
 const backoff: Backoff = { firstMs: 10, capMs: 1_000 };
 /** The backoff before this many tries adds up to about one second. */
 const triesBeforeWarning = 8;
-/** A move wastes the changes in transit, and does not help if this client's own link is the slow one. */
-const moveIntervalMs = 60_000;
-/** A watch has stalled if this many of its connections in a row went silent, each within `withinMs` of the last. */
-const silences = { limit: 3, withinMs: 15_000 };
 
 class KeyWatch implements Watch<WatchEvent> {
   readonly #ports: WatchPorts;
   readonly #plan: WatchPlan;
   readonly #queue: WatchQueue;
+  readonly #monitor: StallMonitor;
   readonly #startedOrOver: Wakeup = new Wakeup();
   readonly #removeAbortListener: Cancel;
   /** The next revision to deliver, or 0 until a node reports the start revision. */
@@ -95,10 +93,6 @@ class KeyWatch implements Watch<WatchEvent> {
   #finishStream: (end: StreamEnd) => void = () => {};
   #sendCredit: (consumedBytes: number) => void = () => {};
   #stream = 0;
-  /** The connection of the open stream. */
-  #connection: Connection | undefined;
-  #movedMs = Number.NEGATIVE_INFINITY;
-  #silences = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   #hasStarted = false;
   #consumedBytes = 0;
   #creditedBytes = 0;
@@ -110,6 +104,7 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#next = plan.from;
     this.#clusterId = plan.from === 0 ? undefined : ports.router.clusterId;
     this.#queue = new WatchQueue((item) => this.#onConsumed(item));
+    this.#monitor = new StallMonitor(ports.clock);
     const { signal } = plan;
     const abort = (): void => {
       const options = { cause: signal?.reason };
@@ -120,18 +115,8 @@ class KeyWatch implements Watch<WatchEvent> {
     void this.#run();
   }
 
-  /** Says why the changes do not reach this client, although a current node sends them. */
   get stall(): string | undefined {
-    if (this.#connection?.congestion.isCongested)
-      return `Changes from ${this.#connection.endpoint} arrive several seconds late, because the link is too slow for them.`;
-    return this.#recentSilences < silences.limit
-      ? undefined
-      : "Each connection goes silent before it delivers the next change. Check the MTU between this client and the nodes.";
-  }
-
-  get #recentSilences(): number {
-    const { count, lastMs } = this.#silences;
-    return count > 0 && this.#ports.clock.nowMs() - lastMs < silences.withinMs ? count : 0;
+    return this.#monitor.stall;
   }
 
   [Symbol.asyncIterator](): this {
@@ -216,11 +201,10 @@ class KeyWatch implements Watch<WatchEvent> {
           else router.reportFailure("current", connection, end.failure.message);
           if (tries === triesBeforeWarning)
             logger.warn({ reason: end.failure.message }, "The nodes refuse a watch, which keeps trying.");
-        } else if (end.kind === "congested") {
+        } else if (end.kind === "late") {
           router.reportFailure("current", connection, "too slow for the changes of a watch");
         } else if (end.kind === "lost") {
-          if (connection.hasTimedOut)
-            this.#silences = { count: this.#recentSilences + 1, lastMs: clock.nowMs() };
+          if (connection.hasTimedOut) this.#monitor.connectionWentSilent();
           logger.debug(
             { endpoint: connection.endpoint, reason: end.reason },
             "Resuming a watch after a lost connection.",
@@ -252,14 +236,12 @@ class KeyWatch implements Watch<WatchEvent> {
       const finish = (end: StreamEnd): void => {
         this.#finishStream = () => {};
         this.#sendCredit = () => {};
-        this.#connection = undefined;
         if (opened.kind === "open") opened.close();
         resolve(end);
       };
       if (opened.kind === "open") {
         this.#finishStream = finish;
         this.#sendCredit = opened.credit;
-        this.#connection = connection;
       } else resolve({ kind: "lost", reason: opened.reason });
     });
   }
@@ -272,6 +254,7 @@ class KeyWatch implements Watch<WatchEvent> {
         this.#onStarted(body.revision);
         return;
       case "changed":
+        this.#monitor.received(connection.lag.ageOf(body.revision), this.#queue.isAwaited);
         this.#changed(body.revision, body.changes, body.more);
         return;
       case "watchProgress":
@@ -308,23 +291,16 @@ class KeyWatch implements Watch<WatchEvent> {
       this.#part.push({ event, bytes: changeBytes(change), stream: this.#stream });
     }
     if (more) return;
-    this.#silences.count = 0;
+    this.#monitor.advanced();
     this.#next = revision + 1;
     for (const item of this.#part.splice(0)) this.#queue.push(item);
-    if (this.#connection?.congestion.isCongested) this.#move();
-  }
-
-  /** Moves only after a whole revision, so that the watch advances however slow every link is. */
-  #move(): void {
-    const nowMs = this.#ports.clock.nowMs();
-    if (nowMs - this.#movedMs < moveIntervalMs) return;
-    this.#movedMs = nowMs;
-    this.#finishStream({ kind: "congested" });
+    // The watch moves only after a whole revision, so that it advances however slow every link is.
+    if (this.#monitor.claimMove()) this.#finishStream({ kind: "late" });
   }
 
   #progressed(revision: number): void {
     if (!this.#hasStarted || revision < this.#next) return;
-    this.#silences.count = 0;
+    this.#monitor.advanced();
     this.#next = revision + 1;
     if (!this.#plan.progress) return;
     this.#queue.push({ event: { kind: "progress", revision }, bytes: 0, stream: this.#stream });

@@ -31,8 +31,8 @@ import {
   requestFrames,
   validateServerHello,
 } from "@quorate/transport/client";
-import { CongestionDetector } from "./congestion.ts";
 import type { CallContext } from "./context.ts";
+import { LagDetector } from "./lag.ts";
 import { SilenceDetector, type SilenceLimits } from "./silence.ts";
 
 export type Attempt =
@@ -130,7 +130,7 @@ export class Connection {
   /** True if this client has closed the connection because the node was silent. */
   hasTimedOut = false;
   readonly silence: SilenceDetector;
-  readonly congestion: CongestionDetector;
+  readonly lag: LagDetector;
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
@@ -157,7 +157,7 @@ export class Connection {
       limits,
       dialMs,
     );
-    this.congestion = new CongestionDetector(clock, () => this.#probe());
+    this.lag = new LagDetector(clock, () => this.#probe());
     channel.open({
       frame: (bytes) => this.#receive(bytes),
       progress: () => this.silence.restart(),
@@ -316,14 +316,13 @@ export class Connection {
       this.close("PROTOCOL_ERROR", `${this.endpoint} sent a malformed frame`);
       return;
     }
-    if (responses.some(({ body }) => body.kind === "changed")) this.congestion.changesReceived();
     for (const { id, body } of responses) {
       const pending = this.#pending.get(id);
       if (pending !== undefined) pending.finish({ kind: "answered", body });
       else if (body.kind === "announcement") this.#announced(body);
       else if (body.kind === "watchProgress")
         for (const stream of [...this.#streams.values()]) stream.received(body);
-      else if (id === 0) this.congestion.probeAnswered();
+      else if (id === 0) this.lag.probeAnswered(body.kind === "status" ? body.status.revision : undefined);
       else this.#streams.get(id)?.received(body);
     }
   }
