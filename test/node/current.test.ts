@@ -108,6 +108,7 @@ it("the warnings name a leader whose link is saturated, and the leader names suc
     await world.sleep(30_000);
     for (const name of world.nodes)
       expect(await warningsOf(name)).toContainEqual(noticeWith("NOT_CURRENT", `stop ${leader} so that`));
+    expect(String(await warningsOf(leader))).toMatch(/Only 1 of its 3 voters are ready\.(?! Restart)/);
     expect(world.nodes.filter((name) => world.node(name).node.isReady)).toEqual([]);
   }));
 

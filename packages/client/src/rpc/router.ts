@@ -499,7 +499,7 @@ export class Router {
     const connection = await this.#pool.connect(endpoint).catch(() => undefined);
     if (connection?.clusterId === "") await this.fetchStatus(endpoint);
     else if (connection?.announcement.notCurrent && this.#isUsable(connection))
-      this.endpointSet.record(endpoint, "not current");
+      this.endpointSet.record(endpoint, "not current, so it is behind or has no quorum");
     return connection;
   }
 

@@ -52,10 +52,13 @@ export class QuorumRisk {
     if (missing.length === 0 && voters.length >= target) return undefined;
     if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id))))
       return undefined;
+    // To a leader whose own link is saturated, healthy followers look slow. Its other warning has the remedy.
+    const remedy = status.warnings.some(({ code }) => code === "NOT_CURRENT")
+      ? ""
+      : ` Restart, reconnect or replace ${missing.map(nodeIdOf).join(" and ")}.`;
     const cause =
       missing.length > 0
-        ? `Only ${voters.length - missing.length} of its ${voters.length} voters are ready. ` +
-          `Restart, reconnect or replace ${missing.map(nodeIdOf).join(" and ")}.`
+        ? `Only ${voters.length - missing.length} of its ${voters.length} voters are ready.${remedy}`
         : `Its target is ${target} voters, but it has ${voters.length}. Add a node.`;
     return `The cluster cannot lose another voter. ${cause}`;
   }

@@ -5,7 +5,7 @@
 
 import { type Logger, type Notice, notice } from "@quorate/base";
 import { nodeIdOf, type RaftState } from "../core/index.ts";
-import { currentLimitMs } from "./readProbe.ts";
+import { currentLimitMs, saturationRemedy } from "./readProbe.ts";
 
 /** The monitor counts checks instead of time, so that a pause of the process raises no alarm. */
 const checksPerLimit = 5;
@@ -31,8 +31,7 @@ export class CommitMonitor {
     return notice(
       "WRITES_STALLED",
       `The leader ${name} has not committed a write within ${this.#limitMs / 1_000} s, because a majority of the ` +
-        "voters has not stored it. Check the disks of the voters that report DISK_STALLED. If none does, the link " +
-        `of ${name} is probably saturated. Then stop ${name} so that another node takes over, or reduce the writes.`,
+        `voters has not stored it. First repair the disks that report DISK_STALLED. ${saturationRemedy(name)}`,
     );
   }
 

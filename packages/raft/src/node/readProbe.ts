@@ -19,6 +19,14 @@ export function currentLimitMs(electionTimeoutMaxMs: number): number {
   return limitIntervals * Math.max(minIntervalMs, electionTimeoutMaxMs);
 }
 
+/** The same symptoms arise if one follower is slow and another is down. Stopping the leader would then not help. */
+export function saturationRemedy(leader: string): string {
+  return (
+    `If most nodes are affected, but a majority of the voters responds without ${leader}, the link of ${leader} is ` +
+    `probably saturated. Then stop ${leader} so that another node takes over.`
+  );
+}
+
 export interface ProbePorts {
   readonly driver: Pick<CoreDriver<unknown>, "state" | "probeRead" | "machineCaughtUp">;
   readonly clock: Clock;
@@ -73,15 +81,11 @@ export class ReadProbe {
     if (stalledMs(disk, nowMs) >= options.diskStallMs) return undefined;
     const name = nodeIdOf(leader);
     const time = `${this.#limitMs / 1_000} s`;
-    const remedy = `stop ${name} so that another node takes over, or reduce the writes.`;
-    return notice(
-      "NOT_CURRENT",
+    const symptom =
       leader === options.self
-        ? `The leader ${name} has finished no read within ${time}, so it holds up the whole cluster. Its link is ` +
-            `probably saturated, so ${remedy}`
-        : `This node hears its leader, but has finished no read within ${time}. Check its link, disk and CPU. Only if ` +
-            `"quorate status" shows this for other nodes too, the link of the leader ${name} is saturated. Then ${remedy}`,
-    );
+        ? `The leader ${name} has finished no read within ${time}, so calls time out on every node.`
+        : `This node hears its leader, but has finished no read within ${time}. Check its link, disk and CPU.`;
+    return notice("NOT_CURRENT", `${symptom} ${saturationRemedy(name)}`);
   }
 
   /** Returns an error if a read would probably wait in vain. A leader refuses none, because no node is faster. */
