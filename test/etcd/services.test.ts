@@ -66,6 +66,21 @@ it("a node without a leader ends its watches, starts no others, and reports no l
     );
   }));
 
+it("a watch that requires a leader can be resumed during a failover", () =>
+  virtualCluster({}, async (world) => {
+    const node = world.nodes.find((name) => name !== world.leader) as string;
+    await callNode(world, node, "Put", { key: "k" });
+    const services = servicesOf(world, node);
+    world.crash(world.leader as string, { silent: true });
+    await world.until(() => services?.backend.node.status().leader === undefined);
+    const watch = Object.assign(new VirtualCall(services, "Watch"), { requiresLeader: true });
+    watch.request({ create_request: { key: "k" } });
+    await world.sleep(2_000);
+    await callNode(world, node, "Put", { key: "k" });
+    await world.until(() => watch.isEnded || watch.responses.length === 2);
+    expect(watch.error).toBeUndefined();
+  }));
+
 it("a follower that has fallen behind ends its watches and refuses reads, but renews leases", () =>
   virtualCluster({}, async (world) => {
     const sick = world.leader === "n1" ? "n2" : "n1";
@@ -78,12 +93,21 @@ it("a follower that has fallen behind ends its watches and refuses reads, but re
     await world.until(() => watch.isEnded);
     // The Go client resumes after this error, but gives up after "no leader".
     expect(watch.error).toMatchObject({ code: 14, message: "etcdserver: request timed out" });
-    const refusal = async () =>
-      (await callNode(world, sick, "Watch", { create_request: { key: "k" } })).error;
-    expect(await refusal()).toEqual(watch.error);
-    await world.sleep(20_000);
+    const refusal = async (connection: object) => {
+      const call = Object.assign(new VirtualCall(servicesOf(world, sick), "Watch"), { connection });
+      call.request({ create_request: { key: "k" } });
+      await world.until(() => call.isEnded);
+      return call.error?.message;
+    };
+    const [returning, balanced] = [{}, {}];
+    expect(await refusal(balanced)).toBe(watch.error?.message);
+    const firstMs = world.nowMs;
+    let tries = 0;
+    while (tries < 100 && (await refusal(returning)) !== "etcdserver: no leader") tries += 1;
+    expect(Math.floor((world.nowMs - firstMs) / 5_000)).toBe(4);
+    // This client has other endpoints, so it returns only with a new watch.
+    expect(await refusal(balanced)).toBe(watch.error?.message);
     const startMs = world.nowMs;
-    expect((await refusal())?.message).toBe("etcdserver: no leader");
     expect((await callNode(world, sick, "Range", { key: "k" })).error?.code).toBe(14);
     expect(world.nowMs - startMs).toBeLessThan(1_500);
     keepAlive.request({ ID: 1n });

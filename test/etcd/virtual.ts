@@ -49,6 +49,7 @@ export function servicesOf(
 
 export class VirtualCall<Name extends Method> implements Call<Name> {
   caller: Call<Name>["caller"] = { kind: "open" };
+  connection: object = this;
   readonly queue: WorkQueue;
   readonly responses: ResponseOf<Name>[] = [];
   requiresLeader = false;

@@ -42,10 +42,10 @@ const uploads = new WeakMap<Account, Set<Exchange>>();
 
 export class Exchange implements Call<Method> {
   readonly caller: Caller;
+  readonly connection: Connection;
   readonly requiresLeader: boolean;
   readonly queue: WorkQueue;
   isEnded = false;
-  readonly #connection: Connection;
   readonly #charge: Charge;
   readonly #channel: Channel;
   readonly #requests = new Requests();
@@ -66,7 +66,7 @@ export class Exchange implements Call<Method> {
   constructor(connection: Connection, charge: Charge, channel: Channel) {
     charge.isCall = true;
     this.#charge = charge;
-    this.#connection = connection;
+    this.connection = connection;
     this.#channel = channel;
     this.caller = channel.caller;
     this.requiresLeader = channel.requiresLeader;
@@ -109,7 +109,7 @@ export class Exchange implements Call<Method> {
       }
       if (!this.isEnded) handler.finish();
     } catch (error) {
-      if (this.#connection.ports.socket.destroyed) this.close();
+      if (this.connection.ports.socket.destroyed) this.close();
       else this.end(error);
     } finally {
       this.#isHandling = false;
@@ -121,7 +121,7 @@ export class Exchange implements Call<Method> {
   async #handle(handler: Handler<Method>, bytes: Buffer): Promise<number> {
     const { codec, method } = this.#channel;
     let overhead = 0;
-    const request = await scheduled(this.#connection.input, () => {
+    const request = await scheduled(this.connection.input, () => {
       if (this.isEnded) return undefined;
       const decoded = codec.decode(methods[method][1], bytes);
       overhead = overheadOf(decoded);
@@ -136,10 +136,10 @@ export class Exchange implements Call<Method> {
   }
 
   async #open(): Promise<Handler<Method>> {
-    const { services, attribute } = this.#connection.ports;
+    const { services, attribute } = this.connection.ports;
     const { clock, limits } = services.backend;
     const { method } = this.#channel;
-    if (this.#connection.calls.size > limits.maxRequestsPerConnection) throw etcdError("tooManyRequests");
+    if (this.connection.calls.size > limits.maxRequestsPerConnection) throw etcdError("tooManyRequests");
     if (!isStream(method))
       this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
     this.#handler = await services.open(method, this);
@@ -159,7 +159,7 @@ export class Exchange implements Call<Method> {
     charge.addBytes(bytes);
     this.#releaseBytes?.();
     // The buffer of `Requests` can be twice as large as its contents.
-    this.#releaseBytes = charge.account ? undefined : this.#connection.ports.hold(2 * charge.bytes);
+    this.#releaseBytes = charge.account ? undefined : this.connection.ports.hold(2 * charge.bytes);
     if (bytes < 0 || charge.bytes <= smallRequestBytes) return;
     if (this.#isPublic) this.end(etcdError("tooLarge"));
     else if (charge.account?.refusal("etcdBytes") !== undefined) this.end(etcdError("tooManyRequests"));
@@ -177,8 +177,8 @@ export class Exchange implements Call<Method> {
 
   awaitRoom(): boolean {
     if (this.#unsentBytes >= windowBytes) this.#isBlocked = true;
-    else if (this.#connection.hasRoom) return true;
-    else this.#connection.waiting.add(this.#wake);
+    else if (this.connection.hasRoom) return true;
+    else this.connection.waiting.add(this.#wake);
     return false;
   }
 
@@ -190,9 +190,9 @@ export class Exchange implements Call<Method> {
 
   send(response: ResponseOf<Method>, bytes: number = sizeOf(response)): void {
     if (this.isEnded) return;
-    const { input, output } = this.#connection;
+    const { input, output } = this.connection;
     this.#unsentBytes += bytes;
-    this.#connection.addUnsent(bytes);
+    this.connection.addUnsent(bytes);
     (this.#channel.method === "LeaseKeepAlive" ? input : output).run(this.#write(response, bytes));
   }
 
@@ -210,14 +210,14 @@ export class Exchange implements Call<Method> {
 
   #addWriting(count: number): void {
     this.#writing += count;
-    this.#connection.writing += count;
+    this.connection.writing += count;
   }
 
   #written(bytes: number): void {
     if (this.#isClosed) return;
     this.#addWriting(-1);
     this.#unsentBytes -= bytes;
-    this.#connection.addUnsent(-bytes);
+    this.connection.addUnsent(-bytes);
     if (this.#isBlocked && this.#unsentBytes < windowBytes / 2) this.#wake();
     this.#endIfWritten();
   }
@@ -226,10 +226,7 @@ export class Exchange implements Call<Method> {
     if (this.isEnded) return;
     this.#error = error === undefined ? undefined : toEtcdError(error);
     if (this.#error?.code === codes.internal && !(error instanceof EtcdError))
-      this.#connection.ports.services.backend.logger.error(
-        { err: error },
-        "Failed to serve an etcd request.",
-      );
+      this.connection.ports.services.backend.logger.error({ err: error }, "Failed to serve an etcd request.");
     this.#stop();
     this.#endIfWritten();
   }
@@ -245,7 +242,7 @@ export class Exchange implements Call<Method> {
     this.#cancelTimeout?.();
     this.#handler?.close();
     this.#requests.discard();
-    this.#connection.waiting.delete(this.#wake);
+    this.connection.waiting.delete(this.#wake);
     this.#unblocked.wake();
     this.#resumeUpload?.();
     this.#release();
@@ -257,7 +254,7 @@ export class Exchange implements Call<Method> {
     this.#isClosed = true;
     if (!this.isEnded) this.#stop();
     this.#addWriting(-this.#writing);
-    this.#connection.addUnsent(-this.#unsentBytes);
+    this.connection.addUnsent(-this.#unsentBytes);
     this.#release();
   }
 
@@ -275,6 +272,6 @@ export class Exchange implements Call<Method> {
       if (!next.#mayUpload()) break;
       next.#resumeUpload?.();
     }
-    if (this.#isClosed && this.#connection.calls.delete(this)) this.#connection.release(this.#charge);
+    if (this.#isClosed && this.connection.calls.delete(this)) this.connection.release(this.#charge);
   }
 }

@@ -8,6 +8,8 @@ import type { Method, RequestOf, ResponseOf } from "../wire/schema.ts";
 
 export interface Call<Name extends Method> {
   readonly caller: Caller;
+  /** The same object for all calls on one connection. */
+  readonly connection: object;
   /** Set by the `hasleader` metadata. If true, the call fails when the node has no leader. */
   readonly requiresLeader: boolean;
   /** Runs the work of the call. The queue pauses while the client has too many unread responses. */

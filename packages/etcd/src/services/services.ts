@@ -45,17 +45,20 @@ const unaryMethods: {
 const maxUnverifiedWaits = 256;
 /**
  * etcd's Go client resumes a watch at any of its endpoints after a timeout, but gives up after "no leader". A node that
- * has fallen behind reports timeouts for this long, which outlasts a large write on a slow link. A client that still
- * returns has found no current node, and must be told.
+ * is not current therefore reports timeouts. A client that keeps returning for this long, which outlasts a large write
+ * on a slow link, has found no current node, and must be told.
  */
 const resumeWithinMs = 20_000;
+/** A client that returns later than this has used another node meanwhile. */
+const maxRetryDelayMs = 3_000;
 
 export class Services {
   readonly backend: Backend;
   readonly #shared: Shared;
   readonly #calls = new Map<Call<Method>, Method>();
   readonly #stopObserving: Cancel;
-  #fellBehindMs = Number.NEGATIVE_INFINITY;
+  /** For each connection, when its watches were refused first and last in a row. */
+  readonly #refusals = new WeakMap<object, { readonly firstMs: number; readonly lastMs: number }>();
   #unverifiedWaits = 0;
   #isClosed = false;
 
@@ -84,7 +87,9 @@ export class Services {
     const call = typed as Call<Method>;
     const { caller } = call;
     const { clock, node, store } = this.backend;
-    if (call.requiresLeader && node.status().leader === undefined) throw etcdError("noLeader");
+    // A client does not resume a stream that fails here, so a stream waits during an election or a restart.
+    const mayWait = isStream(method) && (node.isCurrent || !node.hasCaughtUp);
+    if (call.requiresLeader && !mayWait && node.status().leader === undefined) throw etcdError("noLeader");
     if (method === "Check")
       return unary(call, (request) => health(this.backend, request as RequestOf<"Check">));
     if (method === "Authenticate")
@@ -94,10 +99,12 @@ export class Services {
     // clients treat revision 0 as "no revision".
     const isStarting = !node.hasCaughtUp || store.revision === 0;
     const wouldMissChanges = (): boolean => method === "Watch" && !node.isCurrent;
-    if (wouldMissChanges() && clock.nowMs() - this.#fellBehindMs < resumeWithinMs)
-      throw etcdError("timedOut");
-    if ((isStarting || wouldMissChanges()) && method !== "Status" && caller.kind !== "anonymous")
-      await this.#catchUp(caller);
+    const openedMs = clock.nowMs();
+    if ((isStarting || wouldMissChanges()) && method !== "Status" && caller.kind !== "anonymous") {
+      await this.#catchUp(caller).catch((error: unknown) => {
+        throw wouldMissChanges() ? this.#refuseWatch(call, openedMs) : error;
+      });
+    }
     const guard = await this.#guardOf(caller);
     if (guard === undefined)
       throw etcdError(
@@ -108,7 +115,7 @@ export class Services {
             : "permissionDenied",
       );
     if (this.#isClosed) throw etcdError("stopped");
-    if (wouldMissChanges()) throw etcdError("noLeader");
+    if (wouldMissChanges()) throw this.#refuseWatch(call, openedMs);
     const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
     // End the call if the caller's access is revoked. The client's retry is checked against the new permissions.
     const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
@@ -164,12 +171,20 @@ export class Services {
     throw etcdError(isAuthEnabled(this.backend, caller) ? "authFailed" : "authNotEnabled");
   }
 
+  #refuseWatch({ connection }: Call<Method>, openedMs: number): EtcdError {
+    const nowMs = this.backend.clock.nowMs();
+    const before = this.#refusals.get(connection);
+    const firstMs =
+      before !== undefined && openedMs - before.lastMs < maxRetryDelayMs ? before.firstMs : nowMs;
+    this.#refusals.set(connection, { firstMs, lastMs: nowMs });
+    return etcdError(nowMs - firstMs < resumeWithinMs ? "timedOut" : "noLeader");
+  }
+
   /**
    * Ends the watches, which clients resume on another node. Keep-alives continue while there is a leader, because it
    * answers them.
    */
   #fellBehind(): void {
-    this.#fellBehindMs = this.backend.clock.nowMs();
     const hasLeader = this.backend.node.status().leader !== undefined;
     for (const [call, method] of this.#calls) {
       if (!hasLeader && call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
