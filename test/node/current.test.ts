@@ -3,6 +3,7 @@ import type { AssembledNode } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { Connection } from "../../packages/client/src/rpc/connection.ts";
+import { ChainedLog } from "../../packages/storage/src/log/logStore.ts";
 import { noticeWith } from "../harness/notices.ts";
 
 const raftOf = (world: VirtualWorld, name: string) => (world.node(name) as AssembledNode).raft;
@@ -129,6 +130,24 @@ it("health() has a problem while a majority cannot store writes, although reads 
     world.heal();
     await world.sleep(2_000);
     expect(await client.health()).toMatchObject({ isHealthy: true, warnings: [] });
+  }));
+
+it("a node stays ready while its write waits behind other work that the disk finishes", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const { kv, node } = world.node("n1");
+    await kv.put("key", 1);
+    const { write } = ChainedLog.prototype;
+    using delayed = vi.spyOn(ChainedLog.prototype, "write");
+    delayed.mockImplementationOnce(async function (this: ChainedLog, persist) {
+      await world.sleep(1_500);
+      await this.setRestoring(false);
+      await world.sleep(1_500);
+      return write.call(this, persist);
+    });
+    const stored = durationOf(world, kv.put("key", 2));
+    await world.sleep(2_900);
+    expect(node.isReady).toBe(true);
+    expect(await stored).toBeGreaterThan(2_900);
   }));
 
 describe("every node stays current", () => {

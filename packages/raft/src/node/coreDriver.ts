@@ -27,6 +27,7 @@ import {
   type RaftState,
   type RestoredState,
   type RoleChange,
+  stalledMs,
   step,
   takeEffects,
   tickNeedsInput,
@@ -85,6 +86,8 @@ export class CoreDriver<Result> {
   #nextRead: Promise<ReadPoint> | undefined;
   #turnDue = false;
   #stopped = false;
+  /** The last write of the log store, and the turn that first saw it. */
+  #stored = { sequence: 0, atMs: Number.NEGATIVE_INFINITY };
   #cancelCheckpoint: Cancel | undefined;
   #cancelTimer: Cancel | undefined;
   /** When the current timer fires. Never later than the deadline. */
@@ -205,6 +208,13 @@ export class CoreDriver<Result> {
     return this.#ports.waiters.read(signal, this.#requestRead);
   }
 
+  /** A write that waits behind a checkpoint or a compaction counts from the end of that, which the disk has stored. */
+  isDiskStalled(nowMs: number): boolean {
+    const { disk, options } = this.state;
+    if (stalledMs(disk, nowMs) < options.diskStallMs) return false;
+    return disk.readingSinceMs !== undefined || nowMs - this.#stored.atMs >= options.diskStallMs;
+  }
+
   readonly #requestRead = (id: number): void => this.push({ kind: "readRequested", id });
 
   stop(): void {
@@ -282,6 +292,8 @@ export class CoreDriver<Result> {
     // Every read needs the leader, so no other node could serve the leader's reads sooner.
     if (this.state.role !== "leader") waiters.expireReads(nowMs);
     this.#snapshots?.progressed(this.#snapshotIndex);
+    const { sequence } = this.#ports.log;
+    if (sequence !== this.#stored.sequence) this.#stored = { sequence, atMs: nowMs };
     this.#ports.turnEnded?.(nowMs);
     this.#armTimer(effects.nextDeadlineMs, nowMs);
   }

@@ -7,7 +7,7 @@
  */
 
 import { type Clock, type Logger, type Notice, notice, type QuorateError } from "@quorate/base";
-import { type Index, isBehind, nodeIdOf, stalledMs, type Term } from "../core/index.ts";
+import { type Index, isBehind, nodeIdOf, type Term } from "../core/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import { notCurrent } from "./waiters.ts";
 
@@ -28,7 +28,7 @@ export function saturationRemedy(leader: string): string {
 }
 
 export interface ProbePorts {
-  readonly driver: Pick<CoreDriver<unknown>, "state" | "probeRead" | "machineCaughtUp">;
+  readonly driver: Pick<CoreDriver<unknown>, "state" | "isDiskStalled" | "probeRead" | "machineCaughtUp">;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Called when `isCurrent` has changed. */
@@ -76,15 +76,17 @@ export class ReadProbe {
    * disk has its own warning, and this one would suggest the wrong remedy.
    */
   get warning(): Notice | undefined {
-    const { disk, leader, nowMs, options } = this.#ports.driver.state;
+    const { driver } = this.#ports;
+    const { leader, nowMs, options } = driver.state;
     if (!this.#isLagging || !this.hasCaughtUp || leader === undefined) return undefined;
-    if (stalledMs(disk, nowMs) >= options.diskStallMs) return undefined;
+    if (driver.isDiskStalled(nowMs)) return undefined;
     const name = nodeIdOf(leader);
     const time = `${this.#limitMs / 1_000} s`;
     const symptom =
       leader === options.self
         ? `The leader ${name} has finished no read within ${time}, so calls time out on every node.`
-        : `This node hears its leader, but has finished no read within ${time}. Check its link, disk and CPU.`;
+        : `This node hears its leader, but has finished no read within ${time}. Check its link, disk and CPU. ` +
+          "A round trip to the leader must take less than electionTimeoutMs.max.";
     return notice("NOT_CURRENT", `${symptom} ${saturationRemedy(name)}`);
   }
 

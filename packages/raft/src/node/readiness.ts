@@ -13,7 +13,6 @@ import {
   nodeIdOf,
   possibleConfigurations,
   type RaftState,
-  stalledMs,
 } from "../core/index.ts";
 import type { BrokenLink } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
@@ -23,7 +22,7 @@ const diskWarning =
   "The disk of this node does not respond within diskStallMs, so the node stores no entries. " +
   "Check the disk, or replace the node.";
 
-type Driver = Pick<CoreDriver<unknown>, "state">;
+type Driver = Pick<CoreDriver<unknown>, "state" | "isDiskStalled">;
 type Probe = Pick<ReadProbe, "isCurrent" | "firstIndex">;
 
 export class Readiness {
@@ -41,14 +40,13 @@ export class Readiness {
   }
 
   turnEnded(nowMs: number): void {
-    const isStalled = this.#isStalled(nowMs);
+    const isStalled = this.#driver.isDiskStalled(nowMs);
     if (isStalled && !this.#wasStalled) this.#logger.warn({}, diskWarning);
     this.#wasStalled = isStalled;
   }
 
-  /** Set while a read or write has been pending for longer than `diskStallMs`. */
   get diskWarning(): string | undefined {
-    return this.#isStalled(this.#clock.nowMs()) ? diskWarning : undefined;
+    return this.#driver.isDiskStalled(this.#clock.nowMs()) ? diskWarning : undefined;
   }
 
   /** Returns undefined if the node is ready. The reasons are public, so they contain no names or addresses. */
@@ -70,11 +68,6 @@ export class Readiness {
       return "This node is catching up with the leader.";
     if (!isCurrent) return "This node is not current: its reads do not finish in time.";
     return awaitsVote(state) ? "This node is waiting to become a voter." : undefined;
-  }
-
-  #isStalled(nowMs: number): boolean {
-    const { disk, options } = this.#driver.state;
-    return stalledMs(disk, nowMs) >= options.diskStallMs;
   }
 }
 
