@@ -45,9 +45,11 @@ describe("a follower that cannot advance", () => {
   it("loses its watches and local reads to another node, and is current again when it has recovered", () =>
     virtualCluster({}, async (world) => {
       const { kv } = world.node(followerOf(world));
+      const raft = raftOf(world, followerOf(world));
+      await world.until(() => raft.isCurrent);
       const watch = kv.watch({ key: "key" });
       await watch.started();
-      const raft = raftOf(world, await stuckFollower(world));
+      await stuckFollower(world);
       for (let count = 1; count <= 300; count += 1)
         expect((await watch.next()).value).toMatchObject({ entry: { value: count } });
       expect((await kv.get("key", { consistency: "local" }))?.value).toBe(300);
