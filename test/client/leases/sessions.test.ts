@@ -57,3 +57,14 @@ it("reports each time that a lease is safe again, but not after the lease is los
     }
     expect(events).toEqual(["jeopardy", "held", "jeopardy", "held", "jeopardy"]);
   }));
+
+it("rejects the renewal of a lease that was broken before any renewal had listed it", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const { lease } = world.connect("a");
+    const held = await lease.acquire("x");
+    const grantedMs = world.nowMs;
+    await lease.break("x", { force: true });
+    await expect(held.renew()).rejects.toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
+    // After 20 ms, the client would have found the loss by itself.
+    expect(world.nowMs - grantedMs).toBeLessThan(20);
+  }));

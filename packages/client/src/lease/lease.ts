@@ -215,6 +215,7 @@ export class HeldLease implements Lease, LeaseSubscriber {
     } finally {
       this.#explicitRenewals -= 1;
     }
+    this.refreshed();
     return this.check();
   }
 
