@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { parseCron } from "../../packages/client/src/recipes/schedule/cron.ts";
+import { liveHeapBytes } from "../harness/liveHeap.ts";
 import { isNightly } from "../harness/settings.ts";
 
 const stepMs = 15 * 60_000;
@@ -113,4 +114,10 @@ describe("a cron expression", () => {
       count += 1;
     expect(count).toBe(expected);
   });
+});
+
+it("keeps less than 10 KB for each expression", () => {
+  const before = liveHeapBytes();
+  const parsed = Array.from({ length: 500 }, (_, at) => parseCron(`${at % 60} ${at % 23} * * *`, "UTC"));
+  expect((liveHeapBytes() - before) / parsed.length).toBeLessThan(10_000);
 });

@@ -1,15 +1,11 @@
 /** A lease that the application drops causes a warning, and stays held. */
 import { setImmediate as turn } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { deferred, propertiesOf } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
 import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
-
-setFlagsFromString("--expose-gc");
-const gc = runInNewContext("gc") as () => void;
+import { collectGarbage } from "../../harness/liveHeap.ts";
 
 /** Returns a function that collects garbage, and then returns the warnings so far. */
 function watchWarnings(): () => Promise<string[]> {
@@ -19,7 +15,7 @@ function watchWarnings(): () => Promise<string[]> {
     // Node.js runs the callbacks of one registry in each turn.
     for (let round = 0; round < 5; round += 1) {
       await turn();
-      gc();
+      collectGarbage();
     }
     return spy.mock.calls.map(([message, options]) => `${propertiesOf(options).code}: ${message}`);
   };
