@@ -22,6 +22,13 @@ describe("a client with more leases than fit into one session", () => {
       expect(b.metrics().sessions.opened).toBe(opened);
     }));
 
+  it("keeps few in each session, because each change makes the leader send all leases of a session", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const a = world.connect("a");
+      await Promise.all(sets.map((set) => a.lease.acquire(set)));
+      expect(a.metrics().sessions.open).toHaveLength(Math.ceil(names.length / 128));
+    }));
+
   it("loses all of them with its shared session", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       const a = world.connect("a");
