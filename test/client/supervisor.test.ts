@@ -1,5 +1,6 @@
-import { QuorateError, silentLogger, systemRandom, whenAborted } from "@quorate/base";
+import { deferred, QuorateError, silentLogger, systemRandom, whenAborted } from "@quorate/base";
 import { expect, it, onTestFinished, vi } from "vitest";
+import type { HealthMonitor } from "../../packages/client/src/healthCheck.ts";
 import { failureText, runAttempt } from "../../packages/client/src/supervision/attempt.ts";
 import { RecipeMeters } from "../../packages/client/src/supervision/meters.ts";
 import { Supervisor } from "../../packages/client/src/supervision/supervisor.ts";
@@ -146,4 +147,21 @@ it.each([
   [undefined, /^undefined$/],
 ])("stores an error with its code, cause and inner errors (%#)", (error, text) => {
   expect(failureText(error)).toMatch(text);
+});
+
+it("adds no reactions to a health check that keeps failing, because they would never be freed", async () => {
+  const { supervisor, pass } = setUp();
+  const passing = deferred();
+  const then = vi.spyOn(passing.promise, "then");
+  const health = { until: () => passing.promise } as unknown as HealthMonitor;
+  const { done } = supervisor.start({ ...job, onError() {} }, (task) =>
+    task.untilHealthy(health, task.stopping),
+  );
+  await pass(60_000);
+  expect(supervisor.problems()).toMatchObject([{ message: expect.stringContaining("health check") }]);
+  expect(then.mock.calls.length).toBeLessThan(2);
+  passing.resolve();
+  await done;
+  await pass(10_000);
+  expect(supervisor.problems()).toEqual([]);
 });

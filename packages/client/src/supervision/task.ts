@@ -13,7 +13,6 @@ import {
   sleep,
   whenAborted,
   within,
-  withTimeout,
 } from "@quorate/base";
 import type { HealthMonitor } from "../healthCheck.ts";
 import { abandonAfterMs, defaultCloseTimeoutMs, recordWaitMs } from "../shutdownTimeouts.ts";
@@ -222,10 +221,15 @@ export class SupervisedTask<Context = never> {
 
   /** Waits until `health` passes or `signal` aborts. A wait of more than a few seconds is reported. */
   async untilHealthy(health: HealthMonitor, signal: AbortSignal): Promise<void> {
-    const passing = health.until("healthy", signal);
-    while ((await withTimeout(this.clock, reportAfterMs, passing)) === undefined)
-      this.setWarning(passing, new QuorateError("UNHEALTHY", "Its health check does not pass."));
-    this.clearProblem(passing);
+    using waiting = new AbortScope();
+    // Racing the check against each timer would add a reaction to its promise each time, and so leak memory.
+    const report = async (): Promise<void> => {
+      while ((await sleep(this.clock, reportAfterMs, waiting)) && !waiting.ended)
+        this.setWarning(waiting, new QuorateError("UNHEALTHY", "Its health check does not pass."));
+    };
+    void report();
+    await health.until("healthy", signal);
+    this.clearProblem(waiting);
   }
 
   /** Reports that an attempt of the application's work has failed. */
