@@ -25,6 +25,8 @@ export const loadAims = {
     sizes: [100, 31_000, 400_000],
     marker: Buffer.from("57fb808b247547db", "hex"),
   },
+  /** Only opening a database writes a manifest that names the comparator. See `Series.#makeReopenDue`. */
+  reopen: { withinRequests: 25, sizes: mixedSizes, marker: Buffer.from("leveldb.BytewiseComparator") },
 } satisfies Record<string, Aim & { readonly sizes: readonly number[] }>;
 
 export type LoadPhase = keyof typeof loadAims;

@@ -49,7 +49,7 @@ async function run(plan: Plan, { skip }: TestContext) {
   await using namespace = await MountNamespace.create(cluster.directory);
   const volumes = await Volumes.create(namespace, fileSystem);
   const command = mutant === undefined ? quorateCommand : buildCommand(mutant, namespace);
-  const phases = { firstStart: 0, recovery: 0, load: 0, snapshot: 0, table: 0 };
+  const phases = { firstStart: 0, recovery: 0, load: 0, snapshot: 0, table: 0, reopen: 0 };
   const counts = { cuts: 0, ...phases, dropped: 0, journalReplays: 0, writes: 0, tokens: 0 };
   const failures: string[] = [];
   const isDone = () => counts.cuts >= (missedCases(counts).length === 0 ? cuts : cuts + maxExtraCuts);

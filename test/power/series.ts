@@ -79,6 +79,7 @@ export class Series {
     await this.#checkCluster();
     const phase = (Object.keys(loadAims) as LoadPhase[]).sort((a, b) => counts[a] - counts[b])[0]!;
     const abort = new AbortController();
+    if (phase === "reopen") await this.#makeReopenDue();
     volumes.trigger = triggerFor(loadAims[phase], this.#ids, this.#random);
     const load = this.#workload.run(loadAims[phase].sizes, abort.signal);
     try {
@@ -88,6 +89,12 @@ export class Series {
       await load;
     }
     return phase;
+  }
+
+  /** A node reopens LevelDB after its next snapshot if the file `LOG` is large. */
+  async #makeReopenDue(): Promise<void> {
+    const files = this.#ids.map((id) => join(this.#dataDirOf(id), "log/LOG"));
+    await this.#setup.namespace.run(["truncate", "--size=2M", ...files]);
   }
 
   async #start(): Promise<void> {
