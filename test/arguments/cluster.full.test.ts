@@ -72,7 +72,7 @@ const recipes: Calls<Q.Namespace> = {
   readWriteLock: ["a"],
   semaphore: ["a", { capacity: 1 }],
   shards: ["a", { keys: ["a"] }],
-  once: ["once", work, o],
+  once: ["once", work, { retentionMs: 1_000 }],
   queue: ["a", o],
 };
 
@@ -205,6 +205,7 @@ covers("a lease", (client, name) => client.lease.acquire(name), {
   proclaim: [1, o],
   checkpoint: [1, o],
   lastCheckpoint: [o],
+  deleteCheckpoint: [o],
   renew: [o],
   ensure: [100, o],
   sequencer: [],
@@ -329,6 +330,7 @@ const control: Calls<Q.ScheduleControl> = {
   trigger: [o],
   pause: [o],
   resume: [o],
+  rewind: [o],
   cancel: ["a", o],
   remove: [o],
 };

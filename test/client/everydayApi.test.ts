@@ -18,7 +18,7 @@ describe("typed values", () => {
     await cluster.kv.put("job", job);
     await cluster.kv.txn({ then: [{ put: "nested", value: { job } }] });
     expect((await cluster.kv.get<Job>("job"))?.value.state).toBe("new");
-    expect((await cluster.once("job", () => job)).result.state).toBe("new");
+    expect((await cluster.once("job", () => job, { retentionMs: Infinity })).result.state).toBe("new");
     expectTypeOf(new Map()).not.toExtend<Value>();
   });
 });

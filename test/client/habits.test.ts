@@ -146,13 +146,19 @@ it("lease.list() is not cut short without a limit", async () => {
 
 it("once() gives the first caller the same result as later ones, which may be nothing", async () => {
   for (const ran of [true, false]) {
-    expect(await cluster.once("date", () => new Date(0))).toEqual({ ran, result: new Date(0).toJSON() });
-    expect(await cluster.once("void", async () => {})).toEqual({ ran, result: undefined });
+    expect(await cluster.once("date", () => new Date(0), { retentionMs: Infinity })).toEqual({
+      ran,
+      result: new Date(0).toJSON(),
+    });
+    expect(await cluster.once("void", async () => {}, { retentionMs: Infinity })).toEqual({
+      ran,
+      result: undefined,
+    });
   }
 });
 
 it("once() refuses ttlMs, and names the option that limits the record", async () => {
-  const once = cluster.once("k", () => 1, { ttlMs: 1_000 } as never);
+  const once = cluster.once("k", () => 1, { retentionMs: Infinity, ttlMs: 1_000 } as never);
   await expect(once).rejects.toMatchObject(invalid("use retentionMs"));
 });
 

@@ -72,8 +72,8 @@ describe("a namespace", () => {
       await kv.put("k", 1, { fence: lease });
       expect((await kv.txn({ if: [{ holds: lease }] })).succeeded).toBe(true);
     }
-    await one.once("k", () => 1);
-    expect(await two.once("k", () => 2)).toEqual({ result: 2, ran: true });
+    await one.once("k", () => 1, { retentionMs: Infinity });
+    expect(await two.once("k", () => 2, { retentionMs: Infinity })).toEqual({ result: 2, ran: true });
     expect(() => cluster.namespace("")).toThrow("The namespace prefix is empty");
   });
 });

@@ -438,7 +438,7 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.get("n")));
     expect(error.message).toMatch(/7-9/);
-    expect(error.message).toMatch(/5-5/);
+    expect(error.message).toMatch(/6-6/);
   });
 
   it("fails only the call whose response it cannot read", async () => {

@@ -101,7 +101,9 @@ describe.each([
     await expectIndependent(() => firstOf(kv.watch({ prefix }, { from: revision })));
     await expectIndependent(() => lease.get("held"));
     await expectIndependent(() => firstOf(lease.watch("held")));
-    await expectIndependent(() => scope().once("work", () => stored["flags/json"]));
+    await expectIndependent(() =>
+      scope().once("work", () => stored["flags/json"], { retentionMs: Infinity }),
+    );
     await using one = kv.watch({ prefix });
     await using other = kv.watch({ prefix });
     await Promise.all([one.started(), other.started()]);

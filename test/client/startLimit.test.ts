@@ -27,7 +27,8 @@ function refuseWhileSickHolds(world: VirtualWorld, lease: string, call: string):
 type Start = (cluster: Cluster, work: () => undefined, onError: (error: unknown) => void) => unknown;
 
 const lead: Start = (cluster, work, onError) => cluster.election("job").lead(work, { onError });
-const once: Start = (cluster, work, onError) => cluster.once("job", work).catch(onError);
+const once: Start = (cluster, work, onError) =>
+  cluster.once("job", work, { retentionMs: Infinity }).catch(onError);
 const schedule: Start = (cluster, work, onError) => cluster.schedule("job", "* * * * * *", work, { onError });
 
 it.for<[string, string, string, Start]>([

@@ -29,7 +29,7 @@ function setUp() {
     const cancel = base.after(ms, () => [done(), fn()]);
     return () => void [done(), cancel()];
   };
-  const meters = new RecipeMeters();
+  const meters = new RecipeMeters(base);
   const supervisor = new Supervisor({
     clock: { ...base, after },
     logger: silentLogger,

@@ -42,6 +42,7 @@ describe("leases and watches", () => {
       "lease.proclaim": [1],
       "lease.checkpoint": [1],
       "lease.lastCheckpoint": [],
+      "lease.deleteCheckpoint": [],
       "lease.renew": [],
       "lease.ensure": [1],
       "lease.downgrade": [],

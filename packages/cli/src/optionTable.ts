@@ -28,7 +28,7 @@ const definitions = {
   format: { value: "FORMAT", about: "store the value as text, json or bytes (default: the key's format)" },
   from: { value: "N", about: "start at revision N (default: the next change)" },
   "history-bytes": { value: "N", about: "maximum size of the history" },
-  "history-limit": { value: "N", about: "number of results to keep (default: 100)" },
+  "history-limit": { value: "N", about: "number of results to keep (default: 10)" },
   "history-revisions": { value: "N", about: "number of revisions to keep" },
   heal: { value: "TIME", about: "heal the partition at this time (default: 3s after --at)" },
   html: { value: "FILE", about: "write an HTML timeline (requires one seed or --replay)" },

@@ -21,6 +21,6 @@ const dataKinds = ["checkpoint", "once", "queue"];
 /** Returns the part of a full store's headroom that a write of `key` may use. Only a recipe's own records have one. */
 export function headroomShare(key: string): number {
   if (!key.startsWith(recipeRoot) || dataKinds.some((kind) => key.startsWith(recipeKey(kind, "")))) return 0;
-  // The history of schedules keeps growing, so it must leave room for the other records.
-  return key.startsWith(recipeKey("run", "")) ? 0.5 : 1;
+  // The history and the checkpoints of schedules can be large, so they must leave room for the other records.
+  return ["run", "control"].some((kind) => key.startsWith(recipeKey(kind, ""))) ? 0.5 : 1;
 }

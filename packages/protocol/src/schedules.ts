@@ -83,8 +83,8 @@ export type Expression = Pick<ScheduleInfo, "cron" | "timeZone">;
  */
 export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "standbys" | "isPaused"> {
   /**
-   * Every occurrence up to this time has started or was dropped. The value never decreases, even if a clock moves
-   * backwards.
+   * Every occurrence up to this time has started or was dropped. Only `rewind()` decreases the value, even if a clock
+   * moves backwards.
    */
   readonly cursorMs: number;
   readonly active: readonly StoredRun[];
@@ -102,17 +102,22 @@ export function scheduleKey(name: string): string {
   return recipeKey("schedule", name);
 }
 
+/** The records of past runs have a kind of their own, so that deleting all of them leaves the schedules intact. */
+export function historyPrefix(name: string): string {
+  return recipeKey("run", name, "");
+}
+
 /**
- * Returns the key of a history record, a checkpoint or a request. These keys have a different prefix from
- * `scheduleKey`, so that listing the schedules does not read them.
+ * Returns the key of a request or a checkpoint. These keys have a different prefix from `scheduleKey`, so that listing
+ * the schedules does not read them.
  */
-export function runKey(name: string, part: string): string {
-  return recipeKey("run", name, part);
+export function controlKey(name: string, part: string): string {
+  return recipeKey("control", name, part);
 }
 
 /** The prefix of the keys with which any client sends requests to the runner. */
 export function requestPrefix(name: string): string {
-  return runKey(name, "request/");
+  return controlKey(name, "request/");
 }
 
 /** This key exists until the schedule is removed. The runner copies the expression to the state. */
@@ -140,6 +145,18 @@ export const cancelledTrigger = "cancelled";
 /** This key exists while an active run is being cancelled. */
 export function cancelKey(name: string, id: string): string {
   return `${requestPrefix(name)}cancel/${id}`;
+}
+
+/** This key exists until the runner has seen a call of `rewind()`. Its value is the time on the caller's clock. */
+export function rewindKey(name: string): string {
+  return `${requestPrefix(name)}rewind`;
+}
+
+const maxClockSkewMs = 60_000;
+
+/** Returns true if a clock that ran ahead has made the schedule skip occurrences that are still to come. */
+export function isAhead({ cursorMs }: Pick<ScheduleState, "cursorMs">, nowMs: number): boolean {
+  return cursorMs - nowMs > maxClockSkewMs;
 }
 
 export function isSameExpression(one: Expression, other: Expression): boolean {

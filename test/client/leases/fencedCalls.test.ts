@@ -112,7 +112,7 @@ it("once() survives an outage that starts when it gets its lease", () =>
   connected(async (world, cluster) => {
     const acquire = cluster.lease.acquire;
     cluster.lease.acquire = (...args) => acquire(...args).finally(() => world.partition(["client"]));
-    const result = resultOf(cluster.once("job", () => 1));
+    const result = resultOf(cluster.once("job", () => 1, { retentionMs: Infinity }));
     await world.sleep(outageMs);
     world.heal();
     expect(await result).toBe("ok");

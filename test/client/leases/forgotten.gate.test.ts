@@ -76,7 +76,7 @@ it("leases that are in use, have ended or will end by themselves are not reporte
   const work = vi.fn(() => finish.promise);
   const running = [
     cluster.lock("run").run(() => work()),
-    cluster.once("once", () => work()),
+    cluster.once("once", () => work(), { retentionMs: Infinity }),
     cluster.election("lead").lead(() => work()),
   ];
   void cluster.shards("shards", { keys: ["a"] }).run(() => work());

@@ -26,7 +26,7 @@ it("lets a schedule discard its oldest history when the headroom is used up", ()
   virtualCluster({ nodes: 1 }, async (world) => {
     const cluster = (world.node("n1") as AssembledNode).local.clientFor({ kind: "peer" });
     let runs = 0;
-    const schedule = cluster.schedule("job", "* * * * * *", () => ++runs);
+    const schedule = cluster.schedule("job", "* * * * * *", () => ++runs, { historyLimit: 100 });
     await world.until(() => runs === 10);
     await cluster.kv.put("filler", new Uint8Array(100_000));
     await cluster.raw.execute({ kind: "setLimits", limits: { quotaBytes: 65_536 } });

@@ -127,6 +127,7 @@ describe("cluster.metrics()", () => {
       const semaphore = client.semaphore("s", { capacity: 2 });
       await semaphore.acquire();
       const { term } = await semaphore.acquire();
+      await world.sleep(60_000);
       expect(prometheusText(client.metrics()).match(/^quorate_client_lease_held_term.*/gm)).toEqual([
         `quorate_client_lease_held_term{name="s"} ${term}`,
       ]);

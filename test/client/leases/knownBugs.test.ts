@@ -148,6 +148,7 @@ const operations: LeaseOperations = {
   proclaim: () => Promise.resolve(),
   checkpoint: () => Promise.resolve(),
   lastCheckpoint: () => Promise.resolve(undefined),
+  deleteCheckpoint: () => Promise.resolve(undefined),
   handleOf: (lease) => lease,
 };
 const named: SessionLease = { sequence: 1, term: 1, claimed: true, ending: "none", handover: false };

@@ -230,10 +230,14 @@ describe("once()", () => {
       let runs = 0;
       const results = await Promise.all(
         [a, b, c].map((cluster) =>
-          cluster.once("charge/42/2026-11", () => {
-            runs += 1;
-            return { charged: 42 };
-          }),
+          cluster.once(
+            "charge/42/2026-11",
+            () => {
+              runs += 1;
+              return { charged: 42 };
+            },
+            { retentionMs: Infinity },
+          ),
         ),
       );
       expect(runs).toBe(1);
@@ -252,27 +256,31 @@ describe("once()", () => {
         world.partition(["a"]);
         return runs;
       };
-      const pending = a.once("x", work, { signal: given.signal, timeoutMs: 300 });
+      const pending = a.once("x", work, { retentionMs: Infinity, signal: given.signal, timeoutMs: 300 });
       await world.sleep(3_000);
       world.heal();
       expect(await pending).toEqual({ result: 1, ran: true });
-      expect(await a.once("x", work)).toEqual({ result: 1, ran: false });
+      expect(await a.once("x", work, { retentionMs: Infinity })).toEqual({ result: 1, ran: false });
       expect(runs).toBe(1);
     }));
 
   it("rejects if the lease is lost before the result is recorded", () =>
     withLeases({ seed: 44 }, async ({ world, a }) => {
-      const pending = a.once("x", () => {
-        world.partition(["a"]);
-        return 1;
-      });
+      const pending = a.once(
+        "x",
+        () => {
+          world.partition(["a"]);
+          return 1;
+        },
+        { retentionMs: Infinity },
+      );
       await expect(pending).rejects.toMatchObject({ code: "LEASE_LOST", reason: "unreachable" });
     }));
 
   it("does not record failed work, so it can run again", () =>
     withLeases({ seed: 42 }, async ({ a }) => {
-      const failing = a.once("x", () => Promise.reject(new Error("no")));
+      const failing = a.once("x", () => Promise.reject(new Error("no")), { retentionMs: Infinity });
       await expect(failing).rejects.toThrow("no");
-      expect(await a.once("x", () => 7)).toEqual({ result: 7, ran: true });
+      expect(await a.once("x", () => 7, { retentionMs: Infinity })).toEqual({ result: 7, ran: true });
     }));
 });

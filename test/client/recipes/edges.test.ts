@@ -12,8 +12,8 @@ const work = (): number => 1;
 const holder = "x".repeat(257);
 
 it.each<(space: Namespace) => unknown>([
-  (space) => space.once("", work),
-  (space) => space.once("a", missing),
+  (space) => space.once("", work, { retentionMs: Infinity }),
+  (space) => space.once("a", missing, { retentionMs: Infinity }),
   (space) => space.lock("a").run(missing),
   (space) => space.election("a").lead(missing),
   (space) => space.schedule("a", "@daily", work, { ttlMs: -1 }),

@@ -20,7 +20,7 @@ async function idsIn(scope: Namespace, name: string): Promise<Id[]> {
   await using participant = await scope.doubleBarrier(name, { parties: 1 }).enter();
   await using lock = await scope.lock(name).acquire();
   await using leader = await scope.election(`${name}-leader`).campaign();
-  const { result } = await scope.once(name, idOf);
+  const { result } = await scope.once(name, idOf, { retentionMs: Infinity });
   return [shard, member.lease, participant.lease, lock, leader, result].map(idOf);
 }
 

@@ -545,7 +545,7 @@ describe("an operator", () => {
       await world.sleep(500);
       expect(await schedule.history({ limit: 1 })).toMatchObject([{ id: first, status: "cancelled" }]);
       expect(job).toHaveBeenCalledOnce();
-      const { entries } = await a.kv.list({ prefix: "quorate/run/job#request/" });
+      const { entries } = await a.kv.list({ prefix: "quorate/control/job#request/" });
       expect(entries.map(({ key }) => key.split("/").at(-1))).toEqual(["expression", "since"]);
     }));
 

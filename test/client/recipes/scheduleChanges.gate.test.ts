@@ -163,7 +163,7 @@ describe("changing a schedule", () => {
       const onError = vi.fn();
       await a.schedule("job", "5 * * * * *", job("a"), { onError }).info();
       const value = { cron: "@daily", timeZone: "Mars/Base" };
-      await b.kv.put("quorate/run/job#request/expression", value);
+      await b.kv.put("quorate/control/job#request/expression", value);
       await world.sleep(1_000);
       expect(onError.mock.calls).toMatchObject([[{ code: "INVALID_STATE" }, undefined]]);
       b.schedule("job", "5 * * * * *", job("a"));

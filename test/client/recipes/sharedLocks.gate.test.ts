@@ -156,14 +156,18 @@ describe("a nested run", () => {
   it("of once() with the same key fails immediately, while other callers wait for the result", () =>
     virtualCluster({}, async (world) => {
       const cluster = world.connect("a");
-      const outer = cluster.once("x", async () => {
-        await world.sleep(500);
-        const nested = cluster.once("x", () => 0, { timeoutMs: 1_000 });
-        await expect(nested).rejects.toMatchObject({ code: "INVALID_STATE", outcome: "none" });
-        return (await cluster.once("y", () => 1)).result;
-      });
+      const outer = cluster.once(
+        "x",
+        async () => {
+          await world.sleep(500);
+          const nested = cluster.once("x", () => 0, { retentionMs: Infinity, timeoutMs: 1_000 });
+          await expect(nested).rejects.toMatchObject({ code: "INVALID_STATE", outcome: "none" });
+          return (await cluster.once("y", () => 1, { retentionMs: Infinity })).result;
+        },
+        { retentionMs: Infinity },
+      );
       await world.sleep(300);
-      expect(await Promise.all([outer, cluster.once("x", () => 2)])).toEqual([
+      expect(await Promise.all([outer, cluster.once("x", () => 2, { retentionMs: Infinity })])).toEqual([
         { result: 1, ran: true },
         { result: 1, ran: false },
       ]);

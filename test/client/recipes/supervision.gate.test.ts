@@ -371,7 +371,7 @@ describe.each<
   ["a shard", (cluster, work) => cluster.shards("x", { keys: ["k"] }).run(work)],
   ["lock.run", (cluster, work) => cluster.lock("x").run(work)],
   ["a schedule", (cluster, work) => cluster.schedule("x", "* * * * * *", ({ lease }) => work(lease)).closed],
-  ["once", (cluster, work) => cluster.once("x", work)],
+  ["once", (cluster, work) => cluster.once("x", work, { retentionMs: Infinity })],
 ])("closing the client of %s", (_, run) => {
   it.each([
     ["releases the lease after the work has stopped", 300, "free"],

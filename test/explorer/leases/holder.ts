@@ -28,6 +28,7 @@ const operations: LeaseOperations = {
   proclaim: () => Promise.resolve(),
   checkpoint: () => Promise.resolve(),
   lastCheckpoint: () => Promise.resolve(undefined),
+  deleteCheckpoint: () => Promise.resolve(undefined),
   handleOf: (lease) => lease,
 };
 const session = {

@@ -76,7 +76,9 @@ export class Activities {
     this.#call("put", () => kv.put(name, 0));
     this.#call("lock", () => cluster.lock(`lock/${name}`).run(() => {}));
     this.#call("lead", () => cluster.election(`lead/${name}`).lead(() => {}, options));
-    this.#call("once", () => cluster.once(`${name}/${this.#world.nowMs}`, () => {}));
+    this.#call("once", () =>
+      cluster.once(`${name}/${this.#world.nowMs}`, () => {}, { retentionMs: Infinity }),
+    );
     this.#call("barrier", () => cluster.barrier("barrier").wait());
     this.#follow(
       "watch",

@@ -2,9 +2,17 @@
 
 import { setMaxListeners } from "node:events";
 import { errorText, onAbort, showTime, whenAborted } from "@quorate/base";
-import type { RunRecord, ScheduleControl, ScheduleInfo, ScheduleOptions, ScheduleRun } from "@quorate/client";
+import type {
+  Cluster,
+  RunRecord,
+  ScheduleControl,
+  ScheduleInfo,
+  ScheduleOptions,
+  ScheduleRun,
+} from "@quorate/client";
 import { listSchedules } from "@quorate/client/internal";
-import { CommandFailure, exitCodes } from "../errors.ts";
+import { isAhead, isScheduleState, scheduleKey } from "@quorate/protocol";
+import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
@@ -18,6 +26,8 @@ export async function runSchedule(positionals: readonly string[], options: Parse
   if (action === "run") return runReplica(name, argument, argv, options);
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? (action === "show" ? 20 : 1_000);
   const waitMs = durationOption(options, "wait");
+  if (action === "rewind" && (name === "") !== (options.all === true))
+    throw new UsageError("Specify either NAME, or --all to rewind every schedule that is ahead.");
   await withCluster(
     connectionOptions(options),
     async (cluster) => {
@@ -26,11 +36,12 @@ export async function runSchedule(positionals: readonly string[], options: Parse
         printRows(schedules, infoColumns, options);
         return noteLimit(schedules, limit);
       }
+      if (options.all) return rewindAll(cluster, options);
       const schedule = cluster.schedule(name);
       if (action === "remove") return void ((await schedule.remove()) || notFound(name));
       const info = (await schedule.info()) ?? notFound(name);
       if (action === "show") return show(schedule, info, limit, options);
-      if (action === "pause" || action === "resume") return schedule[action]();
+      if (action === "pause" || action === "resume" || action === "rewind") return schedule[action]();
       return action === "cancel" ? cancel(schedule, argument) : trigger(schedule, waitMs, options);
     },
     { session: true },
@@ -40,6 +51,17 @@ export async function runSchedule(positionals: readonly string[], options: Parse
 
 function notFound(name: string): never {
   throw new CommandFailure(exitCodes.notFound, `Schedule ${JSON.stringify(name)} does not exist.`);
+}
+
+async function rewindAll(cluster: Cluster, options: ParsedOptions): Promise<void> {
+  const prefix = scheduleKey("");
+  let rewound = 0;
+  for await (const { entries } of cluster.kv.pages({ prefix }, { limit: 100 })) {
+    const ahead = entries.filter(({ value }) => isScheduleState(value) && isAhead(value, Date.now()));
+    await Promise.all(ahead.map(({ key }) => cluster.schedule(key.slice(prefix.length)).rewind()));
+    rewound += ahead.length;
+  }
+  process.stdout.write(`${options.json ? JSON.stringify({ rewound }) : rewound}\n`);
 }
 
 async function trigger(schedule: ScheduleControl, waitMs: number | undefined, options: ParsedOptions) {

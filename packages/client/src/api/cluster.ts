@@ -310,8 +310,8 @@ export interface Namespace {
   /** Returns a set of shards that workers divide among themselves. Throws if the name or an option is invalid. */
   shards(name: string, options?: ShardsOptions): Shards;
   /**
-   * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
-   * process dies after the work but before the result is stored, the next call runs the work again.
+   * Runs `work` and stores its result under `key`. For `retentionMs`, later calls with that key return the stored
+   * result. If the process dies after the work but before the result is stored, the next call runs it again.
    *
    * As an idempotency key, use `lease.name`, because other namespaces can have the same `key`. It is the same in every
    * run of the work, also after `retentionMs` or a restore from a backup.
@@ -329,8 +329,8 @@ export interface Namespace {
    * const cluster = await join({ id: "demo" });
    * const createAccount = () => ({ id: crypto.randomUUID() });
    *
-   * const first = await cluster.once("accounts/ada", createAccount);
-   * const second = await cluster.once("accounts/ada", createAccount);
+   * const first = await cluster.once("accounts/ada", createAccount, { retentionMs: 86_400_000 });
+   * const second = await cluster.once("accounts/ada", createAccount, { retentionMs: 86_400_000 });
    * console.log(first.ran, second.ran); // true false
    * console.log(first.result.id === second.result.id); // true
    * await cluster.close();
@@ -339,7 +339,7 @@ export interface Namespace {
   once<Result extends OnceValue>(
     key: string,
     work: (lease: Lease) => Result | Promise<Result>,
-    options?: OnceOptions,
+    options: OnceOptions,
   ): Promise<OnceResult<Result>>;
   /**
    * Returns a work queue. `Body` is the type of its messages, which is not checked at run time.

@@ -140,10 +140,15 @@ export interface Lease extends AsyncDisposable {
   onSafe(fn: () => unknown): () => void;
   /** Replaces the lease's `data`. */
   proclaim(data: Value, options?: RequestOptions): Promise<void>;
-  /** Saves state for the next holder. The write is fenced, so it fails if the lease is lost. */
+  /**
+   * Saves state for the next holder. The write is fenced, so it fails if the lease is lost. The checkpoint outlasts the
+   * lease, and counts towards the quota until `deleteCheckpoint()`.
+   */
   checkpoint(data: Value, options?: RequestOptions): Promise<void>;
   /** Returns the last checkpoint saved by any holder, or undefined if there is none. */
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
+  /** Deletes the checkpoint, if there is one. Call it when the work is complete. The write is fenced. */
+  deleteCheckpoint(options?: RequestOptions): Promise<void>;
   /**
    * Renews the lease now, which also counts as progress. Rejects with `LeaseLostError` if the lease is lost.
    * After any other error, the lease may still be held.

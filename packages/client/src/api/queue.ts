@@ -24,8 +24,9 @@ export interface QueueOptions {
 
 export interface DelayOptions extends RequestOptions {
   /**
-   * The time until the message can be received, including downtime. It must be an integer. Default: 0. For `nack`, the
-   * default is the usual backoff, and for `release` in a worker's handler, 1,000.
+   * The time until the message can be received. It follows the leader's wall clock, so it includes downtime, and ends
+   * early if that clock jumps ahead. It must be an integer. Default: 0. For `nack`, the default is the usual backoff,
+   * and for `release` in a worker's handler, 1,000.
    */
   readonly delayMs?: number;
 }

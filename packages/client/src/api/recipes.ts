@@ -174,10 +174,11 @@ export interface Semaphore extends Lock {
  */
 export interface OnceOptions extends RequestOptions {
   /**
-   * How long the result is kept after the work has finished. The maximum is ten years. Once the result has expired, the
-   * next call runs the work again. By default, the result is kept until its key is deleted.
+   * How long the result is kept after the work has finished, up to ten years, or `Infinity`. Once the result has
+   * expired, the next call runs the work again. Each result counts towards the quota, so use `Infinity` only for a
+   * limited set of keys, such as migrations. A checkpoint of unfinished work is kept equally long, and at least a week.
    */
-  readonly retentionMs?: number;
+  readonly retentionMs: number;
 }
 
 /** The work of `once` returns JSON or nothing. */

@@ -25,7 +25,7 @@ export interface ScheduleOptions extends JobOptions, WorkOptions, Pick<LeaseOpti
    * to 16 runs at a time.
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
-  /** The number of history records to keep, from 1 to 10,000. Default: 100. */
+  /** The number of history records to keep, from 1 to 10,000. Default: 10. */
   readonly historyLimit?: number;
   /**
    * Receives the error of each failed attempt, and whatever keeps the schedule from working. `run` is undefined unless
@@ -98,6 +98,13 @@ export interface ScheduleControl {
   pause(options?: RequestOptions): Promise<void>;
   /** Ends a pause. Idempotent. Rejects with `NOT_FOUND` if the schedule does not exist. */
   resume(options?: RequestOptions): Promise<void>;
+  /**
+   * Repairs a schedule that has stopped because a runner's clock was ahead. Asks the runner to continue from the
+   * present, and keeps the history. An occurrence that has run early runs again when it is due, with the same id. Has
+   * no effect unless the schedule is more than a minute ahead of both this clock and the runner's. Rejects with
+   * `NOT_FOUND` if the schedule does not exist.
+   */
+  rewind(options?: RequestOptions): Promise<void>;
   /**
    * Asks the runner to cancel an active or requested run, and returns false if there is no such run. The run's signal
    * aborts, and the run is not retried. It is recorded as cancelled, even if the job still returns.

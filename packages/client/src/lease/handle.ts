@@ -111,6 +111,10 @@ class LeaseHandle implements Lease {
     return this.#lease.lastCheckpoint(options);
   }
 
+  deleteCheckpoint(options?: RequestOptions): Promise<void> {
+    return this.#lease.deleteCheckpoint(options);
+  }
+
   renew(options?: RequestOptions): Promise<LeaseCheck> {
     return this.#lease.renew(options);
   }

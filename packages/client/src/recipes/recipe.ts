@@ -15,13 +15,15 @@ import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease } from "../api/lease.ts";
 import { keyBytes } from "../encoding.ts";
+import type { RecipeLeaseStore } from "../lease/store.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { Warn } from "../supervision/warnings.ts";
 import type { WorkPorts } from "./runWithLease.ts";
 
-export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
+export interface RecipePorts extends Pick<Cluster, "kv">, WorkPorts {
+  readonly lease: RecipeLeaseStore;
   readonly requestTimeoutMs: number;
   readonly sessionTtlMs: number;
   /** The default of every `holder` option. `lease.acquire` applies it by itself. */

@@ -220,7 +220,7 @@ function scheduleRow(store: StoreState, pair: StoredKeyValue, request: ViewReque
   };
 }
 
-/** Lists the history of a schedule, newest first. The requested prefix is `NAME#history/`. */
+/** Lists the history of a schedule, newest first. The requested prefix is `NAME#`. */
 export const runsView: View<RunRow> = {
   root: recipeKey("run", ""),
   pageSize: 25,

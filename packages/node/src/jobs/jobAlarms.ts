@@ -3,7 +3,7 @@
  * The node looks for alarms only while one of them asks.
  */
 
-import type { Clock, Steps } from "@quorate/base";
+import { type Clock, type Steps, showTime } from "@quorate/base";
 import { describeWait, type Metric } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
 import { listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
@@ -11,6 +11,7 @@ import {
   attemptsIn,
   attemptsPrefix,
   type ByteString,
+  isAhead,
   maxLeaseNameBytes,
   mayRead,
   type ResponseBody,
@@ -26,7 +27,7 @@ import { parseJson, selectNames, textOf } from "./userData.ts";
 export interface Alarm {
   readonly kind: "schedule" | "queue" | "lead" | "shards";
   readonly name: string;
-  readonly problem: "failing" | "overdue" | "deadLetters" | "backlog" | "waiting";
+  readonly problem: "failing" | "overdue" | "ahead" | "deadLetters" | "backlog" | "waiting";
   /** Contains no data of the job except its name, so the `monitor` role may read it. */
   readonly message: string;
   /** Requires read permission for the job. */
@@ -79,6 +80,12 @@ export function scheduleAlarms(
   if (failures > 0) {
     const text = failures === 1 ? "failed in its last run" : `failed in its last ${failures} runs`;
     alarms.push({ ...alarm("failing", text), error: textOf(state.lastRun?.error, 500) });
+  }
+  if (isAhead(state, nowMs)) {
+    const text =
+      `skips all occurrences until ${showTime(state.cursorMs)}, because a runner's clock has shown that time. ` +
+      'Correct the clocks, and run "quorate schedule rewind"';
+    alarms.push(alarm("ahead", text));
   }
   if (state.nextMs === null) return alarms;
   const { grants = [], past = [] } = store.leases.get(key) ?? {};
@@ -270,7 +277,7 @@ export function alarmMetric(alarms: readonly Alarm[]): Metric {
   return {
     name: "job_alarm",
     kind: "gauge",
-    help: "1 for each job that is failing, overdue or waiting, or has dead letters or an old backlog",
+    help: "1 for each job that is failing, overdue, ahead or waiting, or has dead letters or an old backlog",
     samples: [...distinct.values()].map(({ kind, name, problem }) => ({
       labels: { kind, name, problem },
       value: 1,

@@ -245,10 +245,14 @@ function once(application: Application): Recipe {
     await sleep(Math.random() * 3_000);
     const unit = `${name}/${Math.floor(Date.now() / 3_000)}`;
     const { cluster } = replica;
-    const { result } = await cluster.once(unit, async (lease) => {
-      await replica.work({ ...under(lease), unit });
-      return `${replica.id} in term ${lease.term}`;
-    });
+    const { result } = await cluster.once(
+      unit,
+      async (lease) => {
+        await replica.work({ ...under(lease), unit });
+        return `${replica.id} in term ${lease.term}`;
+      },
+      { retentionMs: Infinity },
+    );
     const first = results.get(unit) ?? result;
     application.require(result === first, "a key has one result", () => `${unit}: ${first}, and ${result}`);
     results.set(unit, first);

@@ -5,9 +5,11 @@ import {
   cancelledTrigger,
   type Expression,
   expressionKey,
+  isAhead,
   isSameExpression,
   pauseKey,
   requestPrefix,
+  rewindKey,
   triggerKey,
 } from "@quorate/protocol";
 import type { RunProgress } from "../../api/schedule.ts";
@@ -29,7 +31,6 @@ const maxConcurrentRuns = 16;
 const maxSleepMs = 3_600_000;
 /** How often a runner looks at a problem again while the problem lasts. */
 const recheckMs = 1_000;
-const maxClockSkewMs = 60_000;
 /** A run without a timeout is reported once it has blocked later runs for this long. */
 const reportBlockedAfterMs = 10_000;
 /** How long the application has to make a change on the runner too, after another replica has made it. */
@@ -181,6 +182,8 @@ class Runner {
     const nowMs = ports.clock.wallMs();
     const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
     if (!writer.follows(this.#requests.expression)) return this.#adoptExpression();
+    const rewindMs = this.#rewindMs(nowMs);
+    if (rewindMs !== undefined) return writer.rewind(rewindMs).then(() => this.#readRequests());
     const hasRoom = this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
     const trigger = this.#waitingTrigger(nowMs);
     const hasProblem = [this.#checkClock(nowMs), this.#checkBlocked(!hasRoom, nowMs)].includes(true);
@@ -213,6 +216,16 @@ class Runner {
       if (overlap === "cancel") this.#runs.cancel(() => true);
     }
     return this.#sleep(recheckMs);
+  }
+
+  /** Returns the time to rewind to, if that was requested and cannot start an active run a second time. */
+  #rewindMs(nowMs: number): number | undefined {
+    const { plan, writer } = this.#context;
+    const request = this.#request(rewindKey(plan.name));
+    if (request === undefined) return undefined;
+    // A runner whose own clock is behind must not repeat the past.
+    const toMs = Math.max(nowMs, Number(request.value) || 0);
+    return writer.state.active.some(({ scheduledMs }) => scheduledMs > toMs) ? undefined : toMs;
   }
 
   /** Waits for the attempts that were running when the runner began to stop. */
@@ -275,12 +288,12 @@ class Runner {
   #checkClock(nowMs: number): boolean {
     const { task, writer } = this.#context;
     const { cursorMs } = writer.state;
-    const isStalled = cursorMs - nowMs > maxClockSkewMs;
+    const isStalled = isAhead(writer.state, nowMs);
     if (!isStalled) task.clearProblem("stalled");
     else {
       const message =
         `Occurrences up to ${new Date(cursorMs).toJSON()} are already recorded as handled, but the local clock ` +
-        "shows an earlier time. Correct the clocks. To reset the schedule, remove it and start it again.";
+        "shows an earlier time. Correct the clocks. If a clock was ahead, call rewind() on the schedule.";
       task.setWarning("stalled", new QuorateError("INVALID_STATE", message));
     }
     return isStalled;

@@ -8,12 +8,15 @@ import { AbortScope, type Backoff, QuorateError, retry } from "@quorate/base";
 import {
   cancelKey,
   cancelledTrigger,
+  controlKey,
   expressionKey,
+  historyPrefix,
+  isAhead,
   isSameExpression,
   maxLeaseDataBytes,
   maxRequestTimeoutMs,
   pauseKey,
-  runKey,
+  rewindKey,
   type ScheduleState,
   type StoredRun,
   scheduleKey,
@@ -166,10 +169,7 @@ export class StateWriter {
   async finish(ended: StoredRun, result: RunResult, end?: AttemptEnd): Promise<void> {
     const { crashesIfHit, isRunning, retryMs, ...run } = ended;
     const record = this.#recordOf(run, result);
-    const ops = [
-      { delete: this.#key(`checkpoint/${run.id}`) },
-      { delete: cancelKey(this.#plan.name, run.id) },
-    ];
+    const ops = [{ delete: this.#checkpointKey(run.id) }, { delete: cancelKey(this.#plan.name, run.id) }];
     await this.#append(record, (state) => ({
       active: state.active.filter(({ id }) => id !== run.id),
       crashesInRow: crashesInRowAfter(state, run.id, end),
@@ -225,6 +225,14 @@ export class StateWriter {
     }));
   }
 
+  /** Answers a request to rewind. Moves the cursor back to `nowMs` if it is far ahead. */
+  rewind(nowMs: number): Promise<boolean> {
+    return this.#write((state) => ({
+      ...(isAhead(state, nowMs) && cursorAt(this.nextAfter, nowMs)),
+      ops: [{ delete: rewindKey(this.#plan.name) }],
+    }));
+  }
+
   /** If a checkpoint fails, the job receives the error. Other writes are not affected. */
   async checkpoint(id: string, data: Value, options: RequestOptions): Promise<void> {
     const { length } = encodeValue(data, "checkpoint").bytes;
@@ -234,7 +242,7 @@ export class StateWriter {
         `The checkpoint has ${length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
       );
     }
-    const put = { put: this.#key(`checkpoint/${id}`), value: copyValue(data, "checkpoint") as Value };
+    const put = { put: this.#checkpointKey(id), value: copyValue(data, "checkpoint") as Value };
     const earlier = this.#writes;
     const written = earlier.then(() => this.#commit(put, options));
     this.#writes = Promise.allSettled([written]).then(() => earlier);
@@ -245,7 +253,7 @@ export class StateWriter {
   async lastCheckpoint(id: string, options: RequestOptions): Promise<unknown> {
     using scope = new AbortScope(this.#lease.signal, options.signal);
     const request = { timeoutMs: maxRequestTimeoutMs, ...options, signal: scope.signal };
-    return (await this.#ports.kv.get(this.#key(`checkpoint/${id}`), request))?.value;
+    return (await this.#ports.kv.get(this.#checkpointKey(id), request))?.value;
   }
 
   #recordOf(run: RunProgress, result: RunResult): RunRecord {
@@ -347,7 +355,7 @@ export class StateWriter {
   }
 
   #recordKey(number: number): string {
-    return this.#key(`history/${String(number).padStart(16, "0")}`);
+    return historyPrefix(this.#plan.name) + String(number).padStart(16, "0");
   }
 
   /** Moves the cursor past occurrences. That is right only while their expression is the current one. */
@@ -359,8 +367,8 @@ export class StateWriter {
     return { ...cursorAt(this.nextAfter, cursorMs), conditions: [isUnchanged, ...conditions] };
   }
 
-  #key(part: string): string {
-    return runKey(this.#plan.name, part);
+  #checkpointKey(id: string): string {
+    return controlKey(this.#plan.name, `checkpoint/${id}`);
   }
 }
 

@@ -32,7 +32,7 @@ export function Schedules({ prefix, name, perform }: Props): VNode {
           </>
         )}
       </List>
-      <List<RunRow> title="History" path="runs" prefix={`${name}#history/`} empty="No run has finished.">
+      <List<RunRow> title="History" path="runs" prefix={`${name}#`} empty="No run has finished.">
         {({ rows, nowMs }) => <Table rows={rows} id="key" columns={runColumns(nowMs)} />}
       </List>
     </>
