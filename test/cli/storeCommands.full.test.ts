@@ -1,5 +1,7 @@
 /** Tests `quorate watch`, `txn`, `limits` and historical reads against a real cluster. */
 import { execFile, spawn, spawnSync } from "node:child_process";
+import { systemClock } from "@quorate/base";
+import { type Cluster, connect } from "@quorate/client";
 import { describe, expect, it } from "vitest";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";
@@ -54,6 +56,51 @@ describe("the store's commands", () => {
       expect(result).toMatchObject({ status: 2, stderr: expect.stringMatching(/utf-8/i) });
     },
   );
+
+  it("free a prefix that is too large for one transaction, and a whole queue", async () => {
+    await using cluster = await RealCluster.start({ size: 1 });
+    const client = await cluster.client();
+    for (let batch = 0; batch < 1_100; batch += 1) {
+      const then = Array.from({ length: 128 }, (_, n) => ({ put: `quorate/once/${batch}/${n}`, value: 1 }));
+      await client.kv.txn({ then });
+    }
+    await client.kv.put("quorate/once0", 1);
+    const mail = client.queue("mail");
+    for (const options of [
+      { orderingKey: "a" },
+      { orderingKey: "a" },
+      { orderingKey: "a" },
+      {},
+      { delayMs: 1e6 },
+    ])
+      await mail.send(1, options);
+    await mail.receive();
+    expect((await quorate(cluster, ["delete", "--prefix", "quorate/once/"])).stdout).toBe("140800\n");
+    expect((await quorate(cluster, ["queue", "purge", "mail", "all"])).stdout).toBe("5\n");
+    expect((await client.kv.count({ prefix: "" })).count).toBe(1);
+  });
+
+  it("rewind all schedules that are ahead, and no others", async () => {
+    await using cluster = await RealCluster.start({ size: 1 });
+    const client = await cluster.client();
+    let aheadMs = 86_400_000;
+    const clock = { ...systemClock(), wallMs: () => Date.now() + aheadMs };
+    await using runner = connect({ endpoints: cluster.endpoints, clock });
+    const ran = new Set<string>();
+    const start = (owner: Cluster, name: string) =>
+      owner.schedule(name, "* * * * * *", () => ran.add(name).size, { onError() {} });
+    for (const name of ["a", "b"]) start(runner, name);
+    start(client, "c");
+    await until("all have run", () => ran.size === 3);
+    aheadMs = 0;
+    await until("the alarm is raised", async () =>
+      /"b" skips/.test((await quorate(cluster, ["status"])).stdout),
+    );
+    ran.clear();
+    expect((await quorate(cluster, ["schedule", "rewind"])).code).toBe(2);
+    expect((await quorate(cluster, ["schedule", "rewind", "--all"])).stdout).toBe("2\n");
+    await until("all run again", () => ran.size === 3);
+  });
 
   it("write keys with a TTL, and inspect and redrive queues", async () => {
     await using cluster = await RealCluster.start({ size: 1, moreArguments: ["--small-revisions"] });

@@ -241,6 +241,10 @@ export function storeResults(
       kind: fc.constant("quotaExceeded" as const),
       neededBytes: naturals,
       quotaBytes: naturals,
+      largest: fc.subarray([
+        { kind: "once", queue: "", bytes: 2 ** 40 } as const,
+        { kind: "messages", queue: "mail", bytes: 1 } as const,
+      ]),
     }),
     fc.record({
       kind: fc.constant("limitsSet" as const),

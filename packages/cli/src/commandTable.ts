@@ -111,7 +111,7 @@ export const commandTable: readonly CommandSpec[] = [
     options: ["prefix", "all", "if-revision", ...connection],
     example: "--prefix jobs/",
     notes:
-      "Prints the number of deleted keys. With --prefix or --all, deletes up to 131,072 keys atomically.",
+      "Prints the number of deleted keys. With --prefix or --all, deletes up to 131,072 keys atomically, and more in several steps.",
   },
   {
     usage: "list [PREFIX]",
@@ -200,6 +200,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Delete all messages in a state",
         options: connection,
         example: "mail dead",
+        notes: "If STATE is all, empties the queue.",
       },
     ],
   },
@@ -537,6 +538,15 @@ export const commandTable: readonly CommandSpec[] = [
         exitCodes: noSchedule,
         options: connection,
         example: "backup",
+      },
+      {
+        usage: "rewind [NAME]",
+        about: "Continue from the present after a clock was ahead",
+        exitCodes: noSchedule,
+        options: ["all", ...connection],
+        optionDescriptions: { all: "rewind every schedule that is ahead, and print their number" },
+        example: "backup",
+        notes: "Keeps the history. An occurrence that has run early runs again when it is due.",
       },
       {
         usage: "remove <NAME>",

@@ -12,6 +12,7 @@ export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
 export * from "./jobs.ts";
 export * from "./limits.ts";
+export * from "./quotaUse.ts";
 export * from "./rangeQuery.ts";
 export * from "./recipeKeys.ts";
 export * from "./requestCounts.ts";

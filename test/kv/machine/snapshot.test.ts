@@ -60,7 +60,12 @@ const resultsOfEachKind: readonly CommandResult[] = [
       { kind: "got", pair: aPair },
     ],
   },
-  { kind: "quotaExceeded", neededBytes: 2 ** 40, quotaBytes: 65_536 },
+  {
+    kind: "quotaExceeded",
+    neededBytes: 2 ** 40,
+    quotaBytes: 65_536,
+    largest: [{ kind: "once", queue: "", bytes: 9 }],
+  },
   { kind: "tooLarge", reason: "much" },
   { kind: "limitsSet", limits: { historyRevisions: 1, historyBytes: 4_096, quotaBytes: 65_536 } },
   { kind: "leaseGranted", term: 3 },

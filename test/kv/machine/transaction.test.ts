@@ -1,4 +1,4 @@
-import { hashState, quotaAlarm } from "@quorate/kv/machine";
+import { hashState, quotaWarning } from "@quorate/kv/machine";
 import {
   type Command,
   encodeProposal,
@@ -172,9 +172,9 @@ describe("the quota", () => {
     const log = createLog();
     log.run({ kind: "setLimits", limits: { quotaBytes: 65_536 } });
     expect(log.run(put("a", new Uint8Array(30_000))).kind).toBe("put");
-    expect(quotaAlarm(log.state)).toBeUndefined();
+    expect(quotaWarning(log.state)).toBeUndefined();
     expect(log.run(put("b", new Uint8Array(30_000))).kind).toBe("put");
-    expect(quotaAlarm(log.state)).toContain("of its quota of 65536");
+    expect(quotaWarning(log.state)).toContain("of its quota of 65536");
     expectNothingChanged(log, put("c", new Uint8Array(10_000)), "quotaExceeded");
     expectNothingChanged(
       log,

@@ -1,10 +1,11 @@
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
-import { errorText, QuorateError } from "@quorate/base";
+import { afterEffect, errorCode, errorText, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
   KeySet,
   KeyValue,
+  KeyValueStore,
   Page,
   Txn,
   Value,
@@ -145,13 +146,38 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
     throw new UsageError("--if-revision cannot be used with --prefix or --all.");
   const condition = writeCondition(options);
   const result = await withCluster(connectionOptions(options), async (cluster) =>
-    prefix !== undefined ? cluster.kv.deleteRange({ prefix }) : cluster.kv.delete(key, condition),
+    prefix !== undefined ? deleteKeys(cluster.kv, prefix) : cluster.kv.delete(key, condition),
   );
   const { revision, deleted } = result;
   if (options.json) process.stdout.write(`${JSON.stringify({ revision, deleted })}\n`);
   if (deleted === false) throw notFound(key, "--prefix PREFIX");
   if (!options.json) process.stdout.write(`${Number(deleted)}\n`);
   return exitCodes.done;
+}
+
+/** Deletes the keys atomically if one transaction can do so, and otherwise page by page. */
+async function deleteKeys(kv: KeyValueStore, prefix: string): Promise<{ revision: number; deleted: number }> {
+  try {
+    return await kv.deleteRange({ prefix });
+  } catch (error) {
+    if (errorCode(error) !== "TOO_LARGE") throw error;
+  }
+  const total = { revision: 0, deleted: 0 };
+  try {
+    // The pages have no common revision, because the deletes soon push it out of the history.
+    for (let isLast = false; !isLast; ) {
+      const { entries, cursor } = await kv.list({ prefix }, { keysOnly: true, limit: 10_000 });
+      isLast = cursor === undefined;
+      const from = entries[0]?.keyBytes;
+      const to = entries.at(-1)?.keyBytes;
+      const { revision, deleted } = await kv.deleteRange(isLast || !from || !to ? { prefix } : { from, to });
+      total.revision = revision;
+      total.deleted += deleted;
+    }
+  } catch (error) {
+    throw total.deleted === 0 ? error : afterEffect(error, `${total.deleted} keys were already deleted.`);
+  }
+  return total;
 }
 
 export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<number> {

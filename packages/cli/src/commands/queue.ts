@@ -43,8 +43,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       if (redriven > 0 || argument === undefined) return print({ redriven }, redriven);
       throw new CommandFailure(exitCodes.notFound, `There is no dead letter ${argument}.`);
     }
-    if (action === "purge")
-      return queue.purge(argument as MessageState).then((purged) => print({ purged }, purged));
+    if (action === "purge") return purge(queue, argument).then((purged) => print({ purged }, purged));
     if (action === "cancel") {
       if (await queue.cancel(selector)) return print({ cancelled: true });
       throw new CommandFailure(
@@ -56,6 +55,16 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     print({ isPaused: action === "pause" });
   });
   return exitCodes.done;
+}
+
+/** A message moves only to a later state of this list, unless a worker fails it. */
+const purgeOrder: readonly MessageState[] = ["delayed", "heldBack", "ready", "inFlight", "dead"];
+
+async function purge(queue: Queue, state: string | undefined): Promise<number> {
+  let purged = 0;
+  for (const each of state === "all" ? purgeOrder : [state as MessageState])
+    purged += await queue.purge(each);
+  return purged;
 }
 
 function selectorOf(id: string | undefined, deduplicationId: string | undefined): MessageSelector {

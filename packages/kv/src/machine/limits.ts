@@ -15,13 +15,18 @@ import {
   type ByteString,
   type CommandResult,
   defaultStoreLimits,
+  describeQuotaUses,
+  maxQuotaUses,
   maxRequestBytes,
+  type QuotaUse,
   type StoreLimits,
   storeLimitBounds,
 } from "@quorate/protocol";
 import { countForbidden } from "./access/forbidden.ts";
 import { charge, exceedsShare, heldBy, sharedKeyBytes, userShare } from "./accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
+import { compareKeys } from "./orderedMap.ts";
+import { queueOverheadBytes } from "./queueState.ts";
 import {
   type Acquisition,
   type ApplyContext,
@@ -37,6 +42,7 @@ import {
 const leaseOverheadBytes = 128;
 /** Leases may always use this share of the quota, so that a store full of keys does not stop locks and elections. */
 const leaseReserveShare = 1 / 16;
+const warningShare = 0.8;
 
 /** Lowering the quota below the current size deletes nothing. The store only rejects further growth. */
 export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
@@ -95,7 +101,7 @@ function bytesOfName(name: ByteString): number {
 export function quotaRefusal(context: ApplyContext, growth: number): CommandResult | undefined {
   const { state } = context;
   const isAboveShare = exceedsShare(context, "keyBytes", sharedGrowth(state, growth));
-  return isAboveShare || exceedsQuota(state, growth) ? quotaExceeded(state, growth) : undefined;
+  return isAboveShare || exceedsQuota(state, growth) ? quotaExceeded(context, growth) : undefined;
 }
 
 /** Like `quotaRefusal`, but always allows leases to use `leaseReserveShare` of the quota. */
@@ -107,7 +113,7 @@ export function leaseQuotaRefusal(context: ApplyContext, growth: number): Comman
     !(isLimited && heldBy(state, "leaseBytes", user) + growth > reserve * userShare);
   const isRefused =
     exceedsShare(context, "leaseBytes", growth) || (!fitsReserve && exceedsQuota(state, growth));
-  return isRefused ? quotaExceeded(state, growth) : undefined;
+  return isRefused ? quotaExceeded(context, growth) : undefined;
 }
 
 function sharedGrowth(state: StoreState, growth: number): number {
@@ -118,19 +124,50 @@ function exceedsQuota({ bytes, leaseBytes, limits }: StoreState, growth: number)
   return growth > 0 && bytes + leaseBytes + growth > limits.quotaBytes;
 }
 
-function quotaExceeded({ bytes, leaseBytes, limits }: StoreState, growth: number): CommandResult {
-  return { kind: "quotaExceeded", neededBytes: bytes + leaseBytes + growth, quotaBytes: limits.quotaBytes };
+function quotaExceeded({ state, isLimited }: ApplyContext, growth: number): CommandResult {
+  return {
+    kind: "quotaExceeded",
+    neededBytes: state.bytes + state.leaseBytes + growth,
+    quotaBytes: state.limits.quotaBytes,
+    // A user with limited access must not learn the names of other users' queues.
+    largest: largestUses(state, !isLimited),
+  };
 }
 
-/** Returns a warning if so little of the quota is free that a large write may be rejected. */
-export function quotaAlarm({ bytes, leaseBytes, queues, limits }: StoreState): string | undefined {
-  const { quotaBytes } = limits;
-  const usedBytes = bytes + leaseBytes;
-  if (quotaBytes - usedBytes >= Math.min(maxRequestBytes, quotaBytes / 10)) return undefined;
-  return (
-    `The store uses ${usedBytes} bytes of its quota of ${quotaBytes} ` +
-    `(keys: ${bytes - queues.bytes}, queues: ${queues.bytes}, leases: ${leaseBytes}). ` +
-    "Writes that would exceed the quota are rejected. " +
-    "Delete keys or messages, release leases, or raise the quota."
+/** Omits uses of less than a hundredth of the total, because freeing them would not help. */
+function largestUses(
+  { bytes, leaseBytes, recordBytes, queues }: StoreState,
+  namesQueues: boolean,
+): QuotaUse[] {
+  const uses = [...recordBytes].map(([kind, each]): QuotaUse => ({ kind, queue: "", bytes: each }));
+  const total = (list: readonly QuotaUse[]): number => list.reduce((sum, use) => sum + use.bytes, 0);
+  const named = (namesQueues ? queues.bySize.toArray(maxQuotaUses) : []).map(
+    ([[each, queue]]): QuotaUse => ({ kind: "messages", queue, bytes: each + queueOverheadBytes }),
   );
+  uses.push(
+    { kind: "keys", queue: "", bytes: bytes - queues.bytes - total(uses) },
+    { kind: "leases", queue: "", bytes: leaseBytes },
+    { kind: "messages", queue: "", bytes: queues.bytes - total(named) },
+    ...named,
+  );
+  // The order of `recordBytes` differs between nodes, so the sort must not depend on it.
+  return uses
+    .filter((use) => use.bytes > (bytes + leaseBytes) / 100)
+    .sort((a, b) => b.bytes - a.bytes || compareKeys(a.kind, b.kind))
+    .slice(0, maxQuotaUses);
+}
+
+export function quotaWarning(state: StoreState): string | undefined {
+  const { quotaBytes } = state.limits;
+  const usedBytes = state.bytes + state.leaseBytes;
+  if (usedBytes < warningShare * quotaBytes) return undefined;
+  return (
+    `The store uses ${Math.floor((100 * usedBytes) / quotaBytes)}% of its quota of ${quotaBytes} bytes. ` +
+    `Writes that would exceed the quota are rejected. ${describeQuotaUses(largestUses(state, true))}`
+  );
+}
+
+/** Returns true if so little of the quota is free that a large write may be rejected. */
+export function isNearlyFull({ bytes, leaseBytes, limits: { quotaBytes } }: StoreState): boolean {
+  return quotaBytes - bytes - leaseBytes < Math.min(maxRequestBytes, quotaBytes / 10);
 }

@@ -41,7 +41,7 @@ export function lowerBound(keys: readonly ByteString[], key: ByteString): number
 }
 
 /** Strings compare by code unit, and each code unit here is one byte. */
-function compareKeys(a: ByteString, b: ByteString): number {
+export function compareKeys(a: ByteString, b: ByteString): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 

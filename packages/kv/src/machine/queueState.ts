@@ -10,7 +10,13 @@
 import type { ByteString, CommandOf, Format, MessageState } from "@quorate/protocol";
 import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
 import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
-import { createKeyMap, createNumberMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
+import {
+  compareKeys,
+  createKeyMap,
+  createNumberMap,
+  createOrderedMap,
+  type OrderedMap,
+} from "./orderedMap.ts";
 
 /** Immutable, so views of the state can share it. */
 export interface Message {
@@ -102,6 +108,8 @@ export interface QueueState {
 export interface Queues {
   /** Use `mutableQueue` to modify a queue. */
   readonly byName: OrderedMap<ByteString, QueueState>;
+  /** The queues that have messages, largest first. */
+  readonly bySize: OrderedMap<readonly [bytes: number, name: ByteString], undefined>;
   /** The delayed messages of all queues, earliest first. */
   readonly delayed: OrderedMap<Message, undefined>;
   /** The messages in flight of all queues. */
@@ -125,11 +133,18 @@ export const queueOverheadBytes = 2_048;
 export function createQueues(): Queues {
   const delayed: Queues["delayed"] = createOrderedMap(byTime);
   const delivered: Queues["delivered"] = createOrderedMap((a, b) => a[0] - b[0] || a[1] - b[1]);
-  return { byName: createKeyMap(), delayed, delivered, bytes: 0 };
+  const bySize: Queues["bySize"] = createOrderedMap((a, b) => b[0] - a[0] || compareKeys(a[1], b[1]));
+  return { byName: createKeyMap(), bySize, delayed, delivered, bytes: 0 };
 }
 
-export function queuesView({ byName, delayed, delivered, bytes }: Queues): Queues {
-  return { byName: byName.clone(), delayed: delayed.clone(), delivered: delivered.clone(), bytes };
+export function queuesView({ byName, bySize, delayed, delivered, bytes }: Queues): Queues {
+  return {
+    byName: byName.clone(),
+    bySize: bySize.clone(),
+    delayed: delayed.clone(),
+    delivered: delivered.clone(),
+    bytes,
+  };
 }
 
 /** Returns the oldest message that a session has received and not answered. */
@@ -260,8 +275,13 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
   const message = after ?? before;
   if (message === undefined) return;
   const queue = mutableQueue(store, message.name);
+  const { name, bytes } = queue;
   if (before !== undefined) index(store, queue, before, -1);
   if (after !== undefined) index(store, queue, after, 1);
+  if (queue.bytes !== bytes) {
+    store.queues.bySize.delete([bytes, name]);
+    if (queue.bytes > 0) store.queues.bySize.set([queue.bytes, name], undefined);
+  }
   removeIfUnused(store, queue);
 }
 

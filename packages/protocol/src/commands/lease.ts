@@ -67,6 +67,8 @@ export const grantFields = {
   data: leaseData,
   /** How long the lease stays unavailable if it is lost instead of released. */
   lockDelayMs: integer(0, maxLockDelayMs),
+  /** Only affects the metrics, which always include an election. */
+  isElection: flag,
 };
 
 export type GrantFields = Shape<typeof grantFields>;

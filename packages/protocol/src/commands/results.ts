@@ -31,6 +31,7 @@ import {
   pairOverheadBytes,
   type StoreLimits,
 } from "../limits.ts";
+import { quotaUses } from "../quotaUse.ts";
 import { holderField, pairField, type StoredKeyValue, truncatedText } from "../types.ts";
 import { queueResults, receivedBytes } from "./queue.ts";
 import { transactionLimits } from "./txn.ts";
@@ -177,7 +178,7 @@ export const resultField = union({
   /** A store limit was reached. The command had no effect, but consumed its sequence number. */
   refused: { reason },
   /** The command would exceed the quota and had no effect. Deletes are always allowed. */
-  quotaExceeded: { neededBytes: nonNegative, quotaBytes: nonNegative },
+  quotaExceeded: { neededBytes: nonNegative, quotaBytes: nonNegative, largest: quotaUses },
   /** The command would read or delete too much at once, and had no effect. `reason` names the limit. */
   tooLarge: { reason },
   limitsSet: {
@@ -213,6 +214,8 @@ export function resultBytes(result: CommandResult): number {
     case "refused":
     case "tooLarge":
       return pairOverheadBytes + reasonBytes;
+    case "quotaExceeded":
+      return result.largest.reduce((sum, { queue }) => sum + queue.length, pairOverheadBytes);
     case "leaseUnavailable":
       return pairOverheadBytes + result.holder.length;
     default:

@@ -10,6 +10,7 @@
  */
 import type { ByteString, KeyExpiry } from "@quorate/protocol";
 import { createKeyMap, createOrderedMap, type OrderedMap } from "../orderedMap.ts";
+import { countKeyBytes, type KeyBytes } from "./keyBytes.ts";
 
 export interface KeyTimer {
   readonly key: ByteString;
@@ -38,9 +39,8 @@ export interface KeyTimers {
   readonly running: OrderedMap<Timer, undefined>;
 }
 
-interface Store {
+interface Store extends KeyBytes {
   readonly keyTimers: KeyTimers;
-  bytes: number;
 }
 
 const timerOverheadBytes = 128;
@@ -73,7 +73,7 @@ export function setKeyTimer(store: Store, key: ByteString, timer: KeyTimer | und
   const { byKey, pending, running } = store.keyTimers;
   const before = byKey.get(key);
   if (before === timer) return;
-  store.bytes += bytesOfTimer(key, timer?.expiry) - bytesOfTimer(key, before?.expiry);
+  countKeyBytes(store, key, bytesOfTimer(key, timer?.expiry) - bytesOfTimer(key, before?.expiry));
   if (before !== undefined) (before.dueMs === 0 ? pending : running).delete(before);
   if (timer === undefined) byKey.delete(key);
   else {

@@ -148,7 +148,7 @@ type InOtherSections =
   | "leases"
   | "machines";
 type PartlyHere = "keyTimers" | "history" | "queues";
-type Counts = "bytes" | "digest" | "leaseBytes" | "responseBytes" | "accounts" | "pastGrants";
+type Counts = "bytes" | "recordBytes" | "digest" | "leaseBytes" | "responseBytes" | "accounts" | "pastGrants";
 type Indexes = "aliases" | "idleLeases";
 type Local = "machineCode" | "supportedVersion" | "thresholds" | "generation";
 
