@@ -110,7 +110,7 @@ describe("a node's HTTP server", () => {
       isolation: "inline",
     })) as AssembledNode;
     ended.push(node);
-    await node.lease.acquire("job");
+    await node.election("job").campaign();
     const shown = async () => [
       (await get(node, "/ui/api/leases")).status,
       (await get(node, "/metrics")).body.includes('quorate_lease_term{name="job"}'),
@@ -171,7 +171,7 @@ describe("a node's HTTP server", () => {
     expect(body).toMatch(/^quorate_raft_role\{role="leader"\} 1$/m);
     expect(body).toMatch(/^quorate_raft_has_leader 1$/m);
     expect(body).toMatch(/^quorate_client_requests_completed_total\{kind="write"\} [1-9]/m);
-    expect(body).toMatch(/^quorate_client_session_remaining_seconds\{session="\d+"\} 1[0-5]\./m);
+    expect(body).toMatch(/^quorate_client_session_remaining_seconds 1[0-5]\./m);
     const names = new Set<string>();
     for (const line of body.trimEnd().split("\n")) {
       const match =
@@ -234,7 +234,7 @@ describe("a node's HTTP server", () => {
       "b/\xfe",
       "b/\xff",
     ])
-      stored.set(name, { ...stored.get("web")!, name });
+      stored.set(name, { ...stored.get("web")!, name, transitions: 10 });
     const { body } = await get(cluster, "/metrics");
     const namesOf = (metric: string) =>
       [...body.matchAll(new RegExp(`^quorate_${metric}{name="(.*)"}`, "gm"))].map(([, name]) => String(name));

@@ -25,7 +25,10 @@ export interface ClusterMetrics {
   };
   /** Work that is still running after its lease was lost. */
   readonly overdueWork: readonly OverdueWork[];
-  /** The 1,000 recipes that this client used most recently, sorted by kind and name. */
+  /**
+   * The recipes that are running, or that were used within an hour and have no `close()`, sorted by kind and name. Of
+   * each kind, only the 1,000 that were used most recently are kept.
+   */
   readonly recipes: readonly RecipeMetrics[];
   /** Up to 100 running recipes that cannot work. */
   readonly blockedRecipes: readonly RecipeProblem[];
@@ -43,6 +46,8 @@ export interface RecipeMetrics {
   /** The kind of recipe, such as `schedule`. */
   readonly recipe: string;
   readonly name: string;
+  /** The time from its first use to its latest one, or until now if it is in use. */
+  readonly usedMs: number;
   /** How many times each event has occurred in this client. */
   readonly events: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;

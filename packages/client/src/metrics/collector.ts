@@ -18,12 +18,13 @@ export interface MetricsSources {
 
 export class MetricsCollector {
   readonly leases: LeaseCounts;
-  readonly meters: RecipeMeters = new RecipeMeters();
+  readonly meters: RecipeMeters;
   readonly #parts: MetricsSources;
 
   constructor(parts: MetricsSources) {
     const { clock } = parts.router;
     this.#parts = parts;
+    this.meters = new RecipeMeters(clock);
     this.leases = new LeaseCounts(() => clock.bootMs());
   }
 

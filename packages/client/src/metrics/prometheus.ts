@@ -15,8 +15,11 @@ export function prometheusText(metrics: ClusterMetrics): string {
   return [...metricLines(metricsOf(metrics))].join("");
 }
 
-/** Limits the number of per-session and per-lease series. */
+/** Limits the number of per-lease series. */
 const maxListed = 1_000;
+/** A lock or a barrier gets series only after this time, because each request may use a new name. */
+export const minExportedMs = 60_000;
+const brieflyUsed = ["read_lock", "write_lock", "semaphore", "barrier", "double_barrier"];
 
 export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
   const { requests, failures, connections, leaderEndpoint, sessions, leases, overdueWork } = metrics;
@@ -70,10 +73,11 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     metric(
       "session_remaining_seconds",
       "gauge",
-      "Remaining validity of the last confirmed renewal",
+      "Shortest remaining validity of an open session",
       sessions.open
-        .slice(0, maxListed)
-        .map(({ id, remainingMs }) => ({ labels: { session: String(id) }, value: remainingMs / 1_000 })),
+        .map(({ remainingMs }) => ({ value: remainingMs / 1_000 }))
+        .sort((a, b) => a.value - b.value)
+        .slice(0, 1),
     ),
     ...leaseMetrics(leases),
     metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
@@ -87,8 +91,11 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
 }
 
 function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {
+  const lasting = recipes.filter(
+    ({ recipe, usedMs }) => usedMs >= minExportedMs || !brieflyUsed.includes(recipe),
+  );
   const each = (label: "event" | "gauge"): readonly Sample[] =>
-    recipes.flatMap(({ recipe, name, ...values }) =>
+    lasting.flatMap(({ recipe, name, ...values }) =>
       Object.entries(values[`${label}s`]).map(([key, value]) => ({
         labels: { recipe, name, [label]: key },
         value,
@@ -126,7 +133,8 @@ export function histogramSamples(
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
   // This client may hold several grants of one shared lease. Export only the newest, because the grants would have the
   // same labels and Prometheus rejects duplicate series.
-  const newest = [...new Map(held.map((lease) => [lease.name, lease])).values()];
+  const lasting = held.filter(({ heldMs }) => heldMs >= minExportedMs);
+  const newest = [...new Map(lasting.map((lease) => [lease.name, lease])).values()];
   const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
     newest.slice(0, maxListed).flatMap((lease) => {
       const found = value(lease);

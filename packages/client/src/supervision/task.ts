@@ -123,7 +123,7 @@ export class SupervisedTask<Context = never> {
   constructor(supervisor: TaskOwner, options: TaskOptions<Context>) {
     this.options = options;
     this.clock = supervisor.ports.clock;
-    this.meter = supervisor.ports.meters.of(options.recipe, options.name);
+    this.meter = supervisor.ports.meters.open(options.recipe, options.name, this.#ended.signal);
     this.subject = `${options.recipe} ${JSON.stringify(options.name)}`;
     this.#supervisor = supervisor;
     this.#interrupted = new AbortScope(options.signal, this.#ended.signal);

@@ -1,17 +1,18 @@
 /** The node's Prometheus metrics. Counters are updated when events occur, and gauges are computed on each scrape. */
 
-import { type Clock, release, type Steps } from "@quorate/base";
+import { type Clock, type Notice, release, type Steps } from "@quorate/base";
 import {
   type ClusterMetrics,
   histogramSamples,
   type Metric,
   metricLines,
   metricsOf,
+  minExportedMs,
   requestLatencySamples,
   type Sample,
 } from "@quorate/client/internal";
 import type { ClientServer, MachineHost } from "@quorate/kv";
-import { createKeyMap, getLease, machineSizes, revision } from "@quorate/kv/machine";
+import { createKeyMap, getLease, machineSizes, revision, type StoreState } from "@quorate/kv/machine";
 import {
   type ByteString,
   type CommandResult,
@@ -41,6 +42,9 @@ export interface MetricSources {
 const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
 /** Limits how many leases, schedules or queues get their own time series, so that the response is bounded. */
 const maxNames = 1_000;
+/** A lock that is granted this often has a lasting name, however briefly it is held. */
+const minExportedGrants = 10;
+const leasesPerStep = 256;
 /** What can precede a role's prefix in the name of a lease. */
 const leaseRoots = [
   "",
@@ -141,11 +145,7 @@ export class NodeMetrics {
         "1 if this node is ready, as reported by /readyz",
         Number(status.notReadyReason === undefined),
       ),
-      gauge(
-        "quorum_at_risk",
-        "1 if voters are missing, and the cluster cannot lose another (leader only)",
-        Number(this.#sources.server.membership.warnings().some(({ code }) => code === "QUORUM_AT_RISK")),
-      ),
+      warningMetric(this.#sources.server.warnings()),
       gauge("raft_term", "Current Raft term", status.term),
       {
         name: "raft_has_leader",
@@ -163,12 +163,6 @@ export class NodeMetrics {
       gauge("raft_commit_index", "Index of the last entry known to be committed", status.commitIndex),
       gauge("raft_applied_index", "Index of the last applied entry", status.appliedIndex),
       gauge("raft_compacted_index", "Index of the last compacted entry", status.compactedIndex),
-      gauge("raft_warnings", "Number of Raft warnings in this node's status", status.warnings.length),
-      gauge(
-        "raft_other_cluster",
-        "1 if this node has recently met a node of another cluster at a member's address",
-        Number(status.warnings.some(({ code }) => code === "OTHER_CLUSTER")),
-      ),
     ];
   }
 
@@ -320,14 +314,16 @@ export class NodeMetrics {
   }
 
   *#leases(limit: number): Steps<readonly Metric[]> {
-    const { host, server } = this.#sources;
+    const { host, server, clock } = this.#sources;
     const select = (names: { getPairOrNextHigher(from: ByteString): [ByteString, unknown] | undefined }) =>
       selectNames(host.store, leaseRoots, limit, (from) => names.getPairOrNextHigher(from)?.[0]);
     const allFlapping = createKeyMap<true>();
     for (const name of server.leadership.current?.ready?.flapping.names ?? [])
       yield void allFlapping.set(name, true);
     const flapping = yield* select(allFlapping);
-    const leases = (yield* select(host.store.leases))
+    // Elections are selected on their own, so that no number of other leases can displace one.
+    const { elections, others } = yield* exportedLeases(host.store, clock.wallMs());
+    const leases = [...(yield* select(elections)), ...(yield* select(others))]
       .filter((name) => host.store.leases.has(name))
       .map((name) => ({ ...getLease(host.store, name), name: textOfByteString(name) }));
     const each = (value: (lease: (typeof leases)[number]) => number): readonly Sample[] =>
@@ -375,6 +371,32 @@ export class NodeMetrics {
       },
     ];
   }
+}
+
+/** A name for each order or request must not become a time series, because Prometheus keeps each one for hours. */
+function* exportedLeases({ leases }: StoreState, wallMs: number) {
+  const elections = createKeyMap<true>();
+  const others = createKeyMap<true>();
+  let seen = 0;
+  for (const { name, grants, queue, transitions } of leases.clone().values()) {
+    if (++seen % leasesPerStep === 0) yield;
+    const first = grants[0] ?? queue[0];
+    if (first === undefined) continue;
+    const isLasting = transitions >= minExportedGrants || wallMs - (first.fromMs || wallMs) >= minExportedMs;
+    if (first.isElection) elections.set(name, true);
+    else if (isLasting) others.set(name, true);
+  }
+  return { elections, others };
+}
+
+function warningMetric(warnings: readonly Notice[]): Metric {
+  const codes = new Set(warnings.map(({ code }) => code));
+  return {
+    name: "warning",
+    kind: "gauge",
+    help: "1 for each code among the current warnings of this node",
+    samples: [...codes].map((code) => ({ labels: { code }, value: 1 })),
+  };
 }
 
 function peers({ peers: list }: NodeStatus): readonly Metric[] {
@@ -432,11 +454,6 @@ function credentials(status: CredentialStatus | undefined): readonly Metric[] {
         value: expiresAtMs / 1_000,
       })),
     },
-    gauge(
-      "credentials_reload_failed",
-      "1 if the credential files are invalid and the previous credentials are in use",
-      Number(status?.reloadError !== undefined),
-    ),
   ];
 }
 
