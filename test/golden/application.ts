@@ -49,7 +49,7 @@ export async function writeData(cluster: Cluster): Promise<Record<string, unknow
   await cluster.roles.add("reader", { read: ["keys/"] });
   await cluster.users.add("app", { roles: ["reader"], withToken: false });
   await cluster.queue("mail").send({ to: "a" }, { orderingKey: "a", deduplicationId: "1" });
-  await cluster.once("migration", () => ({ rows: 3 }));
+  await cluster.once("migration", () => ({ rows: 3 }), { retentionMs: Infinity });
   await cluster.lock("export").run((lease) => lease.checkpoint({ row: 7 }));
   await cluster.barrier("maintenance").set();
   // Reading the signal tells the client that the lease is held on purpose.
@@ -102,7 +102,7 @@ export async function readData(cluster: Cluster): Promise<object> {
     ]),
     users: await cluster.users.list(),
     messages: await cluster.queue("mail").peek("ready"),
-    once: await cluster.once("migration", () => ({ rows: 0 })),
+    once: await cluster.once("migration", () => ({ rows: 0 }), { retentionMs: Infinity }),
     checkpoint: await cluster.lock("export").run((lease) => lease.lastCheckpoint()),
     barrier: await cluster.barrier("maintenance").isSet(),
     schedule: await schedule.info(),

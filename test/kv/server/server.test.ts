@@ -76,7 +76,7 @@ describe("a hello", () => {
   it("with an unsupported version is rejected with both version ranges", () => {
     const answer = server.accept(clientHello({ min: 7, max: 9 }), { kind: "open" });
     expect(answer).toMatchObject({ kind: "refuse", code: "VERSION" });
-    expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*5-5/);
+    expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*6-6/);
   });
 
   it("with an unknown role is rejected", () => {
