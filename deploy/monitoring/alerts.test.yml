@@ -131,10 +131,10 @@ tests:
   - name: QuorateQuorumAtRisk fires
     interval: 1m
     input_series:
-      - series: 'quorate_quorum_at_risk{job="quorate",instance="a"}'
-        values: 0x5 1x4 0 1 0x17
-      - series: 'quorate_quorum_at_risk{job="quorate",instance="b"}'
-        values: 0x12 1x3 0 1x12
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",instance="a"}'
+        values: stale _x5 1x4 stale 1 stale _x17
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",instance="b"}'
+        values: stale _x12 1x3 stale 1x12
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
@@ -143,10 +143,10 @@ tests:
   - name: QuorateQuorumAtRisk does not fire
     interval: 1m
     input_series:
-      - series: 'quorate_quorum_at_risk{job="quorate",instance="a"}'
-        values: 0x10 1x5 0x13
-      - series: 'quorate_quorum_at_risk{job="quorate",instance="b"}'
-        values: 0x16 1x2 0x10
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",instance="a"}'
+        values: stale _x10 1x5 stale _x13
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",instance="b"}'
+        values: stale _x16 1x2 stale _x10
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
@@ -154,12 +154,12 @@ tests:
   - name: QuorateQuorumAtRisk follows the leader to a pod with other labels
     interval: 1m
     input_series:
-      - series: 'quorate_quorum_at_risk{job="quorate",namespace="prod",instance="a",node="x"}'
-        values: 1x12 0x17
-      - series: 'quorate_quorum_at_risk{job="quorate",namespace="prod",instance="b",node="y"}'
-        values: 0x12 1x17
-      - series: 'quorate_quorum_at_risk{job="quorate",namespace="staging",instance="a"}'
-        values: 0x30
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",namespace="prod",instance="a",node="x"}'
+        values: 1x12 stale _x17
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",namespace="prod",instance="b",node="y"}'
+        values: stale _x12 1x17
+      - series: 'quorate_warning{code="QUORUM_AT_RISK",job="quorate",namespace="staging",instance="a"}'
+        values: stale _x30
     promql_expr_test:
       - expr: sum by (job, namespace) (count_over_time(ALERTS{alertname="QuorateQuorumAtRisk",alertstate="firing"}[3h]))
         eval_time: 30m
@@ -167,7 +167,7 @@ tests:
   - name: QuorateTwoClusters fires
     interval: 1m
     input_series:
-      - series: 'quorate_raft_other_cluster{job="quorate",instance="a"}'
+      - series: 'quorate_warning{code="OTHER_CLUSTER",job="quorate",instance="a"}'
         values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
@@ -176,8 +176,8 @@ tests:
   - name: QuorateTwoClusters does not fire
     interval: 1m
     input_series:
-      - series: 'quorate_raft_other_cluster{job="quorate",instance="a"}'
-        values: 0x19 1 0x9
+      - series: 'quorate_warning{code="OTHER_CLUSTER",job="quorate",instance="a"}'
+        values: stale _x19 1 stale _x9
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
@@ -319,82 +319,23 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
         exp_samples: []
-  - name: QuorateQuotaNearlyFull fires
+  - name: QuorateNodeWarning fires
     interval: 1m
     input_series:
-      - series: 'quorate_store_used_bytes{job="quorate",instance="a"}'
-        values: 81x30
-      - series: 'quorate_store_quota_bytes{job="quorate",instance="a"}'
-        values: 100x30
+      - series: 'quorate_warning{code="QUOTA_LOW",job="quorate",instance="a"}'
+        values: 1x30
+      - series: 'quorate_warning{code="CERTIFICATE_EXPIRING",job="quorate",instance="a"}'
+        values: 1x30
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m
-        exp_samples: [{ labels: '{alertname="QuorateQuotaNearlyFull"}', value: 1 }]
-  - name: QuorateQuotaNearlyFull does not fire
+        exp_samples: [{ labels: '{alertname="QuorateNodeWarning"}', value: 2 }]
+  # A peer restarts.
+  - name: QuorateNodeWarning does not fire
     interval: 1m
     input_series:
-      - series: 'quorate_store_used_bytes{job="quorate",instance="a"}'
-        values: 79x30
-      - series: 'quorate_store_quota_bytes{job="quorate",instance="a"}'
-        values: 100x30
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
-        eval_time: 20m
-        exp_samples: []
-  - name: QuorateQuotaExceedsMemory fires
-    interval: 1m
-    input_series:
-      - series: 'quorate_memory_needed_bytes{job="quorate",instance="a"}'
-        values: 384x30
-      - series: 'quorate_memory_limit_bytes{job="quorate",instance="a"}'
-        values: 256x30
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
-        eval_time: 20m
-        exp_samples: [{ labels: '{alertname="QuorateQuotaExceedsMemory"}', value: 1 }]
-  - name: QuorateQuotaExceedsMemory does not fire
-    interval: 1m
-    input_series:
-      - series: 'quorate_memory_needed_bytes{job="quorate",instance="a"}'
-        values: 384x30
-      - series: 'quorate_memory_limit_bytes{job="quorate",instance="a"}'
-        values: 512x30
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
-        eval_time: 20m
-        exp_samples: []
-  - name: QuorateLimitNearlyReached fires
-    interval: 1m
-    input_series:
-      - series: 'quorate_limit_usage_ratio{job="quorate",instance="a",limit="watches"}'
-        values: 0.81x30
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
-        eval_time: 20m
-        exp_samples: [{ labels: '{alertname="QuorateLimitNearlyReached"}', value: 1 }]
-  - name: QuorateLimitNearlyReached does not fire
-    interval: 1m
-    input_series:
-      - series: 'quorate_limit_usage_ratio{job="quorate",instance="a",limit="watches"}'
-        values: 0.79x30
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
-        eval_time: 20m
-        exp_samples: []
-  - name: QuorateCertificateExpiring fires
-    interval: 1m
-    input_series:
-      - series: 'quorate_certificate_expiry_timestamp_seconds{job="quorate",instance="a"}'
-        values: 1000000x30
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
-        eval_time: 20m
-        exp_samples: [{ labels: '{alertname="QuorateCertificateExpiring"}', value: 1 }]
-  - name: QuorateCertificateExpiring does not fire
-    interval: 1m
-    input_series:
-      - series: 'quorate_certificate_expiry_timestamp_seconds{job="quorate",instance="a"}'
-        values: 2000000x30
+      - series: 'quorate_warning{code="LINK_BROKEN",job="quorate",instance="a"}'
+        values: _x17 1x3 stale
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",job!=""})
         eval_time: 20m

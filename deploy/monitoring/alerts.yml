@@ -26,14 +26,14 @@ groups:
           runbook: docs/reference/alerts.md#quoratenoleader
       - alert: QuorateQuorumAtRisk
         # Every rolling restart puts the quorum at risk for a while, and a crash loop ends the risk for moments.
-        expr: sum_over_time((max by (job, namespace) (quorate_quorum_at_risk))[15m:1m]) >= 10
+        expr: sum_over_time((max by (job, namespace) (quorate_warning{code="QUORUM_AT_RISK"}))[15m:1m]) >= 10
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "The cluster could not lose another voter for 10 of the last 15 minutes."
           runbook: docs/reference/alerts.md#quoratequorumatrisk
       - alert: QuorateTwoClusters
-        expr: quorate_raft_other_cluster == 1
+        expr: quorate_warning{code="OTHER_CLUSTER"} == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -78,34 +78,14 @@ groups:
         annotations:
           summary: "Member {{ $labels.peer }} is more than 1,000 entries behind the leader."
           runbook: docs/reference/alerts.md#quoratememberlagging
-      - alert: QuorateQuotaNearlyFull
-        expr: quorate_store_used_bytes / quorate_store_quota_bytes > 0.8
+      - alert: QuorateNodeWarning
+        # The omitted codes have alerts of their own.
+        expr: quorate_warning{code!~"QUORUM_AT_RISK|OTHER_CLUSTER|DISK_LOW|DISK_STALLED"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The store on {{ $labels.instance }} uses more than 80% of its quota."
-          runbook: docs/reference/alerts.md#quoratequotanearlyfull
-      - alert: QuorateQuotaExceedsMemory
-        expr: quorate_memory_needed_bytes > quorate_memory_limit_bytes
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "A full store would not fit into the memory of {{ $labels.instance }}."
-          runbook: docs/reference/alerts.md#quoratequotaexceedsmemory
-      - alert: QuorateLimitNearlyReached
-        expr: quorate_limit_usage_ratio > 0.8
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "Clients of {{ $labels.instance }} use more than 80% of the limit {{ $labels.limit }}, or of a share of it."
-          runbook: docs/reference/alerts.md#quoratelimitnearlyreached
-      - alert: QuorateCertificateExpiring
-        expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "A certificate on {{ $labels.instance }} expires within 14 days."
-          runbook: docs/reference/alerts.md#quoratecertificateexpiring
+          summary: "{{ $labels.instance }} has the warning {{ $labels.code }}."
+          runbook: docs/reference/alerts.md#quoratenodewarning
       - alert: QuorateBackupFailing
         # The run that was last due has not succeeded, and the chart ends a run after 30 minutes. A success just before
         # it counts, because runs can follow each other without a gap. The ranges bridge a restart of kube-state-metrics.

@@ -97,7 +97,7 @@ it("pages and values are bounded, and a cursor cannot leave the prefix", async (
 
 it("skips invalid recipes, and recipes that the prefix covers only in part", async () => {
   const { cluster, get } = await start();
-  for (const key of ["queue/a", "shards/a#assignment", "schedule/a", "run/a#history/1", "group/a"])
+  for (const key of ["queue/a", "shards/a#assignment", "schedule/a", "run/a#1", "group/a"])
     await cluster.kv.put(`quorate/${key}`, "{");
   await cluster.queue("q").send(1);
   expect((await get("queues")).rows).toMatchObject([{ name: "q", ready: 1 }]);
@@ -140,7 +140,11 @@ it("raises an alarm for an overdue schedule and for one without a runner, unless
 it("a failing schedule raises an alarm until a run completes, and its history is paged", async () => {
   const { cluster, base, get, alarms } = await start();
   let job: () => void = fail;
-  const schedule = cluster.schedule("s", yearly, () => job(), { holder: "h", onError() {} });
+  const schedule = cluster.schedule("s", yearly, () => job(), {
+    holder: "h",
+    historyLimit: 30,
+    onError() {},
+  });
   const ids: string[] = [];
   for (let run = 0; run < 27; run += 1) ids.unshift((await schedule.trigger({ wait: true })).id);
   await alarms().toEqual([
@@ -149,8 +153,8 @@ it("a failing schedule raises an alarm until a run completes, and its history is
   expect(await (await fetch(`${base}/metrics`)).text()).toContain(
     'quorate_job_alarm{kind="schedule",name="s",problem="failing"} 1',
   );
-  const first = await get<Page<RunRow>>("runs?prefix=s%23history/");
-  const second = await get<Page<RunRow>>(`runs?prefix=s%23history/&cursor=${first.next}`);
+  const first = await get<Page<RunRow>>("runs?prefix=s%23");
+  const second = await get<Page<RunRow>>(`runs?prefix=s%23&cursor=${first.next}`);
   expect([...first.rows, ...second.rows].map(({ id }) => id)).toEqual(ids);
   expect(second.rows[1]).toMatchObject({ status: "failed", attempts: 1, holder: "h" });
   job = () => {};
@@ -287,7 +291,7 @@ it("shows only text and numbers if the fields of a recipe have other types", asy
   const run = { id: "r", status: odd, holder: odd, error: odd, finishedMs: odd, ...counts };
   const state = { ...(await idleState(cluster)), active: [{ ...run, crashesIfHit: 1 }] };
   await cluster.kv.put("quorate/schedule/idle", state);
-  await cluster.kv.put("quorate/run/idle#history/1", { ...run, status: "failed", attempts: odd });
+  await cluster.kv.put("quorate/run/idle#1", { ...run, status: "failed", attempts: odd });
   await cluster.kv.put("quorate/attempts/x", { failures: 1, reason: odd });
   await cluster.kv.put("quorate/group/g#m#1", Uint8Array.of(255));
   for (const path of ["schedules", "runs", "groups"]) {

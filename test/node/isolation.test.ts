@@ -1,6 +1,6 @@
 /** The parts of isolation that need no thread. `test/node/processes/isolation.alone.full.test.ts` runs real ones. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { type Clock, QuorateError, silentLogger } from "@quorate/base";
+import { type Clock, QuorateError } from "@quorate/base";
 import { join } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it } from "vitest";
@@ -92,7 +92,6 @@ describe("a link", () => {
 
 describe("the delay monitor", () => {
   function started(shared: DelayOptions["shared"]) {
-    const logged: string[] = [];
     const clock = virtualClock();
     const state = { firedTimers: 0, isPoolBusy: false };
     const after: Clock["after"] = (delayMs, fn) =>
@@ -102,7 +101,6 @@ describe("the delay monitor", () => {
       });
     const monitor = new DelayMonitor(
       { ...clock, after },
-      { ...silentLogger, warn: (_, message) => logged.push(message) },
       { shared, thresholdMs: 100, probe: (done) => state.isPoolBusy || clock.after(0, done) },
     );
     monitor.start();
@@ -112,18 +110,19 @@ describe("the delay monitor", () => {
         clock.stall(0);
       }
     }
-    return { monitor, logged, clock, state, pass };
+    return { monitor, clock, state, pass };
   }
 
-  it("warns once about repeated blocking, does not blame the pool, and recovers", () => {
-    const { monitor, logged, clock, pass } = started({ eventLoop: true, threadPool: true });
+  it("warns about repeated blocking, does not blame the pool, and recovers", () => {
+    const { monitor, clock, pass } = started({ eventLoop: true, threadPool: true });
     // One pause is not enough for a warning, however many timers it delays.
     for (const delayMs of [150, 200]) monitor.clock.after(delayMs, () => {});
     clock.stall(500);
-    expect(logged).toEqual([]);
+    expect(monitor.warnings()).toEqual([]);
     for (let n = 0; n < 20; n += 1) clock.stall(500);
-    expect(logged).toEqual([expect.stringMatching(/400 ms.*"worker"/)]);
-    expect(monitor.warnings()).toEqual([{ code: "EVENT_LOOP_DELAYED", message: logged[0] }]);
+    expect(monitor.warnings().map(String)).toEqual([
+      expect.stringMatching(/^EVENT_LOOP_DELAYED: .*400 ms.*"worker"/),
+    ]);
     pass(60_000);
     expect(monitor.warnings()).toEqual([]);
   });
@@ -131,21 +130,23 @@ describe("the delay monitor", () => {
   it.each([true, false])(
     "measures a pool that never responds, and warns only if it is shared (%s)",
     (threadPool) => {
-      const { monitor, logged, state, pass } = started({ eventLoop: false, threadPool });
+      const { monitor, state, pass } = started({ eventLoop: false, threadPool });
       state.isPoolBusy = true;
       pass(1_500);
       expect(monitor.longestMs("threadPool")).toBe(1_000);
-      expect(logged).toEqual(threadPool ? [expect.stringContaining('"process"')] : []);
+      expect(monitor.warnings().map(String)).toEqual(
+        threadPool ? [expect.stringContaining('"process"')] : [],
+      );
     },
   );
 
   it("wakes an event loop that is not shared only for probes, and measures it with the node's timers", () => {
-    const { monitor, logged, clock, state, pass } = started({ eventLoop: false, threadPool: true });
+    const { monitor, clock, state, pass } = started({ eventLoop: false, threadPool: true });
     pass(10_000);
     expect(state.firedTimers).toBe(20);
     monitor.clock.after(50, () => {});
     clock.stall(300);
-    expect([monitor.longestMs("eventLoop"), logged]).toEqual([250, []]);
+    expect([monitor.longestMs("eventLoop"), monitor.warnings()]).toEqual([250, []]);
   });
 
   it("leaves no timer if it stops during a probe", () => {

@@ -1,5 +1,5 @@
-import { guardLogger, invalidArgument, systemClock, systemRandom } from "@quorate/base";
-import { websocketNetwork } from "@quorate/transport/websocket";
+import { guardLogger, invalidArgument, type Network, systemClock, systemRandom } from "@quorate/base";
+import { type WebSocketNetwork, websocketNetwork } from "@quorate/transport/websocket";
 import type { Cluster, ConnectEnvironmentOptions, ConnectOptions } from "./api/cluster.ts";
 import { createCluster } from "./client.ts";
 import { withClientVariables } from "./environment.ts";
@@ -33,7 +33,7 @@ export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Clus
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
   const expectsTls = resolved.endpoints.every((endpoint) => endpoint.startsWith("wss:"));
-  const network =
+  const network: Network & Partial<WebSocketNetwork> =
     options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls, expectsTls });
   const { clock = systemClock(), random = systemRandom() } = options;
   return createCluster(
@@ -46,6 +46,7 @@ export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Clus
       holder: processHolder(),
       lifeline: processLifeline,
       warnsOfForgottenLeases: true,
+      warnings: () => network.credentials?.warnings(clock.wallMs()) ?? [],
     },
     resolved,
   );

@@ -32,7 +32,7 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
   const resolved = resolveJoinOptions(options);
   const { node, nodeId, dataDir, allowedHosts } = resolved;
   const logger = guardLogger(options.logger);
-  const delays = delayMonitor(resolved, logger);
+  const delays = delayMonitor(resolved);
   const { clock = delays.clock, random = systemRandom() } = options;
   const routes = new NodeRoutes();
   const network = networkOf(options, {
@@ -90,6 +90,7 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
         ...delays.warnings(),
         ...notices("TOO_MANY_ARCHIVES", ...archives.warnings()),
         ...notices("MEMORY_LOW", ...memoryWarnings(quota, memory)),
+        ...(network.credentials?.warnings(clock.wallMs()) ?? []),
       ],
     },
     node,
@@ -137,9 +138,9 @@ function longPauseMs({ raft }: ResolvedJoin["node"]): number {
   return Math.max(100, raft.electionTimeoutMinMs - raft.heartbeatMs);
 }
 
-function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logger: Logger): DelayMonitor {
+function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin): DelayMonitor {
   const isShared = !isDedicatedProcess();
-  return new DelayMonitor(systemClock(), logger, {
+  return new DelayMonitor(systemClock(), {
     shared: {
       eventLoop: isShared && isolation === "inline" && hasPeers,
       threadPool: isShared && dataDir !== undefined,

@@ -160,14 +160,14 @@ describe("the audit log", () => {
   });
 });
 
-it("logs only some of the leases that a user makes flap", async () => {
+it("warns of only some of the leases that a user makes flap", async () => {
   await fixture.clock.pass(1_000);
   for (let at = 0; at < 5 * 30; at += 1) {
     const name = `app/${at % 30}`;
     fixture.commit(acquire(name), next());
     fixture.commit({ kind: "loseLease", lease: leaseOf(name) }, next());
   }
-  expect(fixture.messages.filter((message) => message.includes("was lost"))).toHaveLength(20);
+  expect(fixture.server.warnings().filter(({ code }) => code === "LEASE_FLAPPING")).toHaveLength(8);
 });
 
 it("an exhausted disk gets only a bounded number of commands that finish nothing", async () => {

@@ -5,7 +5,14 @@
 
 import { QuorateError, Scheduler, type WorkQueue } from "@quorate/base";
 import { defaultServerLimits } from "@quorate/kv";
-import { hashState, restoreContent, storeUsage, viewOf, writeContent } from "@quorate/kv/machine";
+import {
+  hashState,
+  quotaWarning,
+  restoreContent,
+  storeUsage,
+  viewOf,
+  writeContent,
+} from "@quorate/kv/machine";
 import { asPrincipal, type Command, type CommandResult, type Origin } from "@quorate/protocol";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Account, Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
@@ -131,6 +138,22 @@ describe("in the store", () => {
     ]);
   });
 
+  it("only an administrator learns which queues fill the store, also from a restored snapshot", () => {
+    const body = { value: new Uint8Array(250_000), format: "bytes", maxMessages: 9 } as const;
+    for (const name of ["secret", "secret", "other"]) run("admin", { kind: "sendMessage", name, ...body });
+    run("admin", { ...putOf("quorate/once/app/a", 50_000), ttlMs: 1_000 } as Command);
+    const largestFor = (user: string) => {
+      const result = run(user, putOf("app/k", 300_000));
+      return result.kind === "quotaExceeded" && result.largest.map(({ kind, queue }) => queue || kind);
+    };
+    expect(largestFor("admin")).toEqual(["secret", "other", "once"]);
+    expect(largestFor("writer")).toEqual(["messages", "once"]);
+    const { store } = fixture.host;
+    const restoration = restoreContent();
+    for (const chunk of writeContent(viewOf(store))) restoration.add(chunk);
+    expect(quotaWarning(restoration.finish())).toBe(quotaWarning(store) ?? "a warning");
+  });
+
   it("a user that fills the store with keys, messages and leases leaves room for others", () => {
     const [, refusal] = repeat("put", (n) => run("writer", putOf(`app/${n}`, 1_000)));
     expect(refusal.kind).toBe("quotaExceeded");
@@ -234,12 +257,6 @@ describe("on a node", () => {
     expect(await warnings()).toEqual([]);
     await watch(1);
     expect(await warnings()).toEqual([noticeWith("LIMIT_NEAR", '"reader" holds 26240 watches')]);
-    for (let round = 0; round < 2; round += 1) {
-      await fixture.clock.pass(5_000);
-      await warnings();
-      await fixture.clock.pass(100);
-      expect(fixture.messages.filter((each) => each.includes("26240 watches"))).toHaveLength(1);
-    }
     await watch(205);
     expect(wire.codes().filter((code) => code !== "watching")).toEqual(["OVERLOADED"]);
     wire.hangUp();

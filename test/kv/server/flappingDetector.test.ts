@@ -1,4 +1,3 @@
-import { silentLogger } from "@quorate/base";
 import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/protocol";
 import { beforeEach, describe, expect, it } from "vitest";
 import {
@@ -9,15 +8,10 @@ import {
 import { virtualClock } from "../../harness/virtualClock.ts";
 
 const clock = virtualClock();
-let warnings: string[];
 let ends: FlappingDetector;
 
 beforeEach(() => {
-  warnings = [];
-  ends = new FlappingDetector(clock, {
-    ...silentLogger,
-    warn: (_fields: unknown, message: string) => void warnings.push(message),
-  });
+  ends = new FlappingDetector(clock);
 });
 
 function end(name: ByteString, how: GrantEnd, times = 1): void {
@@ -25,18 +19,17 @@ function end(name: ByteString, how: GrantEnd, times = 1): void {
 }
 
 describe("flapping detection", () => {
-  it("logs once and shows a status warning while the lease is flapping", () => {
+  it("warns while the lease is flapping", () => {
     end("x", "expired", flappingLosses - 3);
     end("x", "unclaimed");
     end("x", "lost");
-    expect([ends.names, ends.warnings, warnings]).toEqual([[], [], []]);
+    expect([ends.names, ends.warnings]).toEqual([[], []]);
     end("x", "revoked");
     expect(ends.names).toEqual(["x"]);
     end("x", "revoked", 2);
     expect(ends.warnings).toEqual([
       expect.stringMatching(/^The lease "x" was lost 5 times within 5 minutes/),
     ]);
-    expect(warnings).toEqual(ends.warnings);
     clock.stall(flappingWindowMs + 1);
     expect([ends.names, ends.warnings]).toEqual([[], []]);
   });

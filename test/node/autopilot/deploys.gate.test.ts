@@ -1,7 +1,5 @@
 /** What a deploy relies on: the readiness of a replica, the handover of its vote, and the warning about the quorum. */
-import { silentLogger } from "@quorate/base";
 import { describe, expect, it, vi } from "vitest";
-import { QuorumRisk } from "../../../packages/node/src/autopilot/quorumRisk.ts";
 import { type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
 /** Autopilot replaces no voter during these tests. */
@@ -171,25 +169,6 @@ describe("QUORUM_AT_RISK", () => {
 
   it("does not apply to a node that has always been alone", () =>
     withReplicas({ nodes: "1", peers: "1" }, async (fleet) => expect(await riskOf(fleet)).toBeUndefined()));
-
-  it("is logged once, and only if it outlasts a restart", () =>
-    withReplicas({ nodes: "123" }, async (fleet) => {
-      const lines: string[] = [];
-      let isWhole = true;
-      const risk = new QuorumRisk({
-        status: () => fleet.node("n1").raft.status(),
-        isReady: (_, id) => isWhole || !id.startsWith("n3"),
-        logger: { ...silentLogger, warn: (_, line) => lines.push(line) },
-      });
-      const linesAfterOutage = (seconds: number): number => {
-        for (let second = 0; second <= seconds; second += 1) {
-          isWhole = second === seconds;
-          risk.check(1_000);
-        }
-        return lines.length;
-      };
-      expect([25, 25, 25, 100, 31].map(linesAfterOutage)).toEqual([0, 0, 0, 1, 2]);
-    }));
 });
 
 describe("the warning about a missing leader", () => {

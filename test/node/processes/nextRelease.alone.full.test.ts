@@ -256,7 +256,9 @@ describe.each(["next", "previous"])("if only node a has the %s wording", { timeo
     start(moved, releaseOf(moved));
     for (const node of [cluster.node("a"), moved]) {
       await until(`${node.id} reports the other cluster`, async () =>
-        (await (await httpGet(node, "/metrics")).text()).includes("\nquorate_raft_other_cluster 1\n"),
+        (await (await httpGet(node, "/metrics")).text()).includes(
+          '\nquorate_warning{code="OTHER_CLUSTER"} 1\n',
+        ),
       );
       const warning = (await cluster.view(node.id))?.warnings.find(({ code }) => code === "OTHER_CLUSTER");
       expect(warning?.message).toMatch(releaseOf(node) === next ? rewordedText : /[a-z]/);

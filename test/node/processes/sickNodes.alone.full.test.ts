@@ -85,6 +85,6 @@ it.for(Object.entries(faults))(
     expect((await cluster.view(sick))?.leader).toBe(leader);
 
     heal();
-    await until("the node is current again", () => cluster.node(sick).log.includes("is current again"));
+    await until("the node is current again", () => cluster.node(sick).log.includes("NOT_CURRENT has ended"));
   },
 );

@@ -38,6 +38,9 @@ export const warningCodes = [
   "EVENT_LOOP_DELAYED",
   "THREAD_POOL_DELAYED",
   "TOO_MANY_ARCHIVES",
+  "CERTIFICATE_EXPIRING",
+  "CREDENTIALS_INVALID",
+  "CLOCK_JUMPED",
   // The application's state machines
   "MACHINE_MISSING",
   "MACHINE_HALTED",

@@ -10,8 +10,8 @@ export interface HealthSources {
   /** The member list from a linearizable read, or the reason why that read failed. */
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
-  /** Recent losses of sessions and failures of work. */
-  readonly recentEvents: readonly Notice[];
+  /** About the credentials of this client, its recent losses of sessions, and failures of work. */
+  readonly ownWarnings: readonly Notice[];
   readonly blocked: (isWarning: boolean) => readonly RecipeProblem[];
   readonly watchStall: string | undefined;
   /** The address of the embedded node, if there is one. */
@@ -22,7 +22,7 @@ export function healthOf({
   status,
   members,
   metrics,
-  recentEvents,
+  ownWarnings,
   blocked,
   watchStall,
   ownEndpoint,
@@ -47,7 +47,7 @@ export function healthOf({
     ...blocked(false).map((each) => notice("RECIPE_BLOCKED", recipeProblem(each))),
   ];
   const warnings = [
-    ...recentEvents,
+    ...ownWarnings,
     ...metrics.overdueWork.map(({ name, term, overdueMs }) =>
       notice(
         "WORK_OVERDUE",

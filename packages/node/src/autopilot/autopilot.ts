@@ -105,7 +105,6 @@ export class Autopilot {
       status: () => ports.node.status(),
       isReady: (status, id) =>
         isConnected(status, id) && (this.#samples.get(id)?.failedChecks ?? 0) < maxFailedChecks,
-      logger: ports.logger,
     });
     const ids = Object.keys(options.configuredPeers).sort();
     // Ignore a list that contains only this node. The other nodes cannot have that same list, so using it would make
@@ -197,7 +196,6 @@ export class Autopilot {
     this.#scope.after(electionTimeoutMaxMs, () => this.#check());
     const status = node.status();
     this.#sample(status);
-    this.risk.check(electionTimeoutMaxMs);
     this.#quietChecks += 1;
     const { configuration, configurationIndex, commitIndex } = status;
     if (autopilot === undefined || configuration === undefined) return;

@@ -4,13 +4,12 @@
  * Such a node may still be able to ask to join again. If the leader admitted it while the link is broken, the node
  * would be removed and added without end.
  */
-import { type Clock, type Logger, type Notice, notice, QuorateError } from "@quorate/base";
+import { type Clock, type Notice, notice, QuorateError } from "@quorate/base";
 import { type Member, type NodeId, nodeIdOf, type Transport } from "@quorate/raft";
 
 export interface EvictionPorts {
   readonly transport: Pick<Transport, "greet">;
   readonly clock: Pick<Clock, "after" | "nowMs">;
-  readonly logger: Pick<Logger, "warn">;
 }
 
 interface Eviction {
@@ -44,7 +43,6 @@ export class Evictions {
     const message =
       `Autopilot removed ${nodeIdOf(id)}, because the leader ${this.#leader} could not reach it at ${address} for ` +
       `${unreachableMs} ms. The node can join again when the leader can reach it.`;
-    this.#ports.logger.warn({ peer: id }, message);
     this.#evictions.set(nodeIdOf(id), { message, atMs: this.#ports.clock.nowMs() });
     for (const oldest of [...this.#evictions.keys()].slice(0, -maxEvictions)) this.#evictions.delete(oldest);
   }

@@ -1,9 +1,9 @@
 /**
  * Lets the leader report that the cluster cannot lose another voter. The status shows that at once, so that an operator
- * does not stop the next node. The log shows it only if it lasts, because every rolling restart causes it.
+ * does not stop the next node.
  */
 
-import { type Logger, type Notice, notices } from "@quorate/base";
+import { type Notice, notices } from "@quorate/base";
 import { targetVoters } from "@quorate/kv";
 import { hasQuorum, type MemberId, type NodeStatus, nodeIdOf } from "@quorate/raft";
 
@@ -11,15 +11,10 @@ export interface RiskPorts {
   readonly status: () => NodeStatus;
   /** Returns true if the voter does its share for the quorum, as far as the leader can tell. */
   readonly isReady: (status: NodeStatus, voter: MemberId) => boolean;
-  readonly logger: Pick<Logger, "info" | "warn">;
 }
-
-/** The default of `deadAfterMs`. A restart takes less time. */
-const logAfterMs = 30_000;
 
 export class QuorumRisk {
   readonly #ports: RiskPorts;
-  #lastedMs = 0;
 
   constructor(ports: RiskPorts) {
     this.#ports = ports;
@@ -27,17 +22,6 @@ export class QuorumRisk {
 
   get warnings(): readonly Notice[] {
     return notices("QUORUM_AT_RISK", this.#message());
-  }
-
-  /** Call it every `intervalMs`. */
-  check(intervalMs: number): void {
-    const { logger } = this.#ports;
-    const message = this.#message();
-    const wasLogged = this.#lastedMs >= logAfterMs;
-    this.#lastedMs = message === undefined ? 0 : this.#lastedMs + intervalMs;
-    if (message === undefined && wasLogged) logger.info({}, "The quorum is no longer at risk.");
-    if (message !== undefined && !wasLogged && this.#lastedMs >= logAfterMs)
-      logger.warn({ code: "QUORUM_AT_RISK" }, message);
   }
 
   #message(): string | undefined {

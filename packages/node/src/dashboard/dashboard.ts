@@ -1,6 +1,6 @@
 /** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 
-import { invalidArgument, onAbort, QuorateError, type Steps, showTime } from "@quorate/base";
+import { invalidArgument, onAbort, QuorateError, type Steps } from "@quorate/base";
 import type { Cluster, ClusterStatus } from "@quorate/client";
 import type { Guard } from "@quorate/kv";
 import { notCaughtUp } from "@quorate/kv";
@@ -42,7 +42,6 @@ const processActions: readonly ProcessAction[] = [
   "isolate",
   "reconnect",
 ];
-const alarmAt = { lag: 1_000, quota: 0.8, certificateMs: 14 * 86_400_000 };
 const maxShownAlarms = 50;
 
 export class Dashboard {
@@ -247,9 +246,6 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
   const alarms = [
     ...(cluster.leader === null ? ["The cluster has no leader, so it cannot accept writes."] : []),
     ...members.filter(({ isIsolated }) => isIsolated).map(({ id }) => `Node ${id} is isolated.`),
-    ...members
-      .filter(({ lag }) => (lag ?? 0) > alarmAt.lag)
-      .map(({ id, lag }) => `Node ${id} is ${lag} entries behind.`),
     ...nodes.flatMap(({ id, role, warnings }) => {
       if (role === "unreachable") return `Node ${id} is unreachable.`;
       // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
@@ -278,7 +274,6 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
 function* loadOf(sources: DashboardSources): Steps<Load> {
   const { raft, host, server, clock } = sources;
   yield;
-  const alarms = alarmsOf(sources);
   const { write, read, renewal } = server.requestCounts.read();
   const kinds = [write, read, renewal];
   const { pairs, sessions, bytes, leaseBytes, limits } = host.store;
@@ -294,28 +289,7 @@ function* loadOf(sources: DashboardSources): Steps<Load> {
     sessions: sessions.size,
     usedBytes: bytes + leaseBytes,
     quotaBytes: limits.quotaBytes,
-    alarms,
   };
-}
-
-/**
- * Returns alarms for problems that the warnings in `status` do not report. These alarms contain only information that
- * the `monitor` role can also read from `/metrics`.
- */
-function alarmsOf({ raft, host: { store }, clock, credentialStatus }: DashboardSources): string[] {
-  const node = nodeIdOf(raft.member);
-  const nowMs = clock.wallMs();
-  const alarms: string[] = [];
-  if (store.bytes + store.leaseBytes > alarmAt.quota * store.limits.quotaBytes)
-    alarms.push(`The store uses more than ${100 * alarmAt.quota}% of its quota.`);
-  const { certificates = [], reloadError } = credentialStatus?.() ?? {};
-  if (reloadError !== undefined) alarms.push(`Node ${node} cannot reload its credentials. See its log.`);
-  for (const { kind, expiresAtMs } of certificates) {
-    if (expiresAtMs - nowMs > alarmAt.certificateMs) continue;
-    const owner = kind === "ca" ? "a CA" : `node ${node}`;
-    alarms.push(`The certificate of ${owner} is valid only until ${showTime(expiresAtMs)}.`);
-  }
-  return alarms;
 }
 
 function denial(

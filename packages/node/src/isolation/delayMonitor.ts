@@ -1,6 +1,6 @@
 /** Measures how long a node waits for its event loop and for libuv's thread pool, which runs the node's disk writes. */
 import { randomFill } from "node:crypto";
-import { type Cancel, type Clock, type Logger, type Notice, notices } from "@quorate/base";
+import { type Cancel, type Clock, type Notice, notices } from "@quorate/base";
 
 export type Resource = "eventLoop" | "threadPool";
 
@@ -40,7 +40,6 @@ function emptyWindows(): Record<Resource, Window> {
 export class DelayMonitor {
   /** The clock for the node. Each of its timers measures the event loop, so that the monitor needs few of its own. */
   readonly clock: Clock;
-  readonly #logger: Logger;
   readonly #options: DelayOptions;
   #current = emptyWindows();
   #previous = emptyWindows();
@@ -51,7 +50,7 @@ export class DelayMonitor {
   #cancelTick: Cancel | undefined;
   #cancelProbe: Cancel | undefined;
 
-  constructor(clock: Clock, logger: Logger, options: DelayOptions) {
+  constructor(clock: Clock, options: DelayOptions) {
     this.clock = {
       ...clock,
       after: (delayMs, fn) => {
@@ -62,7 +61,6 @@ export class DelayMonitor {
         });
       },
     };
-    this.#logger = logger;
     this.#options = options;
   }
 
@@ -139,11 +137,6 @@ export class DelayMonitor {
   #record(resource: Resource, delayMs: number): void {
     const window = this.#current[resource];
     window.longestMs = Math.max(window.longestMs, delayMs);
-    if (delayMs <= this.#options.thresholdMs) return;
-    const wasWarned = this.#warning(resource) !== undefined;
-    window.slow += 1;
-    const warning = this.#warning(resource);
-    if (warning !== undefined && !wasWarned)
-      this.#logger.warn({ delayMs: this.longestMs(resource) }, warning);
+    if (delayMs > this.#options.thresholdMs) window.slow += 1;
   }
 }

@@ -3,7 +3,7 @@
  * majority hang and all writes time out.
  */
 
-import { type Logger, type Notice, notice } from "@quorate/base";
+import { type Notice, notice } from "@quorate/base";
 import { nodeIdOf, type RaftState } from "../core/index.ts";
 import { currentLimitMs, saturationRemedy } from "./readProbe.ts";
 
@@ -12,16 +12,14 @@ const checksPerLimit = 5;
 
 export class CommitMonitor {
   readonly #state: RaftState;
-  readonly #logger: Logger;
   readonly #limitMs: number;
   #nextCheckMs = Number.NEGATIVE_INFINITY;
   /** The end of the log at each recent check as the leader, newest first. */
   #lastIndexes: readonly number[] = [];
   #isStalled = false;
 
-  constructor(state: RaftState, logger: Logger) {
+  constructor(state: RaftState) {
     this.#state = state;
-    this.#logger = logger;
     this.#limitMs = currentLimitMs(state.options.electionTimeoutMaxMs);
   }
 
@@ -39,11 +37,8 @@ export class CommitMonitor {
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + this.#limitMs / checksPerLimit;
     const { role, commitIndex, log } = this.#state;
-    const wasStalled = this.#isStalled;
     this.#lastIndexes =
       role === "leader" ? [log.lastIndex, ...this.#lastIndexes.slice(0, checksPerLimit)] : [];
     this.#isStalled = commitIndex < (this.#lastIndexes[checksPerLimit] ?? 0);
-    const { warning } = this;
-    if (warning !== undefined && !wasStalled) this.#logger.warn({ code: warning.code }, warning.message);
   }
 }

@@ -180,7 +180,7 @@ export class DiskMonitor {
   }
 
   #measured({ freeBytes, sizeBytes, partialBytes, fallbackBytes }: DiskSpace): void {
-    const { clock, logger, machine, state } = this.#ports;
+    const { clock, machine, state } = this.#ports;
     const incomingBytes = state()?.snapshots.incoming?.header.bytes ?? 0;
     const before = this.#status?.level ?? "ok";
     // The state may have shrunk without the estimate showing it.
@@ -201,13 +201,6 @@ export class DiskMonitor {
     if (freeBytes + fallbackBytes + partialBytes < reserveBytes / 4) level = "exhausted";
     this.#reserveBytes = reserveBytes;
     this.#status = { freeBytes, sizeBytes, neededBytes, level };
-    if (isLow(level) && !isLow(before))
-      logger.warn(
-        { freeBytes, neededBytes },
-        "Disk space is low, so a voter refuses growth. Free space or enlarge the volume.",
-      );
-    if (!isLow(level) && isLow(before))
-      logger.info({ freeBytes, neededBytes }, "Disk space is no longer low.");
     if (isLow(level) || isLow(before)) this.#report(level, level !== before);
   }
 

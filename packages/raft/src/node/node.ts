@@ -59,6 +59,7 @@ import { StandingDriver } from "./standing/driver.ts";
 import { type RunningOptions, resolvePeers, type StartOptions } from "./startOptions.ts";
 import { dataLossWarning, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
 import { MembershipWaiters, Waiters } from "./waiters.ts";
+import { WarningLog } from "./warningLog.ts";
 
 /**
  * Starts a node. Throws `INVALID_ARGUMENT` or `WRONG_DIRECTORY`.
@@ -106,6 +107,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   #reportedReason: string | undefined;
   readonly #localMembership: LocalMembership;
   readonly #warnings: Warnings;
+  readonly #warningLog: WarningLog;
   readonly #roles: RoleLogger;
   readonly #leaderless: LeaderlessWarning;
   readonly #disk: DiskMonitor;
@@ -125,9 +127,12 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#roles = new RoleLogger(options.logger);
     this.#leaderless = new LeaderlessWarning(options.clock, options.logger, () => this.status());
     this.#disk = new DiskMonitor({ ...options, state: () => this.#driver?.state });
-    this.#warnings = new Warnings(options.clock, (message, level) =>
-      options.logger[level]({ member: this.member }, message),
-    );
+    this.#warnings = new Warnings(options.clock);
+    this.#warningLog = new WarningLog({
+      ...options,
+      warnings: options.warnings ?? (() => this.status().warnings),
+      guard: (fn) => this.#guard(fn),
+    });
     this.#localMembership = new LocalMembership(options.self, options.log);
     this.#leadership = new LeadershipTransfer({
       driver: () => this.#readyDriver(),
@@ -167,6 +172,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     const { lifecycle } = log;
     this.#peers.start();
     this.#disk.refresh();
+    this.#warningLog.start();
     if (lifecycle.kind === "metadataLost") this.#warnings.add("RECOVERING", dataLossWarning(lifecycle));
     this.#standing.start();
     if (lifecycle.kind === "initialized") this.#run();
@@ -331,12 +337,11 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#probe = new ReadProbe({
       driver: this.#driver,
       clock,
-      logger,
       changed: (isCurrent) => this.#emit({ kind: "currentChanged", isCurrent }),
       caughtUp: () => this.#reportReadiness(),
     });
-    this.#commits = new CommitMonitor(this.#driver.state, logger);
-    this.#readiness = new Readiness(this.#driver, this.#probe, clock, logger);
+    this.#commits = new CommitMonitor(this.#driver.state);
+    this.#readiness = new Readiness(this.#driver, this.#probe, clock);
     this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
     this.#followConfiguration(this.#driver.state);
     for (const difference of this.#peers.registry.differences()) {
@@ -348,7 +353,6 @@ class RunningNode<Result> implements RaftNode<Result> {
   #turnEnded(nowMs: number): void {
     this.#probe?.turnEnded(nowMs);
     this.#commits?.turnEnded(nowMs);
-    this.#readiness?.turnEnded(nowMs);
     this.#reportReadiness();
   }
 
@@ -435,6 +439,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     const closeLog = (): Promise<void> => machine.close?.().then(() => log.close()) ?? log.close();
     // Close both the transport and the log, even if one of them fails to close. Only a failure of the log is reported.
     const [, logClosed] = await Promise.allSettled([transport.close(), closeLog()]);
+    this.#warningLog.stop();
     if (reason !== undefined) this.#closed.reject(reason);
     else if (logClosed.status === "rejected") this.#closed.reject(asStopReason(logClosed.reason));
     else this.#closed.resolve();

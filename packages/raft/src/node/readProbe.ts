@@ -6,7 +6,7 @@
  * The probe has no timer. It runs in the turns of the core, so that it does not wake an idle node.
  */
 
-import { type Clock, type Logger, type Notice, notice, type QuorateError } from "@quorate/base";
+import { type Clock, type Notice, notice, type QuorateError } from "@quorate/base";
 import { type Index, isBehind, nodeIdOf, type Term } from "../core/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import { notCurrent } from "./waiters.ts";
@@ -30,7 +30,6 @@ export function saturationRemedy(leader: string): string {
 export interface ProbePorts {
   readonly driver: Pick<CoreDriver<unknown>, "state" | "isDiskStalled" | "probeRead" | "machineCaughtUp">;
   readonly clock: Clock;
-  readonly logger: Logger;
   /** Called when `isCurrent` has changed. */
   readonly changed: (isCurrent: boolean) => void;
   /** Called when `firstIndex` has been set, which can make the node ready between two turns. */
@@ -115,11 +114,7 @@ export class ReadProbe {
     this.#checksSinceRead += 1;
     // After a pause of the process, the node first gets an interval in which to read.
     if (this.#checksSinceRead < 2 || nowMs - this.#lastReadMs < this.#limitMs) return;
-    if (!this.#isLagging && nowMs - (this.#contact?.sinceMs ?? nowMs) >= this.#limitMs) {
-      this.#isLagging = true;
-      const { warning } = this;
-      if (warning !== undefined) this.#ports.logger.warn({ code: warning.code }, warning.message);
-    }
+    this.#isLagging ||= nowMs - (this.#contact?.sinceMs ?? nowMs) >= this.#limitMs;
     this.#setCurrent(false);
   }
 
@@ -145,7 +140,6 @@ export class ReadProbe {
     this.hasCaughtUp = true;
     // A late read shows only that the node has what was committed long ago.
     if (nowMs - startMs >= this.#limitMs) return;
-    if (this.#isLagging) this.#ports.logger.info({}, "This node is current again.");
     this.#lastReadMs = nowMs;
     this.#checksSinceRead = 0;
     this.#isLagging = false;

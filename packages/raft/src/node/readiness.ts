@@ -3,7 +3,7 @@
  * its full share for the quorum: it is up to date, stores entries, and has the vote that it is meant to have.
  */
 
-import type { Clock, Logger } from "@quorate/base";
+import type { Clock } from "@quorate/base";
 import {
   isBehind,
   isJoint,
@@ -29,20 +29,11 @@ export class Readiness {
   readonly #driver: Driver;
   readonly #probe: Probe;
   readonly #clock: Clock;
-  readonly #logger: Logger;
-  #wasStalled = false;
 
-  constructor(driver: Driver, probe: Probe, clock: Clock, logger: Logger) {
+  constructor(driver: Driver, probe: Probe, clock: Clock) {
     this.#driver = driver;
     this.#probe = probe;
     this.#clock = clock;
-    this.#logger = logger;
-  }
-
-  turnEnded(nowMs: number): void {
-    const isStalled = this.#driver.isDiskStalled(nowMs);
-    if (isStalled && !this.#wasStalled) this.#logger.warn({}, diskWarning);
-    this.#wasStalled = isStalled;
   }
 
   get diskWarning(): string | undefined {

@@ -1,5 +1,5 @@
 /** What a node is started with: its peers and its ports. */
-import { type Clock, invalidArgument, type Logger, type Random } from "@quorate/base";
+import { type Clock, invalidArgument, type Logger, type Notice, type Random } from "@quorate/base";
 import { isNodeId, type MemberId, maxVoters, type NodeId } from "../core/index.ts";
 import type { LogStore, MachinePort, MemberRequests, PeerAddress, Transport } from "../ports/index.ts";
 import type { CoreObserver } from "./coreDriver.ts";
@@ -70,6 +70,8 @@ export interface StartOptions<Result> {
   readonly random: Random;
   readonly options?: RaftOptions;
   readonly logger?: Logger;
+  /** Returns the warnings that the node logs. Default: those of its status. */
+  readonly warnings?: () => readonly Notice[];
   readonly observer?: CoreObserver | undefined;
   /**
    * Called with each `NodeEvent`, and when the readiness has changed. It is not called if only

@@ -310,7 +310,7 @@ const electionsAlarm =
   "and no node warns that a machine blocked it, the network or the hosts are too slow for the election timeout. " +
   "Raise electionTimeoutMs (QUORATE_ELECTION_TIMEOUT_MS) on every node.";
 
-/** Keeps the most recent distinct warnings for the status, and logs them. */
+/** Keeps the most recent distinct warnings for the status. */
 export class Warnings {
   #entries: readonly {
     readonly code: WarningCode;
@@ -322,11 +322,9 @@ export class Warnings {
   #ledTerm: number | undefined;
   #lostLeaders: readonly { readonly term: number; readonly atMs: number }[] = [];
   readonly #clock: Pick<Clock, "nowMs">;
-  readonly #log: (message: string, level: "warn" | "error") => void;
 
-  constructor(clock: Pick<Clock, "nowMs">, log: (message: string, level: "warn" | "error") => void) {
+  constructor(clock: Pick<Clock, "nowMs">) {
     this.#clock = clock;
-    this.#log = log;
   }
 
   /** The warnings, from oldest to newest, followed by the alarm about another cluster. */
@@ -346,9 +344,7 @@ export class Warnings {
   roleChanged({ term, leader }: RoleChange): void {
     if (leader !== undefined) this.#ledTerm = term;
     if (leader !== undefined || term !== this.#ledTerm || term === this.#lostLeaders.at(-1)?.term) return;
-    const wasRepeating = this.#repeatsElections;
     this.#lostLeaders = [...this.#lostLeaders, { term, atMs: this.#clock.nowMs() }].slice(-maxLostLeaders);
-    if (this.#repeatsElections && !wasRepeating) this.#log(electionsAlarm, "warn");
   }
 
   #activeAlarm(): string | undefined {
@@ -360,7 +356,6 @@ export class Warnings {
   /** Raises the alarm on the node that refused and on the node that was refused. It ends when the meetings end. */
   metOtherCluster({ reason }: Refusal): void {
     const message = `Two clusters share an address: ${reason} ${otherClusterRemedy}`;
-    if (this.#activeAlarm() === undefined) this.#log(message, "error");
     this.#alarm = { message, untilMs: this.#clock.nowMs() + otherClusterAlarmMs };
   }
 
@@ -368,7 +363,6 @@ export class Warnings {
   add(code: WarningCode, message: string | undefined, peer?: string): void {
     if (message === undefined || this.#entries.at(-1)?.message === message) return;
     const others = this.#entries.filter((entry) => entry.message !== message);
-    if (others.length === this.#entries.length) this.#log(message, "warn");
     this.#entries = [...others, { code, message, peer }].slice(-maxWarnings);
   }
 

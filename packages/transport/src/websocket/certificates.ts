@@ -4,6 +4,7 @@
  * impersonate a node by choosing a particular name.
  */
 import { X509Certificate } from "node:crypto";
+import { showTime } from "@quorate/base";
 
 export function nodeUri(nodeId: string): string {
   return `urn:quorate:node:${nodeId}`;
@@ -38,6 +39,28 @@ export function parseCertificates(pem: string): readonly X509Certificate[] {
 /** Returns the first 16 hexadecimal digits of the SHA-256 fingerprint, for display. */
 export function shortFingerprint({ fingerprint256 }: X509Certificate): string {
   return fingerprint256.replaceAll(":", "").slice(0, 16).toLowerCase();
+}
+
+const expiryWarningMs = 14 * 86_400_000;
+
+/** Open connections outlast a certificate, so without a warning, its expiry would show only at the next restart. */
+export function expiryWarning(
+  certificate: X509Certificate,
+  kind: "own" | "ca",
+  nowMs: number,
+): string | undefined {
+  const expiresMs = Date.parse(certificate.validTo);
+  // A short-lived certificate is normally renewed when a third of its lifetime remains.
+  const warningMs = Math.min(expiryWarningMs, (expiresMs - Date.parse(certificate.validFrom)) / 4);
+  if (expiresMs - nowMs >= warningMs) return undefined;
+  const subject =
+    kind === "own" ? "The TLS certificate" : `The CA certificate ${shortFingerprint(certificate)}`;
+  const remedy =
+    kind === "own"
+      ? 'Renew it, for example with "quorate cert renew".'
+      : 'Replace the CA, for example with "quorate cert rotate-ca" and "retire-ca".';
+  const expires = `${expiresMs > nowMs ? "expires" : "expired"} at ${showTime(expiresMs)}`;
+  return `${subject} ${expires}. From that time, new connections that need it fail. ${remedy}`;
 }
 
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {

@@ -9,13 +9,15 @@ import {
   errorText,
   invalidArgument,
   type Logger,
+  type Notice,
+  notices,
   timers,
   unreadableCredential,
 } from "@quorate/base";
 import { parseOptions } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
 import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
-import { nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
+import { expiryWarning, nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
 
 /** One consistent version of the credentials. */
 export interface Credentials {
@@ -114,6 +116,20 @@ export class CredentialStore {
       }),
     );
     return { certificates, reloadError: this.#reloadError };
+  }
+
+  /** `nowMs` is Unix time. Reads the files first, because nothing polls them in a client without connections. */
+  warnings(nowMs: number): Notice[] {
+    this.reload(2 * pollIntervalMs);
+    const { certificate, authorities } = this.#current;
+    const own = certificate && expiryWarning(certificate, "own", nowMs);
+    const invalid =
+      this.#reloadError &&
+      `The credential files are invalid, so a restart would fail. The previous credentials are in use. ${this.#reloadError}`;
+    return [
+      ...notices("CERTIFICATE_EXPIRING", own, ...authorities.map((each) => expiryWarning(each, "ca", nowMs))),
+      ...notices("CREDENTIALS_INVALID", invalid),
+    ];
   }
 
   /**

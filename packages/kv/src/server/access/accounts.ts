@@ -3,7 +3,6 @@
  * have their own accounts (see `machine/accounts.ts`).
  */
 
-import type { Logger } from "@quorate/base";
 import type { User } from "@quorate/protocol";
 import { isLimited, type LimitUsage, type StoreState, storeUsage, userShare } from "../../machine/index.ts";
 import type { ServerLimits } from "../limits.ts";
@@ -53,7 +52,6 @@ interface Pool {
 /** A watch or a waiting request counts once more for each of this many bytes in its range or name. */
 const bytesPerUnit = 256;
 const warningRatio = 0.8;
-const warningIntervalMs = 5_000;
 
 export function unitsOf(bytes: number): number {
   return 1 + Math.floor(bytes / bytesPerUnit);
@@ -144,8 +142,6 @@ export class Accounts {
   readonly #limits: ServerLimits;
   readonly #pools: Record<Resource, Pool>;
   readonly #users: Map<number, Account> = new Map();
-  readonly #warned: Set<string> = new Set();
-  #nextCheckMs = 0;
 
   constructor(store: StoreState, limits: ServerLimits) {
     this.#store = store;
@@ -177,19 +173,6 @@ export class Accounts {
     }
   }
 
-  /** Logs the warnings that are new since the last check. Checks at most once in `warningIntervalMs`. */
-  logWarnings(logger: Logger, nowMs: number): void {
-    if (nowMs < this.#nextCheckMs) return;
-    this.#nextCheckMs = nowMs + warningIntervalMs;
-    for (const { name, warning } of this.report()) {
-      if (warning === undefined) this.#warned.delete(name);
-      else if (!this.#warned.has(name)) {
-        this.#warned.add(name);
-        logger.warn({ limit: name }, warning);
-      }
-    }
-  }
-
   /**
    * Returns the state of every shared limit of the store and this node. `ratio` is the used part of the limit or of a
    * user's share, whichever is larger.
@@ -216,7 +199,8 @@ export class Accounts {
         .filter(({ held }) => held >= warningRatio * share)
         .slice(0, 1 / userShare)
         .map(({ user, held }) => `The user "${user}" holds ${held} ${noun}, and its share is ${share}.`);
-      if (used >= warningRatio * limit)
+      // `QUOTA_LOW` reports the total of keys and leases.
+      if (used >= warningRatio * limit && name !== "keyBytes" && name !== "leaseBytes")
         notices.push(`Clients hold ${used} ${noun}, and the limit is ${limit}.`);
       const ratio = Math.max(used / limit, ...holders.map(({ held }) => held / share));
       const warning =

@@ -129,6 +129,6 @@ export class CorruptionChecker {
       `At entry ${index} ${finding} ` +
       "If no other node reports this, remove this node and add it again with an empty data directory. " +
       `If the other nodes report it too, replace ${node}.`;
-    this.#ports.logger.error({ index, node, own, digest, machines }, this.#difference);
+    this.#ports.logger.error({ index, node, own, digest, machines }, "The digests of two nodes differ.");
   }
 }

@@ -6,7 +6,7 @@
  * its Raft term. Flapping only causes a warning.
  */
 
-import type { Clock, Logger } from "@quorate/base";
+import type { Clock } from "@quorate/base";
 import { type ByteString, type GrantEnd, textOfByteString } from "@quorate/protocol";
 import type { EndedGrant } from "../../machine/index.ts";
 
@@ -29,7 +29,6 @@ const losses: ReadonlySet<GrantEnd> = new Set([
 
 export class FlappingDetector {
   readonly #clock: Clock;
-  readonly #logger: Logger;
   /**
    * The times at which each lease was recently lost. When this map is full, it becomes the new `#previous`. The old
    * entries of `#previous` are all dropped at once. Evicting single keys would be slow, because finding the first key
@@ -41,9 +40,8 @@ export class FlappingDetector {
   /** The names of the leases that were found to be flapping. Some of them may have stopped flapping since then. */
   readonly #flapping: Set<ByteString> = new Set();
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#logger = logger;
   }
 
   /** The names of flapping leases. */
@@ -65,10 +63,7 @@ export class FlappingDetector {
   #lose(name: ByteString): void {
     const recent = this.#recent(name);
     this.#current.set(name, [...recent, this.#clock.nowMs()].slice(-flappingLosses));
-    if (recent.length === flappingLosses - 1) {
-      this.#flapping.add(name);
-      this.#logger.warn({ name: textOfByteString(name) }, flappingMessage(name));
-    }
+    if (recent.length === flappingLosses - 1) this.#flapping.add(name);
     if (this.#current.size > maxNames / 2) this.#rotate();
   }
 

@@ -84,11 +84,7 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
   const [prefix, setPrefix] = useState(status.isAdmin ? "" : (status.prefixes[0] ?? ""));
   const { start, feedback } = useActions();
   const perform = status.isAdmin ? start : undefined;
-  const alarms = new Set([
-    ...(outage ? [outage] : []),
-    ...status.alarms,
-    ...traffic.loads.flatMap((load) => load.alarms),
-  ]);
+  const alarms = new Set([...(outage ? [outage] : []), ...status.alarms]);
   const count = alarms.size + (jobs?.total ?? 0);
   const isLive = outage === undefined && !status.isStale;
   return (

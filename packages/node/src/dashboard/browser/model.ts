@@ -50,7 +50,6 @@ export interface Load {
   readonly sessions: number;
   readonly usedBytes: number;
   readonly quotaBytes: number;
-  readonly alarms: readonly string[];
 }
 
 export interface Page<Row> {

@@ -1,0 +1,44 @@
+/**
+ * Detects that the wall clock was set. Delayed messages and schedules follow that clock, and a node cannot know whether
+ * the old or the new time is right, so it only warns.
+ */
+import { type Clock, showTime } from "@quorate/base";
+
+/** Time synchronization corrects a running clock by much less. */
+const minJumpMs = 10_000;
+const warningMs = 3_600_000;
+
+export class ClockJumps {
+  readonly #clock: Clock;
+  #offsetMs: number;
+  #largest: { readonly fromMs: number; readonly byMs: number } | undefined;
+  #untilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#offsetMs = clock.wallMs() - clock.bootMs();
+  }
+
+  /** Compares the clocks with the previous call. The node's log calls it every second. */
+  warning(): string | undefined {
+    // Unlike `nowMs`, `bootMs` includes the time for which the machine was suspended.
+    const bootMs = this.#clock.bootMs();
+    const offsetMs = this.#clock.wallMs() - bootMs;
+    const byMs = offsetMs - this.#offsetMs;
+    if (bootMs >= this.#untilMs) this.#largest = undefined;
+    if (Math.abs(byMs) >= minJumpMs) {
+      // The correction of a jump must not hide the jump.
+      if (Math.abs(byMs) > Math.abs(this.#largest?.byMs ?? 0) + minJumpMs / 2)
+        this.#largest = { fromMs: this.#offsetMs + bootMs, byMs };
+      this.#untilMs = bootMs + warningMs;
+    }
+    this.#offsetMs = offsetMs;
+    if (this.#largest === undefined) return undefined;
+    const { fromMs, byMs: largestMs } = this.#largest;
+    return (
+      `The wall clock of this node jumped from ${showTime(fromMs)} to ${showTime(fromMs + largestMs)}. If the node was ` +
+      "the leader, delayed messages may be delivered early or late. Schedules that ran on this host may have skipped " +
+      "occurrences. Check the host's time synchronization. This warning ends an hour after the last jump."
+    );
+  }
+}
