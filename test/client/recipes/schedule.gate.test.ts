@@ -171,6 +171,7 @@ describe("a schedule", () => {
         {
           recipe: "schedule",
           name: "job",
+          usedMs: expect.any(Number),
           events: { started: 1, attempt_failed: 3, retried: 2, failed: 1 },
           gauges: { runner: 1, running: 0 },
         },
@@ -337,8 +338,8 @@ describe("a schedule", () => {
       await schedule.close();
       const { entries } = await a.kv.list({ prefix: "" });
       expect((await schedule.info())?.totals.completed).toBe(occurrences);
-      expect(entries).toHaveLength(103);
-      expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(22_000);
+      expect(entries).toHaveLength(13);
+      expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(3_000);
       expect(await a.lease.list()).toHaveLength(1);
       expect(await schedule.remove()).toBe(true);
       expect((await a.kv.count({ prefix: "" })).count).toBe(0);
