@@ -25,7 +25,7 @@ it("passes the tests of its alerts", async () => {
   await run("promtool", ["test", "rules", "alerts.test.yml"], { cwd: folder });
 });
 
-/** Starts three nodes with a running schedule, and returns a token for Prometheus. */
+/** Starts three nodes with a running schedule and a warning, and returns a token for Prometheus. */
 async function startCluster(dir: string, port: number): Promise<string> {
   const ids = ["a", "b", "c"];
   for (const args of [["ca"], ["node", ...ids.map((id) => `${id}=127.0.0.1`)]]) {
@@ -55,6 +55,8 @@ async function startCluster(dir: string, port: number): Promise<string> {
   onTestFinished(() => schedule.close());
   await cluster.queue("mail").send(1);
   await (await cluster.queue("mail").receive()).fail("refused");
+  await cluster.kv.limit({ quotaBytes: 1_000_000 });
+  await cluster.kv.put("cause of a warning", new Uint8Array(850_000));
   return String(token);
 }
 
