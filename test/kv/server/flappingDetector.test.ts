@@ -56,6 +56,20 @@ describe("flapping detection", () => {
     expect(ends.names).toEqual([]);
   });
 
+  it("forgets old losses long before it tracks too many leases", () => {
+    let nowMs = 0;
+    ends = new FlappingDetector({ ...clock, nowMs: () => nowMs });
+    end("x", "expired", flappingLosses - 1);
+    for (const name of ["y", "z"]) {
+      nowMs += flappingWindowMs + 1;
+      end(name, "expired");
+    }
+    // Old losses have no effect, so only a clock that goes back shows whether they are still in memory.
+    nowMs = 0;
+    end("x", "expired");
+    expect(ends.names).toEqual([]);
+  });
+
   it("shows the lease name as Unicode text", () => {
     end(byteStringOf(Buffer.from("größe")), "expired", flappingLosses);
     expect(ends.warnings[0]).toContain('"größe"');

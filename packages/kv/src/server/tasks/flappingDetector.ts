@@ -30,13 +30,14 @@ const losses: ReadonlySet<GrantEnd> = new Set([
 export class FlappingDetector {
   readonly #clock: Clock;
   /**
-   * The times at which each lease was recently lost. When this map is full, it becomes the new `#previous`. The old
-   * entries of `#previous` are all dropped at once. Evicting single keys would be slow, because finding the first key
-   * of a Map skips over all deleted entries.
+   * The times at which each lease was recently lost. When this map is full or older than the window, it becomes the new
+   * `#previous`. The old entries of `#previous` are all dropped at once. Evicting single keys would be slow, because
+   * finding the first key of a Map skips over all deleted entries.
    */
   #current: Map<ByteString, readonly number[]> = new Map();
-  /** The entries that `#current` held when it last became full. */
+  /** The entries that `#current` held at `#rotatedMs`. */
   #previous: Map<ByteString, readonly number[]> = new Map();
+  #rotatedMs = Number.NEGATIVE_INFINITY;
   /** The names of the leases that were found to be flapping. Some of them may have stopped flapping since then. */
   readonly #flapping: Set<ByteString> = new Set();
 
@@ -64,10 +65,12 @@ export class FlappingDetector {
     const recent = this.#recent(name);
     this.#current.set(name, [...recent, this.#clock.nowMs()].slice(-flappingLosses));
     if (recent.length === flappingLosses - 1) this.#flapping.add(name);
-    if (this.#current.size > maxNames / 2) this.#rotate();
+    const isOld = this.#clock.nowMs() - this.#rotatedMs > flappingWindowMs;
+    if (isOld || this.#current.size > maxNames / 2) this.#rotate();
   }
 
   #rotate(): void {
+    this.#rotatedMs = this.#clock.nowMs();
     this.#previous = this.#current;
     this.#current = new Map();
     for (const name of this.#flapping) if (!this.#previous.has(name)) this.#flapping.delete(name);
