@@ -8,8 +8,9 @@ const long = { QUORATE_TEST_NIGHTLY: "1" };
 
 /** The programs that each part needs, its command and its variables. */
 const parts = {
-  // Includes every nightly file that the next three parts do not.
-  soak: ["ps", `${nightlyFiles} --exclude 'test/{deploy,docs,etcd,packaging,power}/**'`, long],
+  // Includes every nightly file that the next four parts do not.
+  soak: ["ps", `${nightlyFiles} --exclude 'test/{ageing,deploy,docs,etcd,packaging,power}/**'`, long],
+  ageing: ["", `${nightlyFiles} test/ageing`, long],
   integrations: [
     "containerd coredns curl debootstrap docker-compose etcd ip kubernetes node22 openssl patroni podman " +
       "postgresql python3-etcd util-linux",
