@@ -95,3 +95,8 @@ export function cached<Key, Value>(
 
 /** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
 export type Steps<Result = void> = Generator<void, Result, void>;
+
+/** Quotes a word of a command that a message suggests, so that pasting the command cannot run anything else. */
+export function quotedForShell(word: string): string {
+  return /^[\w./:=-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
+}

@@ -1,6 +1,7 @@
 /** Keeps root from working by path in another user's directory. That user could redirect its writes and deletions. */
 import { existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { quotedForShell } from "@quorate/base";
 import { UsageError } from "../errors.ts";
 
 /**
@@ -36,8 +37,4 @@ function foreignLinkOnWayTo(path: string): string | undefined {
   const stats = lstatSync(path);
   if (!stats.isSymbolicLink()) return undefined;
   return stats.uid === 0 ? foreignLinkOnWayTo(resolve(realpathSync(parent), readlinkSync(path))) : path;
-}
-
-function quotedForShell(word: string): string {
-  return /^[\w./:=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
