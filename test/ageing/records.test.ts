@@ -1,6 +1,7 @@
 /** What recipes leave in the store, and how a full store is freed. */
 import type { Cluster } from "@quorate/client";
 import { type ClientCluster, listAlarms } from "@quorate/client/internal";
+import { describeQuotaUses } from "@quorate/protocol";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
@@ -41,6 +42,25 @@ describe("a schedule", () => {
       await world.sleep(10_000);
       expect([runs - stoppedAt, await alarms()]).toEqual([2, ""]);
       expect((await admin.schedule("job").history()).slice(2)).toEqual(history);
+    }));
+
+  it("runs the occurrences between a rewind() and the start of the next runner", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const cluster = world.connect("a");
+      let runs = 0;
+      const start = () => cluster.schedule("job", "*/5 * * * * *", () => ++runs, { missed: "all" });
+      const nowMs = world.clockOf("a").wallMs();
+      world.setWallClock("a", nowMs + dayMs);
+      const first = start();
+      await world.until(() => runs === 1);
+      await first.close();
+      world.setWallClock("a", nowMs + 6_000);
+      await cluster.schedule("job").rewind();
+      await world.sleep(20_000);
+      const second = start();
+      await world.sleep(1_000);
+      expect(runs).toBe(1 + 4);
+      await second.close();
     }));
 
   it("repeats nothing after a rewind() if only its runner's clock is behind", () =>
@@ -130,4 +150,14 @@ it.each<[string, (cluster: Cluster, n: number) => Promise<unknown>]>([
     for (const message of [error.message, warnings.join()])
       expect(/largest uses are: \d+ bytes for (.*?) \(\w/.exec(message)?.[1]).toBe(subject);
   });
+});
+
+it.each([
+  ["mail", "mail"],
+  ["it's $(reboot)", `'it'\\''s $(reboot)'`],
+  ["-x", "-- -x"],
+])("the command that frees the queue %j is safe to paste", (queue, word) => {
+  expect(describeQuotaUses([{ kind: "messages", queue, bytes: 1 }])).toContain(
+    `(quorate queue purge ${word} all)`,
+  );
 });

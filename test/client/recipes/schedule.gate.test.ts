@@ -34,6 +34,7 @@ itUnderFaults(
         };
         await cluster.schedule("job", everySecond, job, {
           missed: "all",
+          historyLimit: 100,
           signal,
           onError: nothing,
         }).closed;

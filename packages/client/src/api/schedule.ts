@@ -99,9 +99,9 @@ export interface ScheduleControl {
   /** Ends a pause. Idempotent. Rejects with `NOT_FOUND` if the schedule does not exist. */
   resume(options?: RequestOptions): Promise<void>;
   /**
-   * Repairs a schedule that has stopped because a runner's clock was ahead. Asks the runner to continue from the
-   * present, and keeps the history. An occurrence that has run early runs again when it is due, with the same id. Has
-   * no effect unless the schedule is more than a minute ahead of both this clock and the runner's. Rejects with
+   * Repairs a schedule that has stopped because a runner's clock was ahead. Asks the runner to continue from the time
+   * of this call, and keeps the history. An occurrence that has run early runs again when it is due, with the same
+   * id. Has no effect unless the schedule is more than a minute ahead of both this clock and the runner's. Rejects with
    * `NOT_FOUND` if the schedule does not exist.
    */
   rewind(options?: RequestOptions): Promise<void>;

@@ -84,7 +84,7 @@ export function scheduleAlarms(
   if (isAhead(state, nowMs)) {
     const text =
       `skips all occurrences until ${showTime(state.cursorMs)}, because a runner's clock has shown that time. ` +
-      'Correct the clocks, and run "quorate schedule rewind"';
+      'Correct the clocks, and run "quorate schedule rewind --all"';
     alarms.push(alarm("ahead", text));
   }
   if (state.nextMs === null) return alarms;

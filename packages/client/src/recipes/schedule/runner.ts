@@ -182,9 +182,12 @@ class Runner {
     const nowMs = ports.clock.wallMs();
     const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
     if (!writer.follows(this.#requests.expression)) return this.#adoptExpression();
-    const rewindMs = this.#rewindMs(nowMs);
-    if (rewindMs !== undefined) return writer.rewind(rewindMs).then(() => this.#readRequests());
-    const hasRoom = this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
+    const rewind = this.#request(rewindKey(plan.name));
+    if (rewind !== undefined)
+      return writer.rewind(Number(rewind.value) || nowMs).then(() => this.#readRequests());
+    // After a rewind, an occurrence can become due while its early run is still active.
+    const isActive = writer.state.active.some(({ scheduledMs }) => scheduledMs === dueMs);
+    const hasRoom = !isActive && this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
     const trigger = this.#waitingTrigger(nowMs);
     const hasProblem = [this.#checkClock(nowMs), this.#checkBlocked(!hasRoom, nowMs)].includes(true);
     if (trigger !== undefined) {
@@ -216,16 +219,6 @@ class Runner {
       if (overlap === "cancel") this.#runs.cancel(() => true);
     }
     return this.#sleep(recheckMs);
-  }
-
-  /** Returns the time to rewind to, if that was requested and cannot start an active run a second time. */
-  #rewindMs(nowMs: number): number | undefined {
-    const { plan, writer } = this.#context;
-    const request = this.#request(rewindKey(plan.name));
-    if (request === undefined) return undefined;
-    // A runner whose own clock is behind must not repeat the past.
-    const toMs = Math.max(nowMs, Number(request.value) || 0);
-    return writer.state.active.some(({ scheduledMs }) => scheduledMs > toMs) ? undefined : toMs;
   }
 
   /** Waits for the attempts that were running when the runner began to stop. */

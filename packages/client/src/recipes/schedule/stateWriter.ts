@@ -225,10 +225,14 @@ export class StateWriter {
     }));
   }
 
-  /** Answers a request to rewind. Moves the cursor back to `nowMs` if it is far ahead. */
-  rewind(nowMs: number): Promise<boolean> {
+  /** Moves the cursor back to the time of the request. Either clock may be behind, so both must agree. */
+  rewind(toMs: number): Promise<boolean> {
     return this.#write((state) => ({
-      ...(isAhead(state, nowMs) && cursorAt(this.nextAfter, nowMs)),
+      ...(isAhead(state, Math.max(toMs, this.#ports.clock.wallMs())) && {
+        ...cursorAt(this.nextAfter, toMs),
+        // A time in the future would hide from an alert that no run completes.
+        lastCompletedMs: state.lastCompletedMs && Math.min(state.lastCompletedMs, toMs),
+      }),
       ops: [{ delete: rewindKey(this.#plan.name) }],
     }));
   }
