@@ -14,16 +14,31 @@ const subject = { kind: "node", name: "a", hosts: ["127.0.0.1"] } as const;
 
 it.each([
   { caDays: 3_650, days: 365, age: 350, expected: /^$/ },
-  { caDays: 3_650, days: 365, age: 352, expected: /^CERTIFICATE_EXPIRING: The TLS certificate expires/ },
-  { caDays: 3_650, days: 365, age: 366, expected: /^CERTIFICATE_EXPIRING: The TLS certificate expired/ },
+  { caDays: 3_650, days: 365, age: 352, expected: /^CERTIFICATE_EXPIRING: The TLS certificate "a" expires/ },
+  { caDays: 3_650, days: 365, age: 366, expected: /^CERTIFICATE_EXPIRING: The TLS certificate "a" expired/ },
   { caDays: 3_650, days: 3, age: 2, expected: /^$/ },
-  { caDays: 3_650, days: 3, age: 2.5, expected: /The TLS certificate expires/ },
-  { caDays: 100, days: 365, age: 90, expected: /The CA certificate \w+ expires/ },
+  { caDays: 3_650, days: 3, age: 2.5, expected: /The TLS certificate "a" expires/ },
+  { caDays: 100, days: 365, age: 90, expected: /The CA certificate "Quorate CA \w+" expires/ },
 ])("a certificate for $days days from a CA for $caDays has the right warning after $age", async (row) => {
   const ca = await issueAuthority(row.caDays);
   const tls = { ...(await issueCertificate(ca, subject, row.days)), ca: ca.cert };
-  const warnings = new CredentialStore({ tls }, silentLogger).warnings(Date.now() + row.age * dayMs);
+  const warnings = new CredentialStore({ tls, nodeId: "a" }, silentLogger).warnings(
+    Date.now() + row.age * dayMs,
+  );
   expect(warnings.join()).toMatch(row.expected);
+});
+
+it("a client reports an intermediate in its own chain, but not the authorities that it trusts", async () => {
+  const intermediate = await issueAuthority(10);
+  const trusted = await issueAuthority(10);
+  const { cert, key } = await issueCertificate(await issueAuthority(3_650), subject, 365);
+  const store = new CredentialStore(
+    { tls: { cert: cert + intermediate.cert, key, ca: trusted.cert } },
+    silentLogger,
+  );
+  expect(store.warnings(Date.now() + 9 * dayMs).map(String)).toEqual([
+    expect.stringContaining("The CA certificate"),
+  ]);
 });
 
 it("a node and a client report their certificates, until these are renewed", async () => {

@@ -53,8 +53,8 @@ export function expiryWarning(
   // A short-lived certificate is normally renewed when a third of its lifetime remains.
   const warningMs = Math.min(expiryWarningMs, (expiresMs - Date.parse(certificate.validFrom)) / 4);
   if (expiresMs - nowMs >= warningMs) return undefined;
-  const subject =
-    kind === "own" ? "The TLS certificate" : `The CA certificate ${shortFingerprint(certificate)}`;
+  const name = JSON.stringify(commonNameOf(certificate) ?? shortFingerprint(certificate));
+  const subject = `The ${kind === "own" ? "TLS" : "CA"} certificate ${name}`;
   const remedy =
     kind === "own"
       ? 'Renew it, for example with "quorate cert renew".'

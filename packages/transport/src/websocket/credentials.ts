@@ -28,6 +28,8 @@ export interface Credentials {
   /** Undefined if no TLS options are set. */
   readonly context: SecureContext | undefined;
   readonly certificate: X509Certificate | undefined;
+  /** The certificates that follow `certificate` in its file. */
+  readonly intermediates: readonly X509Certificate[];
   readonly authorities: readonly X509Certificate[];
   /** True if a TLS listener verifies the certificates of its callers. */
   readonly verifiesCallers: boolean;
@@ -77,6 +79,7 @@ export class CredentialStore {
   readonly #read: () => Texts;
   readonly #parse: (texts: Texts) => Credentials;
   readonly #hasFiles: boolean;
+  readonly #isNode: boolean;
   readonly #logger: Logger;
   readonly #listeners = new Set<(previous: Credentials) => void>();
   #current: Credentials;
@@ -97,6 +100,7 @@ export class CredentialStore {
     this.#read = () => ({ secret: secret(), token: token(), cert: cert(), key: key(), ca: ca() });
     this.#parse = (texts) => parse(texts, nodeId, insecure === true);
     this.#hasFiles = (secretFile ?? tokenFile ?? tls.certFile ?? tls.keyFile ?? tls.caFile) !== undefined;
+    this.#isNode = nodeId !== undefined;
     this.#logger = logger;
     this.#texts = this.#read();
     this.#current = this.#parse(this.#texts);
@@ -121,13 +125,15 @@ export class CredentialStore {
   /** `nowMs` is Unix time. Reads the files first, because nothing polls them in a client without connections. */
   warnings(nowMs: number): Notice[] {
     this.reload(2 * pollIntervalMs);
-    const { certificate, authorities } = this.#current;
+    const { certificate, intermediates, authorities } = this.#current;
+    // A client may trust a whole bundle of public authorities, and the nodes report those that they use.
+    const issuers = [...intermediates, ...(this.#isNode ? authorities : [])];
     const own = certificate && expiryWarning(certificate, "own", nowMs);
     const invalid =
       this.#reloadError &&
-      `The credential files are invalid, so a restart would fail. The previous credentials are in use. ${this.#reloadError}`;
+      `The credential files cannot be loaded, so the previous credentials are in use. ${this.#reloadError}`;
     return [
-      ...notices("CERTIFICATE_EXPIRING", own, ...authorities.map((each) => expiryWarning(each, "ca", nowMs))),
+      ...notices("CERTIFICATE_EXPIRING", own, ...issuers.map((each) => expiryWarning(each, "ca", nowMs))),
       ...notices("CREDENTIALS_INVALID", invalid),
     ];
   }
@@ -239,7 +245,8 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
     throw invalidArgument("tls.cert and tls.key must be set together.");
   if (key === "") throw invalidArgument("tls.key is empty.");
   const pem = { cert, key, ca, secureOptions };
-  const [certificate] = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
+  const [certificate, ...intermediates] =
+    cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
   const authorities = ca === undefined ? [] : checked("tls.ca", () => parseCertificates(ca));
   const verifiesCallers = cert !== undefined && ca !== undefined && (secrets.length > 0 || !insecure);
   const requiresNodeCertificate = verifiesCallers && secrets.length === 0;
@@ -250,6 +257,7 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
     pem,
     context: (cert ?? ca) === undefined ? undefined : checked("tls.key", () => createSecureContext(pem)),
     certificate,
+    intermediates,
     authorities,
     verifiesCallers,
     requiresNodeCertificate,
