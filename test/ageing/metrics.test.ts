@@ -63,6 +63,17 @@ it("a client exports nothing for a short lock or barrier, and nothing of a job t
     expect(namesOfClient(cluster)).toEqual(["long"]);
   }));
 
+it("a group keeps its gauge while it is watched", () =>
+  virtualCluster({ nodes: 1, withinMs: 4_000_000 }, async (world) => {
+    const cluster = world.connect("a");
+    const watch = cluster.group("api").watch()[Symbol.asyncIterator]();
+    await watch.next();
+    world.bumpClock("a", 3_700_000);
+    expect(namesOfClient(cluster)).toEqual(["api"]);
+    await watch.return?.();
+    expect(namesOfClient(cluster)).toEqual([]);
+  }));
+
 it("a job keeps its metrics among thousands of locks, and other recipes keep theirs for an hour", () => {
   const clock = virtualClock();
   const meters = new RecipeMeters(clock);

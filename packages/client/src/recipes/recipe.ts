@@ -15,7 +15,7 @@ import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease } from "../api/lease.ts";
 import { keyBytes } from "../encoding.ts";
-import type { RecipeLeaseStore } from "../lease/store.ts";
+import type { RecipeLeaseStore } from "../lease/options.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
