@@ -80,7 +80,7 @@ groups:
           runbook: docs/reference/alerts.md#quoratememberlagging
       - alert: QuorateNodeWarning
         # The omitted codes have alerts of their own.
-        expr: quorate_warning{code!~"QUORUM_AT_RISK|OTHER_CLUSTER|DISK_LOW|DISK_STALLED"} == 1
+        expr: quorate_warning{code!~"NO_LEADER|QUORUM_AT_RISK|OTHER_CLUSTER|DISK_LOW|DISK_STALLED"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:

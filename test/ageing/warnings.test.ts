@@ -85,18 +85,19 @@ describe("the log of warnings", () => {
     return { log, clock, linesOf };
   }
 
-  it("has each new warning, a reminder every hour, and the end, but not each changed figure", () => {
+  it("has each new warning, a reminder every hour, and the end, but no changed figure or short gap", () => {
     const { linesOf } = setUp("LIMIT_NEAR");
     expect(linesOf(1, "80 sessions")).toEqual(["80 sessions"]);
     expect(linesOf(9, "81 sessions")).toEqual([]);
     expect(linesOf(9, "81 sessions", "90 watches")).toEqual(["90 watches"]);
     expect(linesOf(3_600, "82 sessions")).toEqual(["82 sessions"]);
-    expect(linesOf(9)).toEqual(["The warning LIMIT_NEAR has ended."]);
+    expect([linesOf(9), linesOf(1, "80 sessions"), linesOf(9)].flat()).toEqual([]);
+    expect(linesOf(1)).toEqual(["The warning LIMIT_NEAR has ended."]);
   });
 
   it("has a risk to the quorum only if it outlasts a restart", () => {
     const { linesOf } = setUp("QUORUM_AT_RISK");
-    const counts = [25, 25, 100, 31].map((seconds) => [linesOf(seconds, "risk"), linesOf(1)].flat().length);
+    const counts = [25, 25, 100, 31].map((seconds) => [linesOf(seconds, "risk"), linesOf(10)].flat().length);
     expect(counts).toEqual([0, 0, 2, 2]);
   });
 

@@ -189,7 +189,8 @@ describe("the warning about a missing leader", () => {
       expect(nodesThatLogged("has had no leader").sort()).toEqual(["n1", "n2", "n6"]);
       await fleet.deploy("345", "12345");
       await fleet.reaches("12345+6");
-      expect(nodesThatLogged("no longer waits").sort()).toEqual(["n1", "n2", "n6"]);
+      await world.sleep(11_000);
+      expect(nodesThatLogged("NO_LEADER has ended").sort()).toEqual(["n1", "n2", "n6"]);
     }));
 
   it("does not come from a plain client", () =>

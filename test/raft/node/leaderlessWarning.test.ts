@@ -1,24 +1,18 @@
-import { silentLogger } from "@quorate/base";
 import type { NodeStatus } from "@quorate/raft";
 import { expect, it } from "vitest";
-import { LeaderlessWarning } from "../../../packages/raft/src/node/leaderlessWarning.ts";
+import { Warnings } from "../../../packages/raft/src/node/status.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 
-it("a node warns once for each period of 30 s without a leader, and says when that period ends", () => {
+it("a node warns from 30 s without a leader until it has one", () => {
   const clock = virtualClock();
-  const levels: string[] = [];
-  const logger = { ...silentLogger, info: () => levels.push("info"), warn: () => levels.push("warn") };
-  let leader: string | undefined;
-  const status = () => ({ leader, standing: "voter", warnings: [] }) as unknown as NodeStatus;
-  const warning = new LeaderlessWarning(clock, logger, status);
-  const levelsOfOutage = (seconds: number): string[] => {
-    for (let second = 0; second <= seconds; second += 1) {
-      leader = second === seconds ? "a" : undefined;
-      warning.update();
+  const warnings = new Warnings(clock);
+  const codesAfter = (seconds: number, leader?: string): string => {
+    for (let second = 0; second < seconds; second += 1) {
+      warnings.followLeader({ leader, standing: "voter" } as NodeStatus);
       clock.stall(1_000);
     }
-    return levels.splice(0);
+    return warnings.all.map(({ code }) => code).join();
   };
-  expect([29, 29, 30, 600].map(levelsOfOutage)).toEqual([[], [], ["warn", "info"], ["warn", "info"]]);
-  expect(clock.timers).toBe(0);
+  const codes = [codesAfter(29), codesAfter(1, "a"), codesAfter(29), codesAfter(1), codesAfter(1, "a")];
+  expect(codes).toEqual(["", "", "", "NO_LEADER", ""]);
 });

@@ -13,6 +13,7 @@ export const warningCodes = [
   "RECOVERING",
   "ROLLED_BACK",
   "QUORUM_LOST",
+  "NO_LEADER",
   "OTHER_CLUSTER",
   "REFUSED_BY_PEER",
   "PEER_OUTDATED",

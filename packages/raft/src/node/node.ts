@@ -33,7 +33,6 @@ import { continuesFromLog } from "../ports/stateMachine.ts";
 import { CommitMonitor } from "./commitMonitor.ts";
 import { CoreDriver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
-import { LeaderlessWarning } from "./leaderlessWarning.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { commandRefusal, coreOptions, resolveRaftOptions } from "./options.ts";
@@ -109,7 +108,6 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #warnings: Warnings;
   readonly #warningLog: WarningLog;
   readonly #roles: RoleLogger;
-  readonly #leaderless: LeaderlessWarning;
   readonly #disk: DiskMonitor;
   readonly #standing: StandingDriver;
   #closing: Promise<void> | undefined;
@@ -125,7 +123,6 @@ class RunningNode<Result> implements RaftNode<Result> {
     // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
-    this.#leaderless = new LeaderlessWarning(options.clock, options.logger, () => this.status());
     this.#disk = new DiskMonitor({ ...options, state: () => this.#driver?.state });
     this.#warnings = new Warnings(options.clock);
     this.#warningLog = new WarningLog({
@@ -178,7 +175,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (lifecycle.kind === "initialized") this.#run();
     else this.#admitted.resolve();
     this.#peers.startGreeting();
-    this.#leaderless.update();
+    this.#warnings.followLeader(this.status());
     logger.info(
       { member: this.member, standing: this.#standing.state.kind, bootCount: log.bootCount },
       "The node started.",
@@ -358,10 +355,12 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #reportReadiness(): void {
     const { statusChanged, transport } = this.#options;
-    if (statusChanged === undefined) return;
     const reason = this.#readiness?.notReadyReason(transport.brokenLinks());
-    if (reason !== this.#reportedReason) statusChanged();
+    if (reason === this.#reportedReason) return;
     this.#reportedReason = reason;
+    statusChanged?.();
+    // The warning that explains the change may not last until the next regular check.
+    this.#warningLog.start(0);
   }
 
   #roleChanged(change: RoleChange): void {
@@ -400,7 +399,8 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #emit(event: NodeEvent): void {
-    if (event.kind === "roleChanged" || event.kind === "standingChanged") this.#leaderless.update();
+    if (event.kind === "roleChanged" || event.kind === "standingChanged")
+      this.#warnings.followLeader(this.status());
     for (const listener of this.#listeners) this.#guard(() => listener(event));
     this.#options.statusChanged?.();
   }

@@ -7,6 +7,7 @@ import {
   notice,
   QuorateError,
   type Refusal,
+  type Standing,
   type WarningCode,
 } from "@quorate/base";
 import type { Role, RoleChange } from "../core/contract.ts";
@@ -310,6 +311,16 @@ const electionsAlarm =
   "and no node warns that a machine blocked it, the network or the hosts are too slow for the election timeout. " +
   "Raise electionTimeoutMs (QUORATE_ELECTION_TIMEOUT_MS) on every node.";
 
+/** An election or a restart takes less time. */
+const noLeaderAfterMs = 30_000;
+const needsNoLeader: readonly Standing[] = ["client", "stopping", "closed"];
+/** Only a leader checks the voters, so this warning is what reports a lost quorum. */
+const noLeader = notice(
+  "NO_LEADER",
+  `This node has had no leader for ${noLeaderAfterMs / 1_000} s. The cluster serves no writes unless a majority of ` +
+    'the voters can reach each other. Run "quorate status", and restart or reconnect the missing nodes.',
+);
+
 /** Keeps the most recent distinct warnings for the status. */
 export class Warnings {
   #entries: readonly {
@@ -320,6 +331,7 @@ export class Warnings {
   #alarm: { readonly message: string; readonly untilMs: number } | undefined;
   /** The latest term in which this node knew a leader. */
   #ledTerm: number | undefined;
+  #leaderlessSinceMs: number | undefined;
   #lostLeaders: readonly { readonly term: number; readonly atMs: number }[] = [];
   readonly #clock: Pick<Clock, "nowMs">;
 
@@ -331,6 +343,7 @@ export class Warnings {
   get all(): readonly Notice[] {
     const all = this.#entries.map(({ code, message }) => notice(code, message));
     if (this.#repeatsElections) all.unshift(notice("ELECTIONS_REPEATING", electionsAlarm));
+    if (this.#clock.nowMs() - (this.#leaderlessSinceMs ?? Infinity) >= noLeaderAfterMs) all.unshift(noLeader);
     const alarm = this.#activeAlarm();
     return alarm === undefined ? all : [...all, notice("OTHER_CLUSTER", alarm)];
   }
@@ -338,6 +351,12 @@ export class Warnings {
   get #repeatsElections(): boolean {
     const oldest = this.#lostLeaders.at(-maxLostLeaders);
     return oldest !== undefined && this.#clock.nowMs() - oldest.atMs < electionWindowMs;
+  }
+
+  /** Call it at the start, and whenever the leader or the standing has changed. */
+  followLeader({ leader, standing }: NodeStatus): void {
+    if (leader !== undefined || needsNoLeader.includes(standing)) this.#leaderlessSinceMs = undefined;
+    else this.#leaderlessSinceMs ??= this.#clock.nowMs();
   }
 
   /** A transfer, as in a deploy, does not count, because the term changes together with the leader. */

@@ -14,12 +14,15 @@ const expectedCodes: readonly WarningCode[] = [
   "QUORUM_AT_RISK",
 ];
 const expectedForMs = 30_000;
+/** A logged warning ends only after this gap, so that a value near its threshold does not flood the log. */
+const endAfterMs = 10_000;
 const errorCodes: readonly WarningCode[] = ["OTHER_CLUSTER", "STATE_DIVERGED"];
 
-/** The time for which the list has contained a code without a gap. */
+/** The time for which the list has contained a code. */
 interface Period {
   readonly sinceMs: number;
-  /** The messages at the last check. */
+  /** When the list last had the code, and its messages then. */
+  seenMs: number;
   messages: readonly string[];
   loggedMs: number | undefined;
 }
@@ -36,13 +39,17 @@ export class WarningLog {
   readonly #ports: WarningLogPorts;
   readonly #periods = new Map<WarningCode, Period>();
   #cancelTimer: Cancel | undefined;
+  #isStopped = false;
 
   constructor(ports: WarningLogPorts) {
     this.#ports = ports;
   }
 
-  start(): void {
-    this.#cancelTimer = this.#ports.clock.after(intervalMs, () => {
+  /** Checks after `delayMs`, and from then on every second. */
+  start(delayMs: number = intervalMs): void {
+    if (this.#isStopped) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#ports.clock.after(delayMs, () => {
       this.start();
       this.#ports.guard(() => this.#check());
     });
@@ -50,6 +57,7 @@ export class WarningLog {
 
   /** Checks once more, because a new warning may explain why the node has stopped. */
   stop(): void {
+    this.#isStopped = true;
     this.#cancelTimer?.();
     this.#ports.guard(() => this.#check());
   }
@@ -61,8 +69,9 @@ export class WarningLog {
       const messages = warnings.filter((each) => each.code === code).map(({ message }) => message);
       this.#update(code, messages);
     }
-    for (const [code, { loggedMs }] of this.#periods) {
-      if (codes.has(code)) continue;
+    for (const [code, { seenMs, loggedMs }] of this.#periods) {
+      const isRecent = loggedMs !== undefined && this.#ports.clock.nowMs() - seenMs < endAfterMs;
+      if (codes.has(code) || isRecent) continue;
       this.#periods.delete(code);
       if (loggedMs !== undefined) this.#ports.logger.info({ code }, `The warning ${code} has ended.`);
     }
@@ -71,8 +80,14 @@ export class WarningLog {
   /** A changed message alone is not news, because many messages contain a current figure. */
   #update(code: WarningCode, messages: readonly string[]): void {
     const nowMs = this.#ports.clock.nowMs();
-    const period = this.#periods.get(code) ?? { sinceMs: nowMs, messages, loggedMs: undefined };
+    const period = this.#periods.get(code) ?? {
+      sinceMs: nowMs,
+      seenMs: nowMs,
+      messages,
+      loggedMs: undefined,
+    };
     const known = period.messages;
+    period.seenMs = nowMs;
     period.messages = messages;
     this.#periods.set(code, period);
     if (expectedCodes.includes(code) && nowMs - period.sinceMs < expectedForMs) return;
