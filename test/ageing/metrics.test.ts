@@ -1,3 +1,4 @@
+import { AbortScope } from "@quorate/base";
 import { type Cluster, prometheusText } from "@quorate/client";
 import { finish } from "@quorate/kv/machine";
 import type { AssembledNode } from "@quorate/node/internal";
@@ -77,7 +78,7 @@ it("a group keeps its gauge while it is watched", () =>
 it("a job keeps its metrics among thousands of locks, and other recipes keep theirs for an hour", () => {
   const clock = virtualClock();
   const meters = new RecipeMeters(clock);
-  meters.open("schedule", "nightly", new AbortController().signal).count("started");
+  meters.open("schedule", "nightly", new AbortScope()).count("started");
   for (let n = 0; n < 2_000; n += 1) meters.of("read_lock", `order/${n}`).count("acquired");
   clock.stall(3_600_000);
   expect(meters.read()).toHaveLength(1_001);

@@ -104,7 +104,8 @@ it("lists a task that has died until it is closed", async () => {
 it("interrupts work after 5 s, gives up 2 s later, and leaves no timer or hold", async () => {
   const { supervisor, state, pass } = setUp();
   const { task, done } = supervisor.start(job, (each) => runAttempt(each, { runTimeoutMs: 60_000 }, never));
-  const stages = () => [task.stopping, task.interrupted, task.ended].filter(({ aborted }) => aborted).length;
+  const stages = () =>
+    [task.stopping, task.interrupted, task.ended.signal].filter(({ aborted }) => aborted).length;
   const closing = task.close();
   await pass(2_900);
   expect(stages()).toBe(1);

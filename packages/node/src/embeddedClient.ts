@@ -78,7 +78,7 @@ export class EmbeddedClient {
 
   /** Returns the methods that the application gets. */
   publicMethods(): Cluster {
-    const { stop, drain, noteDisposal, raw, ...methods } = this.cluster;
+    const { stop, drain, noteDisposal, exportedMetrics, raw, ...methods } = this.cluster;
     return {
       ...methods,
       close: (options) => this.#close(options),

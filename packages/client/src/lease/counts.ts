@@ -33,9 +33,10 @@ export class LeaseCounts {
     return Object.fromEntries(this.#ended);
   }
 
-  get held(): readonly LeaseMetrics[] {
+  /** Returns the leases that have been held longest. */
+  held(limit: number): readonly LeaseMetrics[] {
     const nowMs = this.#nowMs();
-    return [...this.#held.values()].map(([lease, sinceMs]) => ({
+    return [...this.#held.values()].slice(0, limit).map(([lease, sinceMs]) => ({
       name: lease.name,
       term: lease.term,
       status: lease.status,

@@ -28,18 +28,19 @@ export class MetricsCollector {
     this.leases = new LeaseCounts(() => clock.bootMs());
   }
 
-  metrics(): Omit<ClusterMetrics, "blockedRecipes"> {
+  metrics(blockedRecipes: ClusterMetrics["blockedRecipes"], maxLeases: number = Infinity): ClusterMetrics {
     const { retrier, router, sessions, workTracker } = this.#parts;
-    const { held, acquired, jeopardies, ended } = this.leases;
+    const { acquired, jeopardies, ended } = this.leases;
     return {
       requests: retrier.counts.read(),
       failures: retrier.counts.failures,
       connections: router.connections,
       leaderEndpoint: router.leaderEndpoint ?? null,
       sessions: sessions?.metrics() ?? { open: [], opened: 0, expired: 0 },
-      leases: { held, acquired, jeopardies, ended },
+      leases: { held: this.leases.held(maxLeases), acquired, jeopardies, ended },
       overdueWork: workTracker.overdue,
       recipes: this.meters.read(),
+      blockedRecipes,
     };
   }
 }

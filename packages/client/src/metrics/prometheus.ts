@@ -15,8 +15,8 @@ export function prometheusText(metrics: ClusterMetrics): string {
   return [...metricLines(metricsOf(metrics))].join("");
 }
 
-/** Limits the number of per-lease series. */
-const maxListed = 1_000;
+/** Only the leases that have been held longest get series. */
+export const maxExportedLeases = 1_000;
 /** A lock or a barrier gets series only after this time, because each request may use a new name. */
 export const minExportedMs = 60_000;
 const brieflyUsed = ["read_lock", "write_lock", "semaphore", "barrier", "double_barrier"];
@@ -136,7 +136,7 @@ function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["lea
   const lasting = held.filter(({ heldMs }) => heldMs >= minExportedMs);
   const newest = [...new Map(lasting.map((lease) => [lease.name, lease])).values()];
   const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
-    newest.slice(0, maxListed).flatMap((lease) => {
+    newest.slice(0, maxExportedLeases).flatMap((lease) => {
       const found = value(lease);
       return found === null ? [] : [{ labels: { name: lease.name }, value: found }];
     });

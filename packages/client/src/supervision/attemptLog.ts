@@ -131,7 +131,7 @@ export class AttemptLog {
   async #record({ name, term }: Lease, verdict: Verdict): Promise<void> {
     const { kv, logger } = this.#ports;
     const key = attemptsPrefix + name;
-    const request = { signal: this.#task.ended, timeoutMs: recordTtlMs.retried };
+    const request = { signal: this.#task.ended.signal, timeoutMs: recordTtlMs.retried };
     const ttlMs = recordTtlMs[this.isExhausted ? "exhausted" : "retried"];
     try {
       for (let isDone = false; !isDone; ) {

@@ -1,5 +1,5 @@
 /** Counters and gauges of recipes, by kind and name. */
-import { type Clock, onAbort } from "@quorate/base";
+import type { AbortScope, Clock } from "@quorate/base";
 import type { RecipeMetrics } from "../api/metrics.ts";
 
 /** The limit applies to each kind, so that locks with ever new names do not displace the jobs. */
@@ -37,17 +37,17 @@ export class RecipeMeters {
     return this.#meterOf(() => this.#use(recipe, name));
   }
 
-  /** Like `of`, for a job. When `ended` aborts, the metrics are dropped, unless the name has another user. */
-  open(recipe: string, name: string, ended: AbortSignal): RecipeMeter {
+  /** Like `of`, for a job. When `job` ends, the metrics are dropped, unless the name has another user. */
+  open(recipe: string, name: string, job: AbortScope): RecipeMeter {
     const entry = this.#use(recipe, name);
     entry.users += 1;
-    onAbort(ended, () => {
+    job.onEnd(() => {
       const entries = this.#byKind.get(recipe);
       entry.users -= 1;
       if (entry.users === 0 && entries?.get(name) === entry) entries.delete(name);
     });
     // Work that ends late must not bring the metrics back.
-    return this.#meterOf(() => (ended.aborted ? entry : this.#use(recipe, name, entry)));
+    return this.#meterOf(() => (job.ended ? entry : this.#use(recipe, name, entry)));
   }
 
   read(): readonly RecipeMetrics[] {

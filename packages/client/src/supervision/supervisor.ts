@@ -110,7 +110,7 @@ export class Supervisor implements TaskOwner {
     const release = options.isPassive ? undefined : this.ports.hold();
     this.#tasks.add(known);
     if (!options.isPassive) this.#trackJob(known);
-    onAbort(task.ended, () => {
+    task.ended.onEnd(() => {
       release?.();
       this.#tasks.delete(known);
       if (this.#tasks.size === 0) this.#stopWatching();
@@ -219,7 +219,7 @@ export class Supervisor implements TaskOwner {
   #trackJob({ stopping, ended }: SupervisedTask<never>): void {
     this.#count(1, Number(stopping.aborted));
     onAbort(stopping, () => this.#count(0, 1));
-    onAbort(ended, () => this.#count(-1, -1));
+    ended.onEnd(() => this.#count(-1, -1));
   }
 
   #count(active: number, stopping: number): void {

@@ -100,7 +100,7 @@ export interface TaskOwner {
   forget(task: SupervisedTask<never>): void;
 }
 
-/** One running recipe. Its three signals abort in the order `stopping`, `interrupted`, `ended`. */
+/** One running recipe. Its three scopes end in the order `stopping`, `interrupted`, `ended`. */
 export class SupervisedTask<Context = never> {
   readonly options: TaskOptions<Context>;
   readonly clock: Clock;
@@ -123,10 +123,10 @@ export class SupervisedTask<Context = never> {
   constructor(supervisor: TaskOwner, options: TaskOptions<Context>) {
     this.options = options;
     this.clock = supervisor.ports.clock;
-    this.meter = supervisor.ports.meters.open(options.recipe, options.name, this.#ended.signal);
+    this.meter = supervisor.ports.meters.open(options.recipe, options.name, this.#ended);
     this.subject = `${options.recipe} ${JSON.stringify(options.name)}`;
     this.#supervisor = supervisor;
-    this.#interrupted = new AbortScope(options.signal, this.#ended.signal);
+    this.#interrupted = new AbortScope(options.signal);
     this.#stopping = new AbortScope(this.#interrupted.signal, options.stopSignal);
     this.#startedMs = this.clock.nowMs();
   }
@@ -151,9 +151,9 @@ export class SupervisedTask<Context = never> {
     return this.#interrupted.signal;
   }
 
-  /** Aborts when the task has settled, or when `close` has given up on it. */
-  get ended(): AbortSignal {
-    return this.#ended.signal;
+  /** Ends when the task has settled, or when `close` has given up on it. A scope is much smaller than its signal. */
+  get ended(): AbortScope {
+    return this.#ended;
   }
 
   /**
@@ -282,6 +282,7 @@ export class SupervisedTask<Context = never> {
   }
 
   end(): void {
+    this.interrupt();
     this.#ended.abort();
   }
 

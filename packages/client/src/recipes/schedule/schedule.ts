@@ -63,7 +63,7 @@ function startReplica(
   );
   if (!task.stopping.aborted) replicas.set(name, registration);
   onAbort(task.stopping, () => replicas.delete(name));
-  onAbort(registration.removed.signal, () => task.interrupt());
+  registration.removed.onEnd(() => task.interrupt());
   const closed = Promise.race([done, whenAborted(task.ended)]);
   // The supervisor reports a rejection, so the application need not handle it.
   void Promise.allSettled([closed]);
@@ -106,7 +106,7 @@ async function serve(replica: Replica, recovered: () => void): Promise<void> {
   using serving = new AbortScope();
   serving.onEnd(task.meter.track("runner"));
   // Do not wait for the job, whose fenced writes could bring back what the application has deleted.
-  serving.onEnd(onAbort(registration.removed.signal, () => void lease[Symbol.asyncDispose]()));
+  serving.onEnd(registration.removed.onEnd(() => void lease[Symbol.asyncDispose]()));
   const outcome = await Promise.race([runWithLease(ports, lease, work, plan), gaveUp.promise]);
   if (outcome !== undefined && outcome.kind !== "done") throw outcome.error;
 }
