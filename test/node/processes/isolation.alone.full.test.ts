@@ -84,7 +84,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     await cluster.lease.acquire("job");
     const url = `${cluster.node.address.replace("ws", "http")}/metrics`;
     await until("the node exports the client's lease", async () =>
-      /^quorate_client_lease_held_term.name="job"/m.test(await (await fetch(url)).text()),
+      /^quorate_client_leases_acquired_total [1-9]/m.test(await (await fetch(url)).text()),
     );
     await Promise.all([cluster.close(), cluster.close(), cluster.node.closed]);
     expect(cluster.node.status().standing).toBe("closed");
