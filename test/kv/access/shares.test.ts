@@ -141,7 +141,7 @@ describe("in the store", () => {
   it("only an administrator learns which queues fill the store, also from a restored snapshot", () => {
     const body = { value: new Uint8Array(250_000), format: "bytes", maxMessages: 9 } as const;
     for (const name of ["secret", "secret", "other"]) run("admin", { kind: "sendMessage", name, ...body });
-    run("admin", { ...putOf("quorate/once/app/a", 50_000), ttlMs: 1_000 } as Command);
+    run("admin", { ...putOf("quorate/once/app/a", 100_000), ttlMs: 1_000 } as Command);
     const largestFor = (user: string) => {
       const result = run(user, putOf("app/k", 300_000));
       return result.kind === "quotaExceeded" && result.largest.map(({ kind, queue }) => queue || kind);
