@@ -1,6 +1,6 @@
 /** `cluster.node`, through which an application observes and controls its embedded node. */
 
-import { AbortScope, type Cancel, type Clock, notice, QuorateError, sleep } from "@quorate/base";
+import { AbortScope, type Cancel, type Clock, type Notice, notice, QuorateError, sleep } from "@quorate/base";
 import type { RequestOptions } from "@quorate/client";
 import type { NodeStatus } from "@quorate/raft";
 import { checkNodeOptions } from "./options.ts";
@@ -37,7 +37,10 @@ export interface NodeControl {
 }
 
 /** A node in this thread, or the link to an isolated one. */
-type ControlledNode = Omit<NodeControl, "isReady" | "waitUntilReady">;
+interface ControlledNode extends Omit<NodeControl, "isReady" | "waitUntilReady"> {
+  /** The whole list, if `status()` has only a part. A probe of the readiness does not need it. */
+  readonly warnings?: () => readonly Notice[];
+}
 
 interface WaitPorts {
   readonly clock: Clock;
@@ -46,7 +49,7 @@ interface WaitPorts {
 
 const readyPollMs = 20;
 
-export function nodeControl(node: ControlledNode, ports: WaitPorts): NodeControl {
+export function nodeControl({ warnings, ...node }: ControlledNode, ports: WaitPorts): NodeControl {
   const ended = new AbortController();
   void Promise.allSettled([node.closed]).then(() => ended.abort());
   return {
@@ -57,7 +60,7 @@ export function nodeControl(node: ControlledNode, ports: WaitPorts): NodeControl
     waitUntilReady: (options) =>
       waitUntilReady(node, ports.clock, ended.signal, options).finally(ports.hold?.()),
     // Return a copy, because the status contains the configuration object that Raft uses.
-    status: () => cloneStatus(node.status()),
+    status: () => cloneStatus(node.status(), warnings?.()),
   };
 }
 
@@ -88,9 +91,8 @@ async function waitUntilReady(
 }
 
 /** Returns a deep copy. Unlike `structuredClone()`, it returns warnings that convert to strings. */
-function cloneStatus(status: NodeStatus): NodeStatus {
-  const warnings = status.warnings.map(({ code, message }) => notice(code, message));
-  return { ...structuredClone(status), warnings };
+function cloneStatus(status: NodeStatus, warnings = status.warnings): NodeStatus {
+  return { ...structuredClone(status), warnings: warnings.map(({ code, message }) => notice(code, message)) };
 }
 
 export function stoppedMessage(reason: string): string {

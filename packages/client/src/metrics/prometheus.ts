@@ -74,10 +74,13 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
       "session_remaining_seconds",
       "gauge",
       "Shortest remaining validity of an open session",
-      sessions.open
-        .map(({ remainingMs }) => ({ value: remainingMs / 1_000 }))
-        .sort((a, b) => a.value - b.value)
-        .slice(0, 1),
+      sessions.open.length === 0
+        ? []
+        : [
+            {
+              value: sessions.open.reduce((least, one) => Math.min(least, one.remainingMs), Infinity) / 1_000,
+            },
+          ],
     ),
     ...leaseMetrics(leases),
     metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [

@@ -5,7 +5,7 @@
  */
 import { type CommandResult, headroomShare } from "@quorate/protocol";
 import { heldBy, limitOf, usedHeadroom, userShare } from "./accounts.ts";
-import { quotaRefusal } from "./limits.ts";
+import { mayGrow, quotaExceeded } from "./limits.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 /** Like `quotaRefusal`, but uses the headroom if it can. Call it last, because the writes must follow if it passes. */
@@ -14,8 +14,7 @@ export function admitWrites(
   writes: readonly { readonly key: string; readonly put: unknown }[],
   growth: number,
 ): CommandResult | undefined {
-  const refusal = quotaRefusal(context, growth);
-  if (refusal === undefined) return undefined;
+  if (mayGrow(context, growth)) return undefined;
   const { state, user, isLimited } = context;
   const accounts = state.accounts.headroomBytes;
   const share = writes.reduce(
@@ -24,7 +23,8 @@ export function admitWrites(
   );
   const limit = limitOf(state, "headroomBytes") * share;
   const held = (accounts.get(user) ?? 0) + growth;
-  if (usedHeadroom(state) + growth > limit || (isLimited && held > limit * userShare)) return refusal;
+  if (usedHeadroom(state) + growth > limit || (isLimited && held > limit * userShare))
+    return quotaExceeded(context, growth);
   accounts.set(user, held);
   return undefined;
 }

@@ -33,7 +33,7 @@ export {
   smallImageBytes,
 } from "./hostedState.ts";
 export { canGrant } from "./leaseWaiters.ts";
-export { isNearlyFull, quotaWarning } from "./limits.ts";
+export { isNearlyFull, quotaWarning, warningShare } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
 export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";

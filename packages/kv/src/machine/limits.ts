@@ -42,7 +42,8 @@ import {
 const leaseOverheadBytes = 128;
 /** Leases may always use this share of the quota, so that a store full of keys does not stop locks and elections. */
 const leaseReserveShare = 1 / 16;
-const warningShare = 0.8;
+/** A warning starts when this much of a limit is in use. */
+export const warningShare = 0.8;
 
 /** Lowering the quota below the current size deletes nothing. The store only rejects further growth. */
 export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
@@ -99,9 +100,12 @@ function bytesOfName(name: ByteString): number {
  * passes.
  */
 export function quotaRefusal(context: ApplyContext, growth: number): CommandResult | undefined {
+  return mayGrow(context, growth) ? undefined : quotaExceeded(context, growth);
+}
+
+export function mayGrow(context: ApplyContext, growth: number): boolean {
   const { state } = context;
-  const isAboveShare = exceedsShare(context, "keyBytes", sharedGrowth(state, growth));
-  return isAboveShare || exceedsQuota(state, growth) ? quotaExceeded(context, growth) : undefined;
+  return !exceedsShare(context, "keyBytes", sharedGrowth(state, growth)) && !exceedsQuota(state, growth);
 }
 
 /** Like `quotaRefusal`, but always allows leases to use `leaseReserveShare` of the quota. */
@@ -124,7 +128,7 @@ function exceedsQuota({ bytes, leaseBytes, limits }: StoreState, growth: number)
   return growth > 0 && bytes + leaseBytes + growth > limits.quotaBytes;
 }
 
-function quotaExceeded({ state, isLimited }: ApplyContext, growth: number): CommandResult {
+export function quotaExceeded({ state, isLimited }: ApplyContext, growth: number): CommandResult {
   return {
     kind: "quotaExceeded",
     neededBytes: state.bytes + state.leaseBytes + growth,

@@ -4,7 +4,14 @@
  */
 
 import type { User } from "@quorate/protocol";
-import { isLimited, type LimitUsage, type StoreState, storeUsage, userShare } from "../../machine/index.ts";
+import {
+  isLimited,
+  type LimitUsage,
+  type StoreState,
+  storeUsage,
+  userShare,
+  warningShare,
+} from "../../machine/index.ts";
 import type { ServerLimits } from "../limits.ts";
 import { Semaphore } from "../semaphore.ts";
 
@@ -51,7 +58,6 @@ interface Pool {
 
 /** A watch or a waiting request counts once more for each of this many bytes in its range or name. */
 const bytesPerUnit = 256;
-const warningRatio = 0.8;
 
 export function unitsOf(bytes: number): number {
   return 1 + Math.floor(bytes / bytesPerUnit);
@@ -196,11 +202,11 @@ export class Accounts {
       const { name, noun, limit, share, used, users } = usage;
       const holders = limited.map((user) => ({ user: user.name, held: users.get(user.id) ?? 0 }));
       const notices = holders
-        .filter(({ held }) => held >= warningRatio * share)
+        .filter(({ held }) => held >= warningShare * share)
         .slice(0, 1 / userShare)
         .map(({ user, held }) => `The user "${user}" holds ${held} ${noun}, and its share is ${share}.`);
       // `QUOTA_LOW` reports the total of keys and leases.
-      if (used >= warningRatio * limit && name !== "keyBytes" && name !== "leaseBytes")
+      if (used >= warningShare * limit && name !== "keyBytes" && name !== "leaseBytes")
         notices.push(`Clients hold ${used} ${noun}, and the limit is ${limit}.`);
       const ratio = Math.max(used / limit, ...holders.map(({ held }) => held / share));
       const warning =
