@@ -63,6 +63,24 @@ describe("a schedule", () => {
       await second.close();
     }));
 
+  it("does not repeat the past after a rewind() by a caller whose clock is behind", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      let runs = 0;
+      world.connect("a").schedule("job", "*/5 * * * * *", () => ++runs, { missed: "all", onError() {} });
+      await world.until(() => runs === 2);
+      const setClock = (name: string, byMs: number) =>
+        world.setWallClock(name, world.clockOf(name).wallMs() + byMs);
+      setClock("a", 120_000);
+      await world.sleep(3_000);
+      setClock("a", -120_000);
+      const admin = world.connect("admin");
+      setClock("admin", -60_000);
+      const stoppedAt = runs;
+      await admin.schedule("job").rewind();
+      await world.sleep(10_000);
+      expect(runs - stoppedAt).toBe(2);
+    }));
+
   it("repeats nothing after a rewind() if only its runner's clock is behind", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       const ids: string[] = [];

@@ -93,12 +93,14 @@ class Runner {
   #requests: Requests;
   /** The latest trigger. `#requests` may still contain it after it was handled. */
   #trigger: { readonly id: string; readonly seenMs: number; isHandled: boolean } | undefined;
+  readonly #startRevision: number;
   /** The runs that have kept another run from starting. */
   #blocking = "";
   #cancelWarning: Cancel | undefined;
 
   constructor(context: RunnerContext, requests: Requests) {
     this.#requests = requests;
+    this.#startRevision = requests.revision;
     this.#context = context;
     this.#runs = new Runs(context);
   }
@@ -183,8 +185,7 @@ class Runner {
     const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
     if (!writer.follows(this.#requests.expression)) return this.#adoptExpression();
     const rewind = this.#request(rewindKey(plan.name));
-    if (rewind !== undefined)
-      return writer.rewind(Number(rewind.value) || nowMs).then(() => this.#readRequests());
+    if (rewind !== undefined) return this.#rewind(rewind, nowMs);
     // After a rewind, an occurrence can become due while its early run is still active.
     const isActive = writer.state.active.some(({ scheduledMs }) => scheduledMs === dueMs);
     const hasRoom = !isActive && this.#runs.size < (overlap === "allow" ? maxConcurrentRuns : 1);
@@ -219,6 +220,15 @@ class Runner {
       if (overlap === "cancel") this.#runs.cancel(() => true);
     }
     return this.#sleep(recheckMs);
+  }
+
+  /** The caller's clock may be behind. It decides alone only if the call came before this runner started. */
+  async #rewind({ value, modRevision }: KeyValue, nowMs: number): Promise<void> {
+    const calledMs = Number(value) || nowMs;
+    await this.#context.writer.rewind(
+      modRevision > this.#startRevision ? Math.max(calledMs, nowMs) : calledMs,
+    );
+    await this.#readRequests();
   }
 
   /** Waits for the attempts that were running when the runner began to stop. */
