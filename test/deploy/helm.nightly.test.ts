@@ -118,7 +118,7 @@ async function runRelease(
 
   const job = inPod("switch", backup);
   await expect(run(job)).rejects.toMatchObject({
-    stderr: expect.stringMatching(/^No backup was taken.*\n.*--roles backup/),
+    stderr: expect.stringMatching(/^No backup was taken.*\n.*Set up backups/),
   });
   const token = await run(inPod(first, node, ["quorate", "user", "add", "backup", "--roles", "backup"]));
   await mountForJob(tool, namespace, dir, token);
@@ -176,18 +176,14 @@ it("the chart installs, bootstraps and takes backups, with a secret and with mut
   if (missing !== undefined) skip(missing);
   const dir = await temporaryDirectory();
   using network = new NamespaceNetwork(pods);
-  await run(["helm", "lint", "--strict", chart]);
+  await run(["helm", "lint", "--strict", chart, "--set", "existingSecret=peers"]);
   const tool = await startApiServer(network, dir);
-  const install = `helm upgrade --install quorate ${chart} --create-namespace --set backup.keep=2`;
+  const install = `helm upgrade --install quorate ${chart} --create-namespace --reuse-values --set backup.keep=2`;
 
-  await tool(`${install} -n plain`);
-  const readSecret = "kubectl -n plain get secret/quorate -o jsonpath={.data.secret}";
-  const secret = await tool(readSecret);
-  await tool(`${install} -n plain`);
-  expect(await tool(readSecret)).toBe(secret);
+  await tool(`${install} -n plain --set existingSecret=peers`);
   await checkNetworkPolicy(tool, install);
   mkdirSync(`${dir}/plain/secret`, { recursive: true });
-  writeFileSync(`${dir}/plain/secret/secret`, secret, "base64");
+  writeFileSync(`${dir}/plain/secret/secret`, "a secret for all pods");
   await runRelease(network, tool, "plain", `${dir}/plain`);
 
   await tool(`${install} -n tls --set tlsSecret=certificates`);

@@ -2,15 +2,14 @@
  * Runs the chart and the example's manifest on a real kubelet, with the default timeouts. The procedures are the code
  * blocks of the runbook and of the guide, and the commands that the chart prints.
  */
-import { readFileSync } from "node:fs";
-import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
-import { codeBlocksOf } from "../docs/codeBlocks.ts";
+import { afterAll, afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { pause, until } from "../harness/real/waiting.ts";
-import { root } from "../tidy/repoFiles.ts";
 import { expectNoFailure, expectWrites, type Increment, startCounter } from "./counter.ts";
 import { KubernetesHost, missingForKubernetes } from "./kubernetesHost.ts";
+import { blockOf, runbookPage } from "./runbook.ts";
 
 const upgrade = "helm upgrade quorate deploy/helm/quorate --reuse-values";
+const install = "helm install quorate deploy/helm/quorate --set existingSecret=quorate";
 const wrongImage = "registry.invalid/quorate";
 const patient = { withinMs: 180_000 };
 /** Longer than Kubernetes takes to start a roll, and than a new pod takes to become available. */
@@ -19,20 +18,15 @@ const observationMs = 20_000;
 let starting: Promise<KubernetesHost> | undefined;
 let host: KubernetesHost;
 
-function blockOf(page: string, heading: string, at: number): string {
-  const sections = readFileSync(`${root}/${page}`, "utf8").split(/^##+ /m);
-  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? "";
-  const block = codeBlocksOf(page, section)[at];
-  if (block === undefined) throw new Error(`"${heading}" in ${page} has no block ${at}.`);
-  // Outside a checkout, npx would look in the registry.
-  return block.text.replaceAll("npx quorate", "quorate");
+/** Runs code blocks of a section of the runbook in one shell. As in a terminal, a failed command does not end it. */
+function runbook(heading: string, blocks: readonly number[], variables = "IMAGE=quorate:1"): Promise<string> {
+  const texts = blocks.map((at) => `{\n${blockOf(runbookPage, heading, at)}\n} || exit`);
+  return host.run(["set +euo pipefail", blockOf(runbookPage, "Names", 0), variables, ...texts].join("\n"));
 }
 
-/** Runs code blocks of a section of the runbook in one shell. */
-function runbook(heading: string, blocks: readonly number[], variables = "IMAGE=quorate:1"): Promise<string> {
-  const page = "deploy/kubernetes.md";
-  const texts = blocks.map((at) => blockOf(page, heading, at));
-  return host.run([blockOf(page, "Names", 0), variables, ...texts].join("\n"));
+async function installWithBackups(): Promise<void> {
+  await runbook("Install", [1, 2]);
+  await runbook("Set up backups", [0]);
 }
 
 const guide = (at: number) => host.run(blockOf("docs/guide/service-on-kubernetes.md", "Deploy", at));
@@ -61,6 +55,12 @@ async function startClient(scheme = "ws"): Promise<readonly Increment[]> {
   const increments = startCounter(host, variables, endpointsOf("quorate", "quorate", scheme));
   await expectWrites(increments, "at first");
   return increments;
+}
+
+/** Runs the command that the chart prints if it has no Secret. */
+async function createPeerSecret(): Promise<void> {
+  const refusal = await host.run("helm template quorate deploy/helm/quorate").catch(String);
+  await host.run(/existingSecret=quorate:\n\n {2}(.*)/.exec(refusal)![1]!);
 }
 
 async function breakPod(pod: string): Promise<void> {
@@ -114,16 +114,63 @@ afterEach(async ({ task }) => {
 afterAll(() => host?.close(), 120_000);
 
 describe("the chart", () => {
+  it("installs with --atomic and backups, whose setup can be repeated and stops at a failure", async () => {
+    await createPeerSecret();
+    await host.run(`${install} --set image=quorate:1 --atomic --timeout 3m`);
+    await quorate("ok-to-stop");
+    const token = () => host.run("kubectl get secret quorate-backup --output jsonpath={.data.token}");
+    await runbook("Set up backups", [0]);
+    const first = await token();
+    await runbook("Set up backups", [0]);
+    const second = await token();
+    expect(second).not.toBe(first);
+    expect(await quorate("user list")).toMatch(/^quorate-backup +backup +2$/m);
+    await host.run(`${upgrade} --set bootstrap=false --atomic --timeout 3m`);
+    expect(await runbook("Copy a backup", [0, 0])).toContain("0 keys");
+
+    await quorate("user remove quorate-backup");
+    await expect(runbook("Copy a backup", [0])).rejects.toThrow(/timed out waiting/);
+    await host.run(
+      `${upgrade} --set replicas=0 --wait; kubectl wait --for delete pod quorate-0 --timeout 2m`,
+    );
+    await expect(runbook("Set up backups", [0])).rejects.toThrow(/not found/);
+    expect(await token()).toBe(second);
+  });
+
+  it("fails no write if a tool renders and applies it again and again", async () => {
+    await createPeerSecret();
+    const render =
+      "helm template quorate deploy/helm/quorate --set existingSecret=quorate --set image=quorate:1";
+    onTestFinished(
+      async () => void (await host.run(`${render} | kubectl delete --ignore-not-found --filename -`)),
+    );
+    const sync = () => host.run(`${render} | kubectl apply --filename -`);
+    await sync();
+    await rollout();
+    const secret = await host.run("kubectl get secret quorate -o jsonpath={.data.secret} | base64 --decode");
+    const increments = startCounter(host, [`QUORATE_SECRET=${secret}`], endpointsOf("quorate", "quorate"));
+    await expectWrites(increments, "at first");
+    const before = await uids();
+    for (let count = 0; count < 3; count += 1) {
+      await sync();
+      await pause(observationMs);
+    }
+    expect(await uids()).toEqual(before);
+    await expectWrites(increments, "at last");
+    expectNoFailure(increments, "Three syncs");
+  });
+
   it("fails no write in a roll, evictions, and the enlargement and replacement of volumes", async () => {
     expect(await runbook("Install", [1])).toContain("TLS is off");
     const increments = await startClient();
-    await runbook("Install", [2]);
+    await runbook("Install", [2, 1]);
+    expect(await host.run("helm get values quorate")).toContain("bootstrap: false");
     expect(await runbook("Upgrade", [0], "IMAGE=quorate:2")).not.toContain("ACTION NEEDED");
     expect(await images()).toEqual(Array(3).fill("quorate:2"));
     await evictEach("quorate");
 
     const before = await uids();
-    await runbook("Enlarge the volumes", [0]);
+    await runbook("Enlarge the volumes", [0, 0]);
     await rollout();
     expect(await uids()).toEqual(before);
     await runbook("Replace a volume", [0], "POD=quorate-0");
@@ -170,7 +217,8 @@ describe("the chart", () => {
   });
 
   it("gets a corrected release and a rollback to every pod of a cluster without a quorum", async () => {
-    await host.run(`helm install quorate deploy/helm/quorate --set image=${wrongImage}`);
+    await createPeerSecret();
+    await host.run(`${install} --set image=${wrongImage}`);
     await until("the pods exist", () => uids(), patient);
     await host.run(actionsIn(await host.run(`${upgrade} --set image=quorate:1`)).join("\n"));
     await rollout();
@@ -208,27 +256,34 @@ describe("the chart", () => {
     await host.run("kubectl delete pvc data-quorate-{0,1} --wait=false; kubectl delete pod quorate-{0,1}");
     await until("the loss is reported", () => host.run("kubectl logs quorate-1 | grep rebuild"), patient);
     const survivor = "SURVIVOR=quorate-2";
+    // The claim of another chart in the same release.
+    await host.run(`kubectl get pvc data-quorate-2 --output json | node --eval '
+      const { spec: { volumeName, ...spec }, metadata: { labels } } = JSON.parse(fs.readFileSync(0));
+      const metadata = { name: "redis", labels: { ...labels, "app.kubernetes.io/name": "redis" } };
+      console.log(JSON.stringify({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec }));
+    ' | kubectl create --filename -`);
     await expect(runbook("Rebuild from one volume", [0], survivor)).rejects.toThrow(/--confirm quorate-2/);
     await runbook("Rebuild from one volume", [1], survivor);
     expect(await quorate("get kept")).toBe("yes");
+    await host.run("kubectl get pvc redis");
     await expectWritesAgain(increments);
   });
 
   it.each(["kept", "deleted"])("restores a backup after helm uninstall, with %s volumes", async (volumes) => {
-    await runbook("Install", [1, 2]);
+    await installWithBackups();
     const increments = await startClient();
     const acknowledged = increments.findLast(({ value }) => value !== undefined)!.value!;
     await runbook("Copy a backup", [0]);
     await quorate("put later yes");
     await host.run("helm uninstall quorate; kubectl wait --for delete pod quorate-{0,1,2} --timeout 2m");
-    if (volumes === "deleted")
-      await host.run("kubectl delete pvc --selector app.kubernetes.io/instance=quorate");
+    if (volumes === "deleted") await host.run("kubectl delete pvc --selector app.kubernetes.io/name=quorate");
 
     await runbook("Restore a backup", [0]);
     await runbook("Copy a backup", [1]);
     await runbook("Restore a backup", [1, 2]);
     expect(await quorate("list --keys-only")).toBe("counter");
     expect(await expectWritesAgain(increments)).toBeGreaterThan(acknowledged);
+    await runbook("Set up backups", [0]);
     await runbook("Copy a backup", [0]);
   });
 
@@ -250,17 +305,18 @@ describe("the chart", () => {
   it("scales and rotates the certificate authority under TLS", async () => {
     expect(await runbook("Mutual TLS", [0])).not.toContain("TLS is off");
     const increments = await startClient("wss");
+    await runbook("Mutual TLS", [0]);
     const voters = async () => (await quorate("member list")).match(/\bvoter\b/g)?.length;
     await runbook("Scale", [0, 1]);
     await until("there are five voters", async () => (await voters()) === 5, patient);
     await expect(host.run(`${upgrade} --set replicas=3`)).rejects.toThrow(/removes pods that may be voters/);
     // A leader takes longest to give up its vote.
     await quorate("transfer quorate-4");
-    await runbook("Scale", [2]);
+    await runbook("Scale", [2, 2]);
     expect(await voters()).toBe(3);
     const trusted = () => host.run("kubectl exec quorate-0 -- cat /etc/quorate/ca.crt");
     const old = await trusted();
-    await runbook("Rotate a Secret", [0, 2]);
+    await runbook("Rotate a Secret", [0, 2, 3, 4]);
     expect(await trusted()).not.toContain(old);
     await expectWrites(increments, "at last");
     expectNoFailure(increments, "Scaling and a new certificate authority");

@@ -18,8 +18,8 @@ confirmRevision: 0
 # volume, so that you can run quorate doctor, rebuild and snapshot restore. See deploy/kubernetes.md.
 maintenance: ""
 
-# A Secret whose key "secret" holds the peer secret. If this is empty, the chart generates one once, and never changes
-# or deletes it. Set this if you render the chart without access to the cluster, as Argo CD does.
+# A Secret whose key "secret" holds the peer secret. Either this or tlsSecret is required. The chart generates no
+# secret, because a tool that only renders it, such as Argo CD, would get a new one each time.
 existingSecret: ""
 
 # A Secret with the output of `quorate cert`: ca.crt, and node-POD.crt and node-POD.key for each pod. If this is set,
@@ -53,18 +53,38 @@ networkPolicy:
 # Further variables, such as { name: QUORATE_ELECTION_TIMEOUT_MS, value: 500-1000 }.
 extraEnv: []
 podAnnotations: {}
+priorityClassName: ""
+# A constraint without a labelSelector counts the nodes of this release.
+topologySpreadConstraints:
+  - { topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway }
+  - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway }
+# The backup and maintenance pods get only its nodeAffinity, because they must be able to run beside a node. For the
+# same reason, a podAntiAffinity should select app.kubernetes.io/component=node, besides the name and the instance.
+affinity: {}
+
+# These also apply to the backup and maintenance pods.
 nodeSelector: {}
 tolerations: []
+# Your values are merged with these. To remove one, as OpenShift requires for the ids, set it to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
 
+# The job needs a volume claim and a token. See "Set up backups" in deploy/kubernetes.md.
 backup:
   enabled: true
   # A Secret whose key "token" holds the token of a user with the role "backup". The default is the name of the CronJob.
-  # Create the Secret once the cluster runs, as the chart's notes show. The job fails without it.
   tokenSecret: ""
   schedule: "17 * * * *"
   # The number of backups to keep.
   keep: 24
   resources:
     requests: { cpu: 100m, memory: 256Mi }
-  size: 16Gi
-  className: ""

@@ -3,16 +3,21 @@ spec:
   {{- include "quorate.pod" . | nindent 2 }}
     - name: credentials
       secret:
-        secretName: {{ coalesce .Values.tlsSecret .Values.existingSecret (include "quorate.name" .) }}
+        secretName: {{ include "quorate.nodeSecret" . | quote }}
         defaultMode: 0440
+  {{- with .Values.priorityClassName }}
+  priorityClassName: {{ quote . }}
+  {{- end }}
+  {{- with .Values.affinity }}
+  affinity: {{ toJson . }}
+  {{- end }}
+  {{- $ownNodes := dict "matchLabels" (include "quorate.nodeLabels" . | fromYaml) }}
+  {{- with .Values.topologySpreadConstraints }}
   topologySpreadConstraints:
-    {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-    - topologyKey: {{ . }}
-      maxSkew: 1
-      whenUnsatisfiable: ScheduleAnyway
-      labelSelector:
-        matchLabels: {{- include "quorate.nodeLabels" $ | nindent 10 }}
+    {{- range . }}
+    - {{ set (deepCopy .) "labelSelector" (hasKey . "labelSelector" | ternary .labelSelector $ownNodes) | toJson }}
     {{- end }}
+  {{- end }}
   containers:
     - name: quorate
       {{- include "quorate.container" . | nindent 6 }}

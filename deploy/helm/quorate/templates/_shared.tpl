@@ -32,13 +32,15 @@ app.kubernetes.io/component: node
 
 {{- define "quorate.endpoints" -}}{{ regexReplaceAll "[^,=]+=" (include "quorate.peers" .) "" }}{{- end -}}
 
-{{- define "quorate.backupSecret" -}}
-{{ .Values.backup.tokenSecret | default (printf "%s-backup" (include "quorate.name" .)) }}
+{{/* The name of the Secret with the nodes' credentials. */}}
+{{- define "quorate.nodeSecret" -}}
+{{- $name := include "quorate.name" . -}}
+{{- $create := printf "secret=$(openssl rand -hex 32) && kubectl create secret generic %s --namespace %s --from-file=secret=/dev/stdin <<<\"$secret\"" $name .Release.Namespace -}}
+{{- coalesce .Values.tlsSecret .Values.existingSecret | required (printf "The nodes need a peer secret. Create it once, and then set existingSecret=%s:\n\n  %s" $name $create) -}}
 {{- end -}}
 
-{{/* The command that creates the backup job's user and Secret. */}}
-{{- define "quorate.backupSetup" -}}
-kubectl exec --namespace {{ .Release.Namespace }} {{ include "quorate.name" . }}-0 -- quorate user add backup --roles backup | kubectl create secret generic --namespace {{ .Release.Namespace }} {{ include "quorate.backupSecret" . }} --from-file=token=/dev/stdin
+{{- define "quorate.backupSecret" -}}
+{{ .Values.backup.tokenSecret | default (printf "%s-backup" (include "quorate.name" .)) }}
 {{- end -}}
 
 {{/* Ends with the list of volumes, to which the caller adds its own. */}}
@@ -49,13 +51,7 @@ enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+securityContext: {{ toJson .Values.podSecurityContext }}
 volumes:
   - { name: temporary, emptyDir: {} }
 {{- end -}}
@@ -65,19 +61,8 @@ volumes:
 image: {{ .Values.image | quote }}
 # Kubernetes' default, which it would otherwise keep from the first image, even if that name was wrong.
 imagePullPolicy: {{ regexMatch "(:latest|(^|/)[^:/]+)$" .Values.image | ternary "Always" "IfNotPresent" }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+securityContext: {{ toJson .Values.securityContext }}
 volumeMounts:
   - { name: data, mountPath: /var/lib/quorate }
   - { name: temporary, mountPath: /tmp }
-{{- end -}}
-
-{{- define "quorate.claim" -}}
-accessModes: [ReadWriteOnce]
-resources: { requests: { storage: {{ .size }} } }
-{{- with .className }}
-storageClassName: {{ . }}
-{{- end }}
 {{- end -}}

@@ -1,13 +1,8 @@
 {{- if .Values.backup.enabled }}
-{{- if lt (int .Values.backup.keep) 1 }}{{ fail "backup.keep must be at least 1." }}{{ end }}
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: {{ include "quorate.name" . }}-backup
-  # The claim lacks the release's labels, so that deleting the nodes' claims by label does not delete the backups.
-  annotations: { helm.sh/resource-policy: keep }
-spec: {{- include "quorate.claim" .Values.backup | nindent 2 }}
----
+{{- /*
+The volume claim is not part of the chart. Most storage classes bind a claim at its first use, so helm --wait would wait
+for the first backup.
+*/}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -27,6 +22,9 @@ spec:
           labels: {{- include "quorate.labels" . | nindent 12 }}
         spec:
           restartPolicy: Never
+          {{- with (.Values.affinity).nodeAffinity }}
+          affinity: { nodeAffinity: {{ toJson . }} }
+          {{- end }}
           {{- include "quorate.pod" . | nindent 10 }}
             - name: credentials
               projected:
@@ -55,8 +53,8 @@ spec:
                 - -ec
                 - |
                   if [ ! -s "$QUORATE_TOKEN_FILE" ]; then
-                    echo 'No backup was taken, because the Secret {{ include "quorate.backupSecret" . }} has no token. Create it:' >&2
-                    echo '{{ include "quorate.backupSetup" . }}' >&2
+                    echo 'No backup was taken, because the Secret {{ include "quorate.backupSecret" . }} has no token.' >&2
+                    echo 'See "Set up backups" in deploy/kubernetes.md.' >&2
                     exit 1
                   fi
                   cd /var/lib/quorate

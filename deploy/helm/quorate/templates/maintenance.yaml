@@ -1,4 +1,4 @@
-{{- with $claim := .Values.maintenance | default "" | toString }}
+{{- with $claim := .Values.maintenance }}
 {{- $name := include "quorate.name" $ }}
 {{- $pod := regexMatch (printf "^data-%s-[0-9]+$" $name) $claim | ternary (trimPrefix "data-" $claim) "" }}
 {{- if not (or $pod (eq $claim (printf "%s-backup" $name))) }}
@@ -32,6 +32,8 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector: { matchLabels: { statefulset.kubernetes.io/pod-name: {{ $pod }} } }
+      {{- else if ($.Values.affinity).nodeAffinity }}
+      affinity: { nodeAffinity: {{ toJson $.Values.affinity.nodeAffinity }} }
       {{- end }}
       {{- include "quorate.pod" $ | nindent 6 }}
         - name: data

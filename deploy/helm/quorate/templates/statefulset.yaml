@@ -36,4 +36,9 @@ spec:
     {{- include "quorate.nodePod" . | nindent 4 }}
   volumeClaimTemplates:
     - metadata: { name: data }
-      spec: {{- include "quorate.claim" .Values.storage | nindent 8 }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: {{ .Values.storage.size }} } }
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
