@@ -23,7 +23,7 @@ const dependencies = ["level", "msgpackr", "pino", "ws"];
 /** `ws` loads this native module to mask frames, and masks them byte by byte without it. */
 const optionalDependencies = ["bufferutil"];
 /** These parse what the network sends, so an application must get their fixes without a release of Quorate. */
-const acceptsPatches = ["msgpackr", "ws"];
+const acceptsUpdates = ["msgpackr", "ws"];
 /** The ranges are wide, because npm refuses an install that conflicts with an optional peer. */
 const optionalPeers = {
   "@electric-sql/pglite": ">=0.5.0",
@@ -93,7 +93,7 @@ export function notices(modules) {
 function dependencyFields(folder) {
   const { version, dependencies: own = {}, peerDependencies, peerDependenciesMeta } = manifestOf(folder);
   const installed = (name) => readJson(`${root}packages/${folder}/node_modules/${name}/package.json`).version;
-  const rangeOf = (name) => `${acceptsPatches.includes(name) ? "~" : ""}${installed(name)}`;
+  const rangeOf = (name) => `${acceptsUpdates.includes(name) ? "^" : ""}${installed(name)}`;
   const ranges = (names) => Object.fromEntries(names.map((name) => [name, rangeOf(name)]));
   if (folder !== "quorate")
     return {

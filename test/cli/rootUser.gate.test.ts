@@ -115,10 +115,12 @@ it.each([
   expect(stderr).toContain("is writable by other users");
 });
 
-it("lets root create a directory in a sticky folder, such as /tmp", async () => {
+it("refuses a new directory in a sticky folder, where another user could create it first", async () => {
   const folder = temporaryDirectory();
   chmodSync(folder, 0o1777);
-  expect(await restore(await backup(), `${folder}/data`)).toMatchObject({ code: 0 });
+  const { stderr } = await restore(await backup(), `${folder}/data`);
+  expect(stderr).toContain("is writable by other users");
+  expect(existsSync(`${folder}/data`)).toBe(false);
 });
 
 it("lets root use its own directory and links, even inside another user's directory", async () => {

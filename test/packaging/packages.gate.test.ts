@@ -65,10 +65,10 @@ it("the bundle has the licenses of the packages in it", () => {
   }
 });
 
-it("an application can install patch releases of the libraries that parse network input", () => {
+it("an application can install minor releases of the libraries that parse network input", () => {
   const { dependencies } = JSON.parse(readFileSync(`${project}/node_modules/quorate/package.json`, "utf8"));
-  const patches = expect.stringMatching(/^~\d+\.\d+\.\d+$/);
-  expect(dependencies).toMatchObject({ msgpackr: patches, ws: patches });
+  const range = expect.stringMatching(/^\^[1-9]\d*\.\d+\.\d+$/);
+  expect(dependencies).toMatchObject({ msgpackr: range, ws: range });
 });
 
 it("the installed package masks frames in native code", async () => {

@@ -14,9 +14,8 @@ export function refuseRootInForeignDirectory(directory: string): void {
   while (!existsSync(path)) path = dirname(path);
   const decisive = foreignLinkOnWayTo(path) ?? realpathSync(path);
   const { uid, gid, mode } = lstatSync(decisive);
-  // In a sticky parent such as /tmp, no other user can replace the directory that root creates.
-  const isSticky = (mode & 0o1000) !== 0 && path !== resolve(directory);
-  const isShared = !isSticky && (mode & (gid === 0 ? 0o002 : 0o022)) !== 0;
+  // A sticky parent such as /tmp is no exception, because another user can create the directory after this check.
+  const isShared = (mode & (gid === 0 ? 0o002 : 0o022)) !== 0;
   if (uid === 0 && !isShared) return;
   const [reason, user] =
     uid === 0 ? ["is writable by other users", "USER"] : [`belongs to the user ${uid}`, `'#${uid}'`];
