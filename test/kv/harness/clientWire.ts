@@ -89,7 +89,7 @@ export function serverOf(
   const timing = { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 };
   const membership = membershipService(
     { node, host, transport: { greet: async () => true }, clock, logger },
-    { ...timing, configuredPeers, mayBootstrap: true },
+    { ...timing, configuredPeers, hasPeers: false, mayBootstrap: true },
   );
   return createClientServer(
     { node, host, membership, network: memoryNetwork(), clock, logger },

@@ -20,7 +20,7 @@ interface TestNode {
 }
 
 function replica(
-  id: "a" | "b",
+  id: "a" | "b" | "c",
   role: "leader" | "follower",
   machines?: ReadonlyMap<string, MachineCode>,
 ): TestNode {
@@ -86,6 +86,22 @@ describe("the corruption checker", () => {
     expect(follower.checker.warning).toContain(
       "At entry 4096 the store of this node differed from that of the leader, a",
     );
+  });
+
+  it("ends the warning when the store equals that of another leader, but not when the node leads itself", () => {
+    const corrupt = replica("a", "leader");
+    const [sound, other] = [replica("b", "leader"), replica("c", "leader")];
+    const nodes = [corrupt, sound, other];
+    for (const node of nodes) node.host.machine.apply(write(1, node === corrupt ? 7 : 1));
+    const warningsAfter = (round: number, leader: TestNode): boolean[] => {
+      const index = round * checkIntervalEntries;
+      for (const node of nodes) applyUpTo(node, index, index);
+      for (const { host } of nodes) host.machine.apply(entryOf(index + 1, leader.proposed.at(-1)!));
+      return nodes.map(({ checker }) => checker.warning !== undefined);
+    };
+    expect(warningsAfter(1, corrupt)).toEqual([false, true, true]);
+    expect(warningsAfter(2, other)).toEqual([true, false, true]);
+    expect(warningsAfter(3, sound)).toEqual([true, false, false]);
   });
 
   type Apply = (state: unknown[]) => unknown;

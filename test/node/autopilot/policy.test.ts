@@ -132,7 +132,13 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
       transport: { greet: () => expect.unreachable() },
       logger: silentLogger,
     },
-    { autopilot: settings, configuredPeers: {}, mayBootstrap: false, electionTimeoutMaxMs: 300 },
+    {
+      autopilot: settings,
+      configuredPeers: {},
+      hasPeers: false,
+      mayBootstrap: false,
+      electionTimeoutMaxMs: 300,
+    },
     { after: () => expect.unreachable() },
   );
   await autopilot.handOver(configuration, stopping);

@@ -10,7 +10,7 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { PeerRegistry, type VersionGate } from "../../../packages/raft/src/node/peerRegistry.ts";
+import { PeerRegistry } from "../../../packages/raft/src/node/peerRegistry.ts";
 import { emptyRestored } from "./restored.ts";
 
 const a = memberId("a" as NodeId, "00000000000000aa");
@@ -32,14 +32,14 @@ const initialized: Lifecycle = {
 function registry(
   lifecycle: Lifecycle,
   seen: readonly (readonly [typeof a, PeerWatermark])[] = [],
-  gate?: VersionGate,
+  requiredVersion?: () => number,
 ): PeerRegistry {
   const log = { lifecycle, peerWatermarks: new Map(seen) } as unknown as LogStore;
   const configured = [
     { nodeId: "a" as NodeId, address: "ws://a" },
     { nodeId: "b" as NodeId, address: "ws://proxy" },
   ];
-  return new PeerRegistry(log, a, configured, gate);
+  return new PeerRegistry(log, a, configured, requiredVersion);
 }
 
 function hello(info: Partial<PeerHello>): PeerHello {
@@ -71,11 +71,8 @@ describe("a peer", () => {
 
   it("is refused once the cluster requires a version that it does not support", () => {
     let required = 1;
-    const reported: string[] = [];
-    const peers = registry(initialized, [], {
-      required: () => required,
-      warn: (message) => reported.push(message),
-    });
+    const peers = registry(initialized, [], () => required);
+    const warnings = () => peers.memberHellos().flatMap((one) => peers.outdatedWarning(one) ?? []);
     const older = hello({ supportedVersion: 1 });
     expect(peers.validate(older)).toBeUndefined();
     peers.recordHello(older);
@@ -102,10 +99,10 @@ describe("a peer", () => {
       true,
     ]);
     // A peer without a hello causes no warning, because its version is unknown.
-    expect(reported).toEqual([expect.stringContaining(message)]);
+    expect(warnings()).toEqual([expect.stringContaining(message)]);
     expect(peers.validate(hello({ supportedVersion: 2 }))).toBeUndefined();
     peers.recordHello(hello({ supportedVersion: 2 }));
-    expect(peers.isOutdated(b)).toBe(false);
+    expect([peers.isOutdated(b), warnings()]).toEqual([false, []]);
   });
 
   it("that is uninitialized is admitted if it is a member", () => {

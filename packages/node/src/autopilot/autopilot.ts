@@ -46,6 +46,8 @@ export interface AutopilotPorts extends EvictionPorts {
 export interface LeaderOptions {
   readonly autopilot?: AutopilotSettings | undefined;
   readonly configuredPeers: Readonly<Record<string, string>>;
+  /** See `RiskPorts`. */
+  readonly hasPeers: boolean;
   /** True if this node would take part in a bootstrap after losing its data. */
   readonly mayBootstrap: boolean;
   readonly priority?: number;
@@ -103,6 +105,7 @@ export class Autopilot {
     this.evictions = new Evictions(ports, nodeIdOf(ports.node.status().member));
     this.risk = new QuorumRisk({
       status: () => ports.node.status(),
+      hasPeers: options.hasPeers,
       isReady: (status, id) =>
         isConnected(status, id) && (this.#samples.get(id)?.failedChecks ?? 0) < maxFailedChecks,
     });
@@ -204,7 +207,7 @@ export class Autopilot {
     const changes = nextChanges(view, autopilot);
     if (changes.length === 0) return;
     const retry = (error: unknown): void =>
-      logger.debug({ changes, err: String(error) }, "Autopilot will retry a membership change.");
+      logger.debug({ changes, err: error }, "Autopilot will retry a membership change.");
     // A leader that demoted itself would leave the cluster without a leader for an election timeout.
     if (configuration.voters.length > 1 && changes.some((one) => "id" in one && one.id === status.member))
       node.transferLeadership().catch(retry);

@@ -9,6 +9,8 @@ import { hasQuorum, type MemberId, type NodeStatus, nodeIdOf } from "@quorate/ra
 
 export interface RiskPorts {
   readonly status: () => NodeStatus;
+  /** True if the `peers` or `seeds` option names another node. */
+  readonly hasPeers: boolean;
   /** Returns true if the voter does its share for the quorum, as far as the leader can tell. */
   readonly isReady: (status: NodeStatus, voter: MemberId) => boolean;
 }
@@ -31,7 +33,7 @@ export class QuorumRisk {
     const voters = configuration.voters.map(({ id }) => id);
     const isReady = (id: MemberId): boolean => this.#ports.isReady(status, id);
     const missing = voters.filter((id) => !isReady(id));
-    const target = isSingleNode(status) ? 1 : targetVoters(status);
+    const target = !this.#ports.hasPeers && isSingleNode(status) ? 1 : targetVoters(status);
     // An operator who chose a target of one or two knows that no voter may fail.
     if (missing.length === 0 && voters.length >= target) return undefined;
     if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id))))

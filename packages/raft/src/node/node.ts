@@ -56,7 +56,7 @@ import { ReadProbe } from "./readProbe.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
 import { StandingDriver } from "./standing/driver.ts";
 import { type RunningOptions, resolvePeers, type StartOptions } from "./startOptions.ts";
-import { dataLossWarning, nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
+import { nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
 import { MembershipWaiters, Waiters } from "./waiters.ts";
 import { WarningLog } from "./warningLog.ts";
 
@@ -170,7 +170,6 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#peers.start();
     this.#disk.refresh();
     this.#warningLog.start();
-    if (lifecycle.kind === "metadataLost") this.#warnings.add("RECOVERING", dataLossWarning(lifecycle));
     this.#standing.start();
     if (lifecycle.kind === "initialized") this.#run();
     else this.#admitted.resolve();
@@ -258,7 +257,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       own: this.#localMembership,
       greetsItself: this.#peers.greetsItself,
       disk: this.#disk,
-      warnings: this.#warnings.all,
+      warnings: [...this.#peers.warnings(), ...this.#warnings.all],
       standing: this.#standing.state,
       isSuspended: this.#peers.rollback.suspension !== undefined,
     });
@@ -344,7 +343,6 @@ class RunningNode<Result> implements RaftNode<Result> {
     for (const difference of this.#peers.registry.differences()) {
       logger.info(difference, "The peers option differs from the log. Using the members in the log.");
     }
-    this.#warnings.add("RECOVERING", dataLossWarning(log.lifecycle));
   }
 
   #turnEnded(nowMs: number): void {
@@ -413,8 +411,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   #fail(error: unknown): void {
     if (this.#closing !== undefined) return;
     const reason = asStopReason(error);
-    const cause = reason.cause === undefined ? {} : { cause: String(reason.cause) };
-    this.#options.logger.error({ code: reason.code, ...cause }, `Stopping the node: ${reason.message}`);
+    this.#options.logger.error({ code: reason.code, err: reason }, `Stopping the node: ${reason.message}`);
     void this.#end(reason);
   }
 

@@ -18,17 +18,12 @@ import {
 import type { LogStore, PeerHello, PeerTarget } from "../ports/index.ts";
 import type { PeerAddress } from "../ports/transport.ts";
 
-/** See `ClusterVersions`. */
-export interface VersionGate {
-  readonly required: () => number;
-  readonly warn: (message: string, peer: NodeId) => void;
-}
-
 export class PeerRegistry {
   readonly #log: LogStore;
   readonly #self: MemberId;
   readonly #configured: readonly PeerAddress[];
-  readonly #gate: VersionGate;
+  /** See `ClusterVersions`. */
+  readonly #requiredVersion: () => number;
   /** The newest hello of each member, and of each other peer that is still connected. */
   readonly #hellos = new Map<MemberId, PeerHello>();
   readonly #connected = new Set<MemberId>();
@@ -50,11 +45,11 @@ export class PeerRegistry {
     log: LogStore,
     self: MemberId,
     configured: readonly PeerAddress[],
-    gate: VersionGate = { required: () => 1, warn: () => {} },
+    requiredVersion: () => number = () => 1,
     dialsCoordinators: boolean = false,
   ) {
     this.#dialsCoordinators = dialsCoordinators;
-    this.#gate = gate;
+    this.#requiredVersion = requiredVersion;
     this.#log = log;
     this.#self = self;
     this.#configured = configured;
@@ -129,7 +124,7 @@ export class PeerRegistry {
   }
 
   #validateClusterVersion({ supportedVersion }: PeerHello, name: NodeId): Refusal | undefined {
-    const required = this.#gate.required();
+    const required = this.#requiredVersion();
     return supportedVersion >= required
       ? undefined
       : refuse("OUTDATED", outdatedMessage(name, supportedVersion, required));
@@ -137,17 +132,20 @@ export class PeerRegistry {
 
   /**
    * Returns true if no messages may be exchanged with the peer, because it lacks the required cluster version.
-   * Also returns true if a version above 1 is required and the peer has not sent a hello. That case causes no warning,
-   * because the peer may just be offline.
+   * Also returns true if a version above 1 is required and the peer has not sent a hello.
    */
   isOutdated(peer: MemberId): boolean {
-    const required = this.#gate.required();
-    if (required === 1) return false;
-    const known = this.supportedVersionOf(peer);
-    if (known === undefined) return true;
-    if (known >= required) return false;
-    this.#gate.warn(`${outdatedMessage(nodeIdOf(peer), known, required)}.`, nodeIdOf(peer));
-    return true;
+    const required = this.#requiredVersion();
+    return required > 1 && (this.supportedVersionOf(peer) ?? 0) < required;
+  }
+
+  outdatedWarning(peer: PeerHello): string | undefined {
+    return this.#validateClusterVersion(peer, nodeIdOf(peer.member))?.reason;
+  }
+
+  /** Returns the newest hello of each member that has sent one. */
+  memberHellos(): readonly PeerHello[] {
+    return [...this.#hellos.values()].filter(({ member }) => this.isMember(member));
   }
 
   /** Returns the peer's highest supported cluster version, or undefined if it has not sent a hello. */

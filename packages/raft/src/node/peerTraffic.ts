@@ -3,7 +3,15 @@
  * the bootstrap protocol or the disk monitor.
  */
 
-import { type CloseCause, callGuarded, type Refusal, randomHex } from "@quorate/base";
+import {
+  type CloseCause,
+  callGuarded,
+  type Notice,
+  notice,
+  notices,
+  type Refusal,
+  randomHex,
+} from "@quorate/base";
 import { type MemberId, type MembershipView, type NodeId, nodeIdOf } from "../core/index.ts";
 import type {
   BootstrapRecord,
@@ -68,10 +76,7 @@ export class PeerTraffic<Result> {
       options.log,
       options.self,
       options.configuredPeers,
-      {
-        required: () => options.machine.versions?.required ?? 1,
-        warn: (message, peer) => ports.warnings.add("PEER_OUTDATED", message, peer),
-      },
+      () => options.machine.versions?.required ?? 1,
       options.membership?.autopilot !== undefined,
     );
     this.rollback = new RollbackGuard({
@@ -100,7 +105,7 @@ export class PeerTraffic<Result> {
       isMember: (member) => this.registry.isMember(member),
       send: (to, message) => options.transport.send(to, [message]),
       initialized: ports.initialized,
-      warn: (message, peer) => ports.warnings.add("BOOTSTRAP_REJECTED", message, peer),
+      warn: (message, peer) => ports.warnings.refusedBy(peer, notice("BOOTSTRAP_REJECTED", message)),
       failed: ports.failed,
     });
     const intervalMs = options.resolved.electionTimeoutMaxMs;
@@ -111,7 +116,6 @@ export class PeerTraffic<Result> {
     const { log, transport } = this.#options;
     transport.start(this.#transportHandlers());
     this.#followFeatures();
-    this.#ports.warnings.add("ROLLED_BACK", this.rollback.warning, this.#options.self);
     if (log.lifecycle.kind !== "initialized") transport.setPeers(this.registry.targets());
   }
 
@@ -124,7 +128,7 @@ export class PeerTraffic<Result> {
 
   stopDialling(): void {
     this.#options.transport.setPeers([]);
-    for (const { nodeId } of this.#options.configuredPeers) this.#ports.warnings.clear(nodeId);
+    for (const { nodeId } of this.#options.configuredPeers) this.#ports.warnings.forgetRefusal(nodeId);
   }
 
   stop(): void {
@@ -143,6 +147,16 @@ export class PeerTraffic<Result> {
   send(to: MemberId, messages: readonly PeerMessage[]): void {
     if (this.rollback.suspension !== undefined) return;
     if (!this.registry.isOutdated(to)) this.#options.transport.send(to, messages);
+  }
+
+  /** The warnings about what the members have said in their hellos. */
+  warnings(): readonly Notice[] {
+    const hellos = this.registry.memberHellos();
+    return [
+      ...notices("ROLLED_BACK", this.rollback.warning),
+      ...notices("PEER_OUTDATED", ...hellos.map((hello) => this.registry.outdatedWarning(hello))),
+      ...notices("ELECTION_TIMEOUT_SHORT", ...hellos.map((hello) => this.#heartbeatWarning(hello))),
+    ];
   }
 
   /** Reconnects if the offered features change, because peers learn of them only from a hello. */
@@ -256,7 +270,6 @@ export class PeerTraffic<Result> {
       { member: this.#options.self },
       "Peers no longer report this data directory as an older copy.",
     );
-    this.#ports.warnings.clear(this.#options.self);
     transport.setPeers([]);
     transport.setPeers(this.registry.targets());
   }
@@ -264,22 +277,21 @@ export class PeerTraffic<Result> {
   #connected(peer: PeerHello, isKnownAddress: boolean): void {
     this.rollback.connected(peer, isKnownAddress);
     this.registry.connected(peer);
-    this.#ports.warnings.clear(nodeIdOf(peer.member));
-    this.#checkHeartbeat(peer);
+    this.#ports.warnings.forgetRefusal(nodeIdOf(peer.member));
     this.bootstrapper.connected(peer.member, peer.clusterId);
     this.#ports.leadership.peersChanged();
     this.#ports.emit({ kind: "peerConnected", peer: nodeIdOf(peer.member) });
   }
 
-  #checkHeartbeat({ member, heartbeatMs = 0 }: PeerHello): void {
+  #heartbeatWarning({ member, heartbeatMs = 0 }: PeerHello): string | undefined {
     const { electionTimeoutMinMs } = this.#options.resolved;
-    if (!isHeartbeatTooSlow(heartbeatMs, electionTimeoutMinMs)) return;
+    if (!isHeartbeatTooSlow(heartbeatMs, electionTimeoutMinMs)) return undefined;
     const node = nodeIdOf(member);
-    const message =
+    return (
       `${node} sends a heartbeat every ${heartbeatMs} ms, but this node's election timeout starts at ` +
       `${electionTimeoutMinMs} ms, so this node cannot stay ready while ${node} leads. ` +
-      "Raise electionTimeoutMs on every node before you raise heartbeatMs.";
-    this.#ports.warnings.add("ELECTION_TIMEOUT_SHORT", message, node);
+      "Raise electionTimeoutMs on every node before you raise heartbeatMs."
+    );
   }
 
   #disconnected(peer: MemberId): void {
@@ -325,14 +337,9 @@ export class PeerTraffic<Result> {
       return;
     }
     const remedy = this.#options.membership === undefined ? (manualJoins[refusal.code] ?? "") : "";
-    this.#ports.warnings.add(
-      "REFUSED_BY_PEER",
-      `${node} refused this node: ${refusal.reason}${remedy}`,
-      node,
-    );
-    if (refusal.code !== "ROLLED_BACK") return;
-    this.rollback.reportedBy(node, refusal.reason);
-    this.#ports.warnings.add("ROLLED_BACK", this.rollback.warning, this.#options.self);
+    const message = `${node} refused this node: ${refusal.reason}${remedy}`;
+    this.#ports.warnings.refusedBy(node, notice("REFUSED_BY_PEER", message));
+    if (refusal.code === "ROLLED_BACK") this.rollback.reportedBy(node, refusal.reason);
   }
 
   /** If `fn` throws, stops the node instead of the process. */

@@ -5,10 +5,10 @@ import {
   type Logger,
   type Notice,
   notice,
+  notices,
   QuorateError,
   type Refusal,
   type Standing,
-  type WarningCode,
 } from "@quorate/base";
 import type { Role, RoleChange } from "../core/contract.ts";
 import {
@@ -18,6 +18,7 @@ import {
   isMember,
   type MemberId,
   membersOf,
+  type NodeId,
   newestConfiguration,
   nodeIdOf,
   type Progress,
@@ -64,7 +65,7 @@ const notInConfiguration =
   "The node was removed, or has not yet received the entry that adds it.";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
-  const { member, log, driver, warnings, standing } = sources;
+  const { member, log, driver, standing } = sources;
   const { lifecycle } = log;
   const common = {
     member,
@@ -72,10 +73,10 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     clusterId: lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
     bootCount: log.bootCount,
     disk: sources.disk.status,
-    warnings,
   };
   if (driver === undefined) {
     const joining = joinWarning(sources);
+    const warnings = [...sources.warnings, ...notices("RECOVERING", metadataLossWarning(lifecycle))];
     return {
       ...common,
       notReadyReason: notReadyReason(sources),
@@ -121,7 +122,7 @@ function runningStatus<Result>(
     bootCount: common.bootCount,
     disk: sources.disk.status,
     notReadyReason: notReadyReason(sources),
-    warnings: warningsOf(sources, configuration, state.leader),
+    warnings: warningsOf(sources, configuration, state),
     discovered:
       state.leader === undefined
         ? sources.peers.unknownPeers().map(({ id, address }) => ({ nodeId: nodeIdOf(id), address }))
@@ -165,7 +166,7 @@ function joinWarning<Result>({ standing, greetsItself }: StatusSources<Result>):
 function warningsOf<Result>(
   sources: StatusSources<Result>,
   configuration: Configuration,
-  leader: MemberId | undefined,
+  { leader, recoveryTarget }: RaftState,
 ): readonly Notice[] {
   const { member, peers, readiness } = sources;
   const diskWarning = readiness?.diskWarning;
@@ -176,6 +177,7 @@ function warningsOf<Result>(
   const brokenLinks = sources.brokenLinks.filter((link) => !hasStopped(link));
   const warnings = [...brokenLinks.map((link) => linkWarning(member, link)), ...sources.warnings];
   for (const stall of sources.stalls) if (stall !== undefined) warnings.push(stall);
+  if (recoveryTarget !== undefined) warnings.push(logLossWarning(recoveryTarget.lastIndex));
   if (diskWarning !== undefined) warnings.push(notice("DISK_STALLED", diskWarning));
   if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
   return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLost] : warnings;
@@ -292,16 +294,14 @@ export function requestRefusal(
   return new QuorateError("OVERLOADED", message, { retryable: true });
 }
 
-const maxWarnings = 16;
-
-/** How long the alarm about another cluster outlasts the last meeting. A refused link dials about every 5 s. */
-const otherClusterAlarmMs = 20_000;
+/** How long a warning outlasts the refusal that caused it. A refused link dials about every 5 s. */
+const refusalWarningMs = 20_000;
 const otherClusterRemedy =
   "If there should be only one, back up both, stop the nodes of the cluster that lacks your data, and start them with " +
   "empty data directories. After a restore or rebuild, those are usually the old nodes. If the cluster that you keep has " +
   "the lower revision, call kv.raiseRevision() with the higher one, so that new fencing tokens exceed those of both. " +
   "If there should be two, give each its own addresses and node ids. " +
-  `This warning ends ${otherClusterAlarmMs / 1_000} s after the last contact.`;
+  `This warning ends ${refusalWarningMs / 1_000} s after the last contact.`;
 
 /** A node raises `electionsAlarm` while it has lost this many leaders within `electionWindowMs`. */
 const maxLostLeaders = 4;
@@ -321,14 +321,16 @@ const noLeader = notice(
     'the voters can reach each other. Run "quorate status", and restart or reconnect the missing nodes.',
 );
 
-/** Keeps the most recent distinct warnings for the status. */
+interface ExpiringWarning {
+  readonly warning: Notice;
+  readonly untilMs: number;
+}
+
+/** The warnings that follow from recent events. All others are computed from the node's state. */
 export class Warnings {
-  #entries: readonly {
-    readonly code: WarningCode;
-    readonly message: string;
-    readonly peer: string | undefined;
-  }[] = [];
-  #alarm: { readonly message: string; readonly untilMs: number } | undefined;
+  /** The latest refusal by each peer. */
+  readonly #refusals = new Map<NodeId, ExpiringWarning>();
+  #otherCluster: ExpiringWarning | undefined;
   /** The latest term in which this node knew a leader. */
   #ledTerm: number | undefined;
   #leaderlessSinceMs: number | undefined;
@@ -339,13 +341,18 @@ export class Warnings {
     this.#clock = clock;
   }
 
-  /** The warnings, from oldest to newest, followed by the alarm about another cluster. */
   get all(): readonly Notice[] {
-    const all = this.#entries.map(({ code, message }) => notice(code, message));
-    if (this.#repeatsElections) all.unshift(notice("ELECTIONS_REPEATING", electionsAlarm));
-    if (this.#clock.nowMs() - (this.#leaderlessSinceMs ?? Infinity) >= noLeaderAfterMs) all.unshift(noLeader);
-    const alarm = this.#activeAlarm();
-    return alarm === undefined ? all : [...all, notice("OTHER_CLUSTER", alarm)];
+    const nowMs = this.#clock.nowMs();
+    const all: Notice[] = [];
+    if (nowMs - (this.#leaderlessSinceMs ?? Infinity) >= noLeaderAfterMs) all.push(noLeader);
+    if (this.#repeatsElections) all.push(notice("ELECTIONS_REPEATING", electionsAlarm));
+    for (const [peer, { warning, untilMs }] of this.#refusals) {
+      if (nowMs < untilMs) all.push(warning);
+      else this.#refusals.delete(peer);
+    }
+    if (this.#otherCluster !== undefined && nowMs < this.#otherCluster.untilMs)
+      all.push(this.#otherCluster.warning);
+    return all;
   }
 
   get #repeatsElections(): boolean {
@@ -366,28 +373,23 @@ export class Warnings {
     this.#lostLeaders = [...this.#lostLeaders, { term, atMs: this.#clock.nowMs() }].slice(-maxLostLeaders);
   }
 
-  #activeAlarm(): string | undefined {
-    return this.#alarm !== undefined && this.#clock.nowMs() < this.#alarm.untilMs
-      ? this.#alarm.message
-      : undefined;
-  }
-
-  /** Raises the alarm on the node that refused and on the node that was refused. It ends when the meetings end. */
+  /** Call it on the node that refused and on the node that was refused. The warning ends when the meetings end. */
   metOtherCluster({ reason }: Refusal): void {
     const message = `Two clusters share an address: ${reason} ${otherClusterRemedy}`;
-    this.#alarm = { message, untilMs: this.#clock.nowMs() + otherClusterAlarmMs };
+    this.#otherCluster = this.#expiring(notice("OTHER_CLUSTER", message));
   }
 
-  /** `peer` is the id of the node that the warning is about, if any. */
-  add(code: WarningCode, message: string | undefined, peer?: string): void {
-    if (message === undefined || this.#entries.at(-1)?.message === message) return;
-    const others = this.#entries.filter((entry) => entry.message !== message);
-    this.#entries = [...others, { code, message, peer }].slice(-maxWarnings);
+  /** The warning ends when the refusals end. */
+  refusedBy(peer: NodeId, warning: Notice): void {
+    this.#refusals.set(peer, this.#expiring(warning));
   }
 
-  /** Removes the warnings about a peer. */
-  clear(peer: string): void {
-    this.#entries = this.#entries.filter((entry) => entry.peer !== peer);
+  forgetRefusal(peer: NodeId): void {
+    this.#refusals.delete(peer);
+  }
+
+  #expiring(warning: Notice): ExpiringWarning {
+    return { warning, untilMs: this.#clock.nowMs() + refusalWarningMs };
   }
 }
 
@@ -400,25 +402,20 @@ const recoveryAdvice =
   "Recovery is automatic only if the other voters form a majority without this node. If they cannot, stop all " +
   'nodes and run "quorate rebuild" on the most up-to-date one.';
 
-/** Returns a warning if the data directory has lost data. */
-export function dataLossWarning(lifecycle: Lifecycle): string | undefined {
-  switch (lifecycle.kind) {
-    case "uninitialized":
-      return undefined;
-    case "metadataLost":
-      return (
-        "This node lost its cluster metadata and is recovering. It cannot vote until it receives the metadata " +
-        `from a member and its own log reaches entry ${lifecycle.recoveryTarget.lastIndex}. ${recoveryAdvice}`
-      );
-    case "initialized": {
-      const { recoveryTarget } = lifecycle.restored;
-      if (recoveryTarget === undefined) return undefined;
-      return (
-        "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " +
-        `entry ${recoveryTarget.lastIndex}. ${recoveryAdvice}`
-      );
-    }
-  }
+function metadataLossWarning(lifecycle: Lifecycle): string | undefined {
+  if (lifecycle.kind !== "metadataLost") return undefined;
+  return (
+    "This node lost its cluster metadata and is recovering. It cannot vote until it receives the metadata " +
+    `from a member and its own log reaches entry ${lifecycle.recoveryTarget.lastIndex}. ${recoveryAdvice}`
+  );
+}
+
+function logLossWarning(lastIndex: number): Notice {
+  return notice(
+    "RECOVERING",
+    "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " +
+      `entry ${lastIndex}. ${recoveryAdvice}`,
+  );
 }
 
 export class RoleLogger {

@@ -52,19 +52,25 @@ function differingMachine(own: Digests, theirs: Digests): string | undefined {
   })?.name;
 }
 
+/** Every check covers the store, but only some cover the state of a machine. */
+function covers({ machines }: Digests, machine: string | undefined): boolean {
+  return machine === undefined || machines.some(({ name, state }) => name === machine && state !== 0);
+}
+
 export class CorruptionChecker {
   readonly #ports: CorruptionCheckerPorts;
   /** This node's digests by log index. */
   readonly #digests: Map<number, Check> = new Map();
-  #difference: string | undefined;
+  /** `machine` is undefined if the stores differed. */
+  #difference: { readonly message: string; readonly machine: string | undefined } | undefined;
 
   constructor(ports: CorruptionCheckerPorts) {
     this.#ports = ports;
   }
 
-  /** The warning about a mismatch, if there was one. It stays set for the lifetime of the process. */
+  /** The warning about a mismatch. It lasts until the part that differed is found equal to that of another node. */
   get warning(): string | undefined {
-    return this.#difference;
+    return this.#difference?.message;
   }
 
   /** Must be called after each applied entry. */
@@ -103,7 +109,7 @@ export class CorruptionChecker {
     const command = { kind: "checkHash", index, digest, machines, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;
-      logger.debug({ index, code: error.code }, "Failed to propose a corruption check.");
+      logger.debug({ index, err: error }, "Failed to propose a corruption check.");
     });
   }
 
@@ -121,14 +127,23 @@ export class CorruptionChecker {
     const { index, digest, machines, node } = theirs;
     const isStoreEqual = own.digest[0] === digest[0] && own.digest[1] === digest[1];
     const machine = differingMachine(own, { digest, machines });
-    if (isStoreEqual && machine === undefined) return;
+    if (isStoreEqual && machine === undefined) {
+      const isOwn = node === nodeIdOf(this.#ports.node.member);
+      if (!isOwn && [own, theirs].every((each) => covers(each, this.#difference?.machine)))
+        this.#difference = undefined;
+      return;
+    }
     const finding = isStoreEqual
       ? `the machine "${machine}" on this node differed from that of the leader, ${node}. Make its apply() deterministic, and raise its version whenever apply() changes.`
       : `the store of this node differed from that of the leader, ${node}. One of the two stores is corrupt.`;
-    this.#difference =
+    const message =
       `At entry ${index} ${finding} ` +
       "If no other node reports this, remove this node and add it again with an empty data directory. " +
       `If the other nodes report it too, replace ${node}.`;
-    this.#ports.logger.error({ index, node, own, digest, machines }, "The digests of two nodes differ.");
+    this.#difference = { message, machine: isStoreEqual ? machine : undefined };
+    this.#ports.logger.error(
+      { index, leader: node, own, digest, machines },
+      "The digests of two nodes differ.",
+    );
   }
 }
