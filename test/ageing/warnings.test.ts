@@ -21,14 +21,15 @@ async function shownCodes(world: VirtualWorld): Promise<string[][]> {
   ];
 }
 
-it("a store warns at 80% of its quota in every place, and only once", () =>
+it("a store warns at 80% of its quota in every place, and again when it is full", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
     const { kv } = world.connect("a");
     await kv.limit({ quotaBytes: 100_000 });
     for (const [bytes, codes] of [
       [79_000, []],
       [80_000, ["QUOTA_LOW"]],
-      [99_000, ["QUOTA_LOW"]],
+      [89_000, ["QUOTA_LOW"]],
+      [99_000, ["WRITES_REFUSED", "QUOTA_LOW"]],
       [1, []],
     ] as const) {
       await kv.put("k", new Uint8Array(bytes));

@@ -78,7 +78,7 @@ describe("--help", () => {
       .split(/\n\n(?=Options|First|Read|Examples)/)
       .slice(1);
     expect(first).toMatch(/^First steps:\n {2}cluster /);
-    const listed = [first, ...others.slice(0, -1)].join("\n").match(/(?<=^ {2})\w+/gm);
+    const listed = [first, ...others.slice(0, -1)].join("\n").match(/(?<=^ {2})\w[\w-]*/gm);
     expect(listed?.sort()).toEqual([...commandTable.map(({ usage }) => usage.split(" ")[0]), "help"].sort());
   });
 

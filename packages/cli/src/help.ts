@@ -6,7 +6,7 @@ const tasks: Readonly<Record<string, readonly string[]>> = {
   "First steps": ["cluster", "put", "get", "status", "sim", "demo"],
   "Read and write keys": ["list", "watch", "delete", "txn"],
   "Coordinate processes": ["lock", "schedule", "queue", "lease", "group", "shards", "session"],
-  "Operate a cluster": ["node", "health", "member", "transfer", "upgrade", "limits"],
+  "Operate a cluster": ["node", "health", "ok-to-stop", "member", "transfer", "upgrade", "limits"],
   "Secure a cluster": ["cert", "user", "role"],
   "Back up, repair and migrate": ["snapshot", "doctor", "rebuild", "import"],
   "Get help": ["completion"],

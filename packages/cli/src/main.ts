@@ -68,7 +68,9 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
     case "status":
       return (await import("./commands/admin.ts")).runStatus(options);
     case "health":
-      return (await import("./commands/admin.ts")).runHealth(options);
+      return (await import("./commands/health.ts")).runHealth(options);
+    case "ok-to-stop":
+      return (await import("./commands/health.ts")).runOkToStop(options);
     case "completion":
       return printCompletion(positionals[0]);
     case "upgrade":

@@ -104,6 +104,13 @@ it.each([
   expect(await fixture.isDenied("user", body)).toBe(!isAllowed);
 });
 
+it("every user sees that the store is full, but not what fills it", async () => {
+  fixture.host.store.bytes = fixture.host.store.limits.quotaBytes;
+  expect(await fixture.send("writer", { kind: "status" })).toMatchObject([
+    { status: { warnings: [{ code: "WRITES_REFUSED" }] } },
+  ]);
+});
+
 it("only a monitor sees status warnings, and no one sees token hashes", async () => {
   fixture.host.store.graceMs = 1_000;
   expect(await fixture.send("writer", { kind: "status" })).toMatchObject([{ status: { warnings: [] } }]);

@@ -23,6 +23,7 @@ export const warningCodes = [
   "DISK_STALLED",
   "NOT_CURRENT",
   "WRITES_STALLED",
+  "WRITES_REFUSED",
   // The store and its host
   "DISK_LOW",
   "QUOTA_LOW",

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { errorText } from "@quorate/base";
 import type {
   Cluster,
@@ -15,6 +14,7 @@ import { checkAddress, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls, textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
+import { clusterFailure } from "./health.ts";
 
 export async function runStatus(options: ParsedOptions): Promise<number> {
   const connection = connectionOptions(options);
@@ -32,35 +32,8 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   process.stdout.write(`${text}\n`);
   const reason = unavailableReason(status, connection.endpoints);
   if (reason !== undefined) throw new CommandFailure(exitCodes.unavailable, reason);
-  return exitCodes.done;
-}
-
-const readyPollMs = 100;
-
-/**
- * Checks the quorum by listing the members, because that read is linearizable and every user may perform it. Then waits
- * until the node at one of the given endpoints is ready.
- */
-export async function runHealth(options: ParsedOptions): Promise<number> {
-  const connection = connectionOptions(options);
-  const deadlineMs = performance.now() + connection.timeoutMs;
-  await withCluster(connection, async (cluster) => {
-    await cluster.members.list();
-    for (;;) {
-      const given = (await cluster.status()).nodes.filter(({ endpoint }) =>
-        connection.endpoints.includes(endpoint),
-      );
-      if (given.some(({ notReadyReason }) => notReadyReason === null)) return;
-      if (performance.now() >= deadlineMs) {
-        const reasons = given.map(
-          ({ endpoint, notReadyReason }) => `${endpoint} is not ready. ${notReadyReason}`,
-        );
-        throw new CommandFailure(exitCodes.unavailable, escapeControls(reasons.join(" ")));
-      }
-      await sleep(readyPollMs);
-    }
-  });
-  process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
+  const failure = clusterFailure(status);
+  if (failure !== undefined) throw failure;
   return exitCodes.done;
 }
 

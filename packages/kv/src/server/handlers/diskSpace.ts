@@ -31,24 +31,28 @@ export function diskRefusal(
   if (lowDisks.length === 0) return undefined;
   const { command } = proposal;
   const { finishes, growth: growthOf } = traitsOf(command.kind);
-  const refusal = (what: string, disks: readonly LowDisk[], advice: string): QuorateError => {
-    const names = disks.map(({ member }) => nodeIdOf(member)).join(", ");
-    const message = `The cluster refuses ${what}, because disk space is low on ${names}. ${advice}`;
-    return new QuorateError("QUOTA_EXCEEDED", message);
-  };
   const exhausted = lowDisks.filter(({ level }) => level === "exhausted");
   if (exhausted.length > 0 && !hasQuorumWithout(node.status(), exhausted)) {
     const target = finishes ? targetOf(store, proposal) : undefined;
     const attempts = (target && finishingAttempts.get(target)) ?? 0;
     if (target === undefined || attempts >= maxFinishingAttempts)
-      return refusal("all writes", exhausted, lastRemedy);
+      return new QuorateError("QUOTA_EXCEEDED", refusalMessage("all writes", exhausted, lastRemedy));
     if (node.status().role === "leader") finishingAttempts.set(target, attempts + 1);
   }
   // Writes that keep the size of the store still fill the history, so they stop at the level `full`.
   const maxGrowth = lowDisks.every(({ level }) => level === "low") ? 0 : -1;
   const growth = growthOf(store, command, bytes);
   if (bytes <= maxSmallWriteBytes && (growth === undefined || growth <= maxGrowth)) return undefined;
-  return refusal("writes that add data", lowDisks, remedy);
+  return new QuorateError("QUOTA_EXCEEDED", lowDiskMessage(lowDisks));
+}
+
+export function lowDiskMessage(disks: readonly LowDisk[]): string {
+  return refusalMessage("writes that add data", disks, remedy);
+}
+
+function refusalMessage(what: string, disks: readonly LowDisk[], advice: string): string {
+  const names = disks.map(({ member }) => nodeIdOf(member)).join(", ");
+  return `The cluster refuses ${what}, because disk space is low on ${names}. ${advice}`;
 }
 
 /** If the cluster can do without the voters whose disks are about to fill, its leases matter more than they do. */

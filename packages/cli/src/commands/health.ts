@@ -1,0 +1,107 @@
+/** The checks for scripts: `quorate health` and `quorate ok-to-stop`. Every user may run them. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { WarningCode } from "@quorate/base";
+import type { ClusterStatus, MemberList } from "@quorate/client";
+import { CommandFailure, exitCodes } from "../errors.ts";
+import type { ParsedOptions } from "../program.ts";
+import { escapeControls } from "../textTable.ts";
+import { type ConnectionOptions, connectionOptions, withCluster } from "./connection.ts";
+
+const pollMs = 100;
+
+/** Returns a failure if two clusters run, or if the cluster takes no writes. */
+export function clusterFailure(status: ClusterStatus): CommandFailure | undefined {
+  return safetyFailure(status) ?? failureOnWarning(status, "WRITES_REFUSED", exitCodes.failed);
+}
+
+function safetyFailure(status: ClusterStatus): CommandFailure | undefined {
+  return (
+    failureOnWarning(status, "OTHER_CLUSTER", exitCodes.failed) ??
+    failureOnWarning(status, "WRITES_STALLED", exitCodes.unavailable)
+  );
+}
+
+function failureOnWarning(
+  { nodes }: ClusterStatus,
+  code: WarningCode,
+  exitCode: number,
+): CommandFailure | undefined {
+  for (const { id, endpoint, warnings } of nodes) {
+    const warning = warnings.find((each) => each.code === code);
+    if (warning !== undefined)
+      return new CommandFailure(exitCode, escapeControls(`${id ?? endpoint}: ${code}: ${warning.message}`));
+  }
+  return undefined;
+}
+
+function unavailable(sentences: readonly string[]): CommandFailure {
+  return new CommandFailure(exitCodes.unavailable, escapeControls(sentences.join(" ")));
+}
+
+export async function runHealth(options: ParsedOptions): Promise<number> {
+  const connection = connectionOptions(options);
+  await waitUntilPassed(
+    connection,
+    (status) => clusterFailure(status) ?? readinessFailure(status, connection.endpoints),
+  );
+  process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
+  return exitCodes.done;
+}
+
+function readinessFailure(
+  { nodes }: ClusterStatus,
+  endpoints: readonly string[],
+): CommandFailure | undefined {
+  const given = nodes.filter(({ endpoint }) => endpoints.includes(endpoint));
+  if (given.some(({ notReadyReason }) => notReadyReason === null)) return undefined;
+  return unavailable(
+    given.map(({ endpoint, notReadyReason }) => `${endpoint} is not ready. ${notReadyReason}`),
+  );
+}
+
+export async function runOkToStop(options: ParsedOptions): Promise<number> {
+  // A full store or disk is no obstacle, because a restart may be part of the remedy.
+  await waitUntilPassed(
+    connectionOptions(options),
+    (status, members) => safetyFailure(status) ?? quorumFailure(status, members),
+  );
+  process.stdout.write(options.json ? '{"okToStop":true}\n' : "ok to stop one voter\n");
+  return exitCodes.done;
+}
+
+/** Returns a failure if the cluster could lose its quorum when one more voter stops. */
+export function quorumFailure({ nodes }: ClusterStatus, { members }: MemberList): CommandFailure | undefined {
+  if (members.some(({ leaving }) => leaving))
+    return unavailable(["Do not stop a voter. The voters are being changed."]);
+  const voters = members.filter(({ role }) => role === "voter");
+  const unready = voters.flatMap(({ id }) => {
+    const node = nodes.find((one) => one.id === id);
+    // A node that lost its data keeps its id, and may be ready as a spare or a plain client.
+    if (node?.standing === "voter" && node.notReadyReason === null) return [];
+    return `${id}: ${node?.notReadyReason ?? "This node does not vote."}`;
+  });
+  const ready = voters.length - unready.length;
+  const quorum = Math.floor(voters.length / 2) + 1;
+  if (ready > quorum) return undefined;
+  return unavailable([
+    `Do not stop a voter. Ready voters: ${ready} of ${voters.length}. The quorum is ${quorum}.`,
+    ...unready,
+  ]);
+}
+
+/** Repeats `check` until it passes or the time is up. Listing the members needs a quorum. */
+function waitUntilPassed(
+  connection: ConnectionOptions,
+  check: (status: ClusterStatus, members: MemberList) => CommandFailure | undefined,
+): Promise<void> {
+  const deadlineMs = performance.now() + connection.timeoutMs;
+  return withCluster(connection, async (cluster) => {
+    for (;;) {
+      const members = await cluster.members.list();
+      const failure = check(await cluster.status(), members);
+      if (failure === undefined) return;
+      if (performance.now() >= deadlineMs) throw failure;
+      await sleep(pollMs);
+    }
+  });
+}

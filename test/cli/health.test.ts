@@ -1,0 +1,41 @@
+import { notice, type WarningCode } from "@quorate/base";
+import type { ClusterStatus, MemberList } from "@quorate/client";
+import { expect, it } from "vitest";
+import { clusterFailure, quorumFailure } from "../../packages/cli/src/commands/health.ts";
+
+it.each<[WarningCode[], number | undefined]>([
+  [["QUOTA_LOW", "QUORUM_AT_RISK", "NODE_UNREACHABLE"], undefined],
+  [["WRITES_REFUSED"], 1],
+  [["WRITES_STALLED"], 3],
+  [["WRITES_STALLED", "OTHER_CLUSTER"], 1],
+])("the warnings %j give the exit code %s", (codes, exitCode) => {
+  const nodes = codes.map((code) => ({ id: "a", warnings: [notice(code, "A message.")] }));
+  expect(clusterFailure({ nodes } as unknown as ClusterStatus)?.exitCode).toBe(exitCode);
+});
+
+/** Voters are ready, down, leaving, or wiped and now a ready plain client. */
+it.each([
+  ["ready", false],
+  ["ready ready", false],
+  ["ready ready ready", true],
+  ["ready ready down", false],
+  ["ready ready down spare", false],
+  ["ready ready wiped", false],
+  ["ready ready ready leaving", false],
+  ["ready ready ready down", false],
+  ["ready ready ready ready down", true],
+  ["ready ready ready down down", false],
+])("a voter may stop if the members are %s: %s", (text, isOk) => {
+  const all = text.split(" ").map((kind, at) => ({
+    id: `n${at}`,
+    role: kind === "spare" ? "learner" : "voter",
+    leaving: kind === "leaving",
+    standing: { spare: "learner", wiped: "client" }[kind] ?? "voter",
+    notReadyReason: kind === "down" ? "This node does not respond." : null,
+  }));
+  const failure = quorumFailure(
+    { nodes: all } as unknown as ClusterStatus,
+    { members: all } as unknown as MemberList,
+  );
+  expect(failure?.exitCode).toBe(isOk ? undefined : 3);
+});
