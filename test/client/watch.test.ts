@@ -56,7 +56,7 @@ describe("a watch on failing nodes", () => {
     const cluster = nodes.connect({ requestTimeoutMs: 100, logger });
     const watch = cluster.kv.watch({ key: "k" });
     expect(await advance(watch.started({ timeoutMs: 20_000 }), 20_000)).toEqual({ revision: 7 });
-    expect(warnings).toEqual([{ reason: "Full." }]);
+    expect(warnings).toMatchObject([{ err: { code: "OVERLOADED", message: "Full." } }]);
     expect(received()).toBe(15);
     await cluster.close();
   });

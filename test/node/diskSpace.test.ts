@@ -113,11 +113,15 @@ describe("a cluster with a small disk", () => {
       expect(
         nodes.filter(({ warnings }) => /Disk space is low/.test(warnings.map(toMessage).join())),
       ).toMatchObject([{ id: "n3" }]);
+      const refusals = async () =>
+        (await app.health()).warnings.filter(({ code }) => code === "WRITES_REFUSED").join();
+      expect(await refusals()).toMatch(new RegExp(`^WRITES_REFUSED: ${leader}: .* low on n3`));
       await app.kv.deleteRange({ prefix: "k/" });
       const { revision } = await app.kv.delete("first");
       await app.kv.compact(revision);
       await world.sleep(3_000);
       await write(20);
+      expect(await refusals()).toBe("");
       await expectConverged();
     }),
   );
@@ -259,7 +263,7 @@ describe("a cluster with a small disk", () => {
       await world.sleep(20_000);
       const failures = n3.events.filter((event) => event.kind === "snapshotFailed");
       expect(failures).toMatchObject([
-        { operation: "take", reason: expect.stringContaining("does not fit") },
+        { operation: "take", err: { message: expect.stringContaining("does not fit") } },
       ]);
       await expectConverged();
       n3.volume.sizeBytes *= 4;
@@ -279,7 +283,7 @@ describe("a cluster with a small disk", () => {
       const back = await boot("n3", n3.volume);
       await world.sleep(10_000);
       expect(back.events.findLast((event) => event.kind === "snapshotFailed")).toMatchObject({
-        reason: expect.stringContaining("does not fit"),
+        err: { message: expect.stringContaining("does not fit") },
       });
       expect(await n3.volume.freeBytes()).toBeGreaterThan(1_100 * KiB);
       n3.volume.sizeBytes *= 4;

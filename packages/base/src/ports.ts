@@ -31,7 +31,10 @@ export function randomHex(random: Random, digits: number): string {
   return text.slice(0, digits);
 }
 
-export type LogFields = Readonly<Record<string, unknown>>;
+/** pino or the `quorate` command adds these keys to each line. An error goes under `err`, which pino serializes. */
+type ReservedLogKey = "error" | "hostname" | "level" | "msg" | "name" | "node" | "pid" | "time";
+
+export type LogFields = Readonly<Record<string, unknown> & Partial<Record<ReservedLogKey, never>>>;
 
 /** A pino-compatible logger. The library logs nothing unless it is given one. */
 export interface Logger {

@@ -1,6 +1,6 @@
 /** Runs the health check of a lease or a group member. The thresholds work like those of Consul's health checks. */
 
-import { type Clock, errorText, type Logger, sleep, withTimeout } from "@quorate/base";
+import { type Clock, type Logger, sleep, withTimeout } from "@quorate/base";
 import {
   callback,
   integer,
@@ -57,11 +57,11 @@ export class HealthMonitor {
     // The call that starts a recipe must return first, because the check may refer to its result.
     const started = Promise.resolve(over.signal).then(check);
     const checking = started.then(
-      (result) => (result === false ? { error: "The check returned false." } : "passed"),
-      (error: unknown) => ({ error: errorText(error) }),
+      (result) => (result === false ? { reason: "The check returned false." } : "passed"),
+      (error: unknown) => ({ err: error }),
     );
     const outcome = (await withTimeout(this.#ports.clock, timeoutMs, checking, signal)) ?? {
-      error: `No result within ${timeoutMs} ms.`,
+      reason: `No result within ${timeoutMs} ms.`,
     };
     over.abort();
     if (typeof outcome === "string") return true;

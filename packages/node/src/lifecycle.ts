@@ -90,7 +90,7 @@ export class NodeLifecycle {
   rejoin(formerMembers: readonly PeerAddress[]): void {
     this.#rejoining = this.#replaceParts(formerMembers).catch((error: unknown) => {
       const code = error instanceof QuorateError ? error.code : undefined;
-      this.#ports.logger.error({ code }, `Stopping the node: ${errorText(error)}`);
+      this.#ports.logger.error({ code, err: error }, `Stopping the node: ${errorText(error)}`);
       this.#fail(error);
     });
   }

@@ -16,7 +16,7 @@ import { unlinkSync } from "node:fs";
 import { chmod, open, readdir, readFile, rename, stat, statfs, unlink } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { errorCode, errorText, type Logger } from "@quorate/base";
+import { errorCode, type Logger } from "@quorate/base";
 import { lifelineServer, processLifeline } from "@quorate/client/internal";
 
 /** `O_PATH`, which `fs.constants` does not have. */
@@ -57,7 +57,7 @@ export async function createLifelineFile(dataDir: string, logger: Logger): Promi
     });
   } catch (error) {
     logger.info(
-      { dataDir, error: errorText(error) },
+      { dataDir, err: error },
       "The data directory has no lifeline file. If this process restarts in a new container, its old sessions last until they expire.",
     );
     return undefined;

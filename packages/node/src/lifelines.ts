@@ -8,7 +8,7 @@ import { readFile, stat, unlink, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
-import { type Cancel, errorCode, errorText, type Logger } from "@quorate/base";
+import { type Cancel, errorCode, type Logger } from "@quorate/base";
 import { lifelineName, lifelinePath } from "@quorate/client/internal";
 import type { Lifelines } from "@quorate/kv";
 import { descriptorLimit } from "@quorate/transport/internal";
@@ -23,7 +23,7 @@ export async function openLifelines(logger: Logger, dataDir?: string): Promise<H
     lifelineName("0");
   } catch (error) {
     logger.warn(
-      { error: errorText(error) },
+      { err: error },
       "This node cannot identify its host, so the sessions of dead processes last until they expire. Let it read /proc.",
     );
     return undefined;
@@ -112,7 +112,7 @@ class HostLifelines implements Lifelines {
   };
 
   readonly #failed = (error: unknown): void => {
-    this.#logger.debug({ error: errorText(error) }, "Failed to access a file of the witness.");
+    this.#logger.debug({ err: error }, "Failed to access a file of the witness.");
   };
 }
 

@@ -29,7 +29,7 @@ export function retryAtStartup<Result>(
   const shouldRetry = (error: unknown, tries: number): boolean => {
     if (!(error instanceof QuorateError && error.code === transient) || clock.nowMs() >= deadlineMs)
       return false;
-    if (tries === 0) logger.warn({ code: error.code }, `${error.message} Retrying for ${timeoutMs} ms.`);
+    if (tries === 0) logger.warn({ err: error }, `${error.message} Retrying for ${timeoutMs} ms.`);
     throwIfAborted();
     return true;
   };

@@ -169,7 +169,8 @@ class Follower {
         observer: {},
         options: resolved,
         snapshotEvent: (event) => {
-          if (event.kind === "snapshotFailed") this.#failure ??= new Error(event.reason);
+          if (event.kind === "snapshotFailed")
+            this.#failure ??= new Error("A snapshot failed.", { cause: event.err });
         },
         send: () => {},
         roleChanged: () => {},

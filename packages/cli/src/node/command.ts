@@ -52,7 +52,7 @@ async function runUntilStopped(
   const logger = nodeLogger(options.logLevel, options.id);
   let reason: StopReason | undefined;
   try {
-    logger.info({ listen: options.listen, dataDir: options.dataDir, pid: process.pid }, "starting");
+    logger.info({ listen: options.listen, dataDir: options.dataDir, processId: process.pid }, "starting");
     const starting = openNode(options, logger);
     const first = await Promise.race([starting, stop]);
     if ("kind" in first) {
@@ -161,7 +161,7 @@ async function reportFailure(
 ): Promise<void> {
   const code = quorateError(error)?.code;
   const message = errorMessage(error, "node");
-  if (link === undefined) logger.error({ code, ...(code === undefined ? { err: error } : {}) }, message);
+  if (link === undefined) logger.error({ code, err: error }, message);
   else await link.send({ kind: "failed", code: code ?? "FAILED", message });
 }
 

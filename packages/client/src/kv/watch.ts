@@ -200,7 +200,10 @@ class KeyWatch implements Watch<WatchEvent> {
           if (!end.failure.retryable) this.finish(errorOf(end.failure, "none"));
           else router.reportFailure("current", connection, end.failure.message);
           if (tries === triesBeforeWarning)
-            logger.warn({ reason: end.failure.message }, "The nodes refuse a watch, which keeps trying.");
+            logger.warn(
+              { err: errorOf(end.failure, "none") },
+              "The nodes refuse a watch, which keeps trying.",
+            );
         } else if (end.kind === "late") {
           router.reportFailure("current", connection, "too slow for the changes of a watch");
         } else if (end.kind === "lost") {

@@ -7,7 +7,7 @@ import { readFileSync, readlinkSync } from "node:fs";
 import { createServer, type Server } from "node:net";
 import { hostname } from "node:os";
 import { isMainThread } from "node:worker_threads";
-import { errorText, type Logger } from "@quorate/base";
+import type { Logger } from "@quorate/base";
 
 /** Enough for the nodes on one host. Any local process can connect, and must not use up the descriptors. */
 const maxWitnesses = 64;
@@ -45,7 +45,7 @@ export function lifelinePath(name: string): string {
 /** Returns a server for one address of the lifeline. */
 export function lifelineServer(logger: Logger): Server {
   const failed = (error: unknown): void =>
-    logger.debug({ error: errorText(error) }, "The lifeline of this process had an error.");
+    logger.debug({ err: error }, "The lifeline of this process had an error.");
   const server = createServer((socket) =>
     socket
       .on("error", failed)
@@ -67,7 +67,7 @@ export function processLifeline(logger: Logger): string | undefined {
     server.listen({ path: lifelinePath(lifelineName(lifeline)), exclusive: true });
   } catch (error) {
     const message = "This process has no lifeline, so if it dies, its sessions last until they expire.";
-    if (!hasWarned) logger.warn({ error: errorText(error) }, message);
+    if (!hasWarned) logger.warn({ err: error }, message);
     hasWarned = true;
   }
   if (!server.listening) return undefined;

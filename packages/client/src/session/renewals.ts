@@ -143,7 +143,7 @@ export class Renewals {
       if (error.code === "PERMISSION_DENIED")
         for (const session of sessions) void session.renewIndividually(timeoutMs);
       // The failure is not fatal. Only the server decides that a session has expired, and the next renewal may succeed.
-      const fields = { sessions: sessions.length, error: String(error) };
+      const fields = { sessions: sessions.length, err: error };
       this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");
     }
   }

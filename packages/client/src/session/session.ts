@@ -211,7 +211,7 @@ export class ClientSession implements Renewable {
         await this.inBackground(this.options.requestTimeoutMs, operation);
         return;
       } catch (error) {
-        this.#ports.logger.debug({ session: this.id, error: String(error) }, "Retrying a session command.");
+        this.#ports.logger.debug({ session: this.id, err: error }, "Retrying a session command.");
       }
       if (isOver()) return;
       const delayMs = backoffMs(random, backoff, tries);
@@ -353,7 +353,7 @@ export class ClientSession implements Renewable {
       await this.inBackground(timeoutMs, (context) => this.refresh(context));
     } catch (error) {
       // The failure is not fatal. Only the server decides that a session has expired, and the next renewal may succeed.
-      this.#ports.logger.debug({ session: this.id, error: String(error) }, "Failed to renew the session.");
+      this.#ports.logger.debug({ session: this.id, err: error }, "Failed to renew the session.");
     }
   }
 

@@ -149,7 +149,7 @@ export class AttemptLog {
         isDone = (await kv.txn({ if: [condition], then: [write] }, request)).succeeded;
       }
     } catch (error) {
-      logger.debug({ lease: name, error: String(error) }, "Failed to record the end of an attempt.");
+      logger.debug({ lease: name, err: error }, "Failed to record the end of an attempt.");
     }
   }
 }

@@ -2,7 +2,7 @@
  * The rule for work whose process has died. It is the same for leaders, shards, runs and messages, and follows
  * Kubernetes' `CrashLoopBackOff`. All of its numbers are in this file. A queue gets them with each receive.
  */
-import { AbortScope, errorText, QuorateError, sleep, within } from "@quorate/base";
+import { AbortScope, QuorateError, sleep, within } from "@quorate/base";
 import { crashDelayLimitMs, crashDelayMs, type Wait, waitIn, waitsPrefix } from "@quorate/protocol";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { SupervisorPorts } from "./ports.ts";
@@ -102,7 +102,7 @@ async function remainingMs(
     const isSame = wait?.reason === reason && wait.crashesInRow === crashesInRow;
     return isSame ? Math.min(backoffMs, wait.untilMs - clock.wallMs()) : backoffMs;
   } catch (error) {
-    logger.debug({ job, error: errorText(error) }, "Failed to read a wait.");
+    logger.debug({ job, err: error }, "Failed to read a wait.");
     return backoffMs;
   }
 }
@@ -134,5 +134,5 @@ export function hideWait(ports: WaitPorts, job: string): void {
 
 /** The work does not depend on these writes, so it does not wait for them. */
 function inBackground({ logger }: WaitPorts, job: string, write: Promise<unknown>): void {
-  write.catch((error: unknown) => logger.debug({ job, error: errorText(error) }, "Failed to record a wait."));
+  write.catch((error: unknown) => logger.debug({ job, err: error }, "Failed to record a wait."));
 }

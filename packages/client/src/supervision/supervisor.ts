@@ -269,7 +269,7 @@ export class Supervisor implements TaskOwner {
     const unheard = [...this.#tasks].filter((task) => !task.notify("blocked", error, undefined));
     const [first] = unheard;
     const others = unheard.length > 1 ? ` and ${unheard.length - 1} more` : "";
-    this.ports.logger.warn({ error: errorText(error) }, "Recipes cannot use the cluster.");
+    this.ports.logger.warn({ err: error }, "Recipes cannot use the cluster.");
     if (first !== undefined)
       this.ports.warn(failingCode, `The ${first.subject}${others} cannot work: ${errorText(error)}`);
   }

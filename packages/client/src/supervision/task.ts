@@ -341,7 +341,7 @@ export class SupervisedTask<Context = never> {
     const isHeard = this.notify(event, error, context);
     if (nowMs - (this.#warnedMs.get(event) ?? Number.NEGATIVE_INFINITY) < remindAfterMs) return;
     this.#warnedMs.set(event, nowMs);
-    this.#supervisor.ports.logger.warn({ error: errorText(error) }, `${summary}.`);
+    this.#supervisor.ports.logger.warn({ err: error }, `${summary}.`);
     if (!isHeard) this.#supervisor.ports.warn(failingCode, `${summary}: ${errorText(error)}`);
   }
 }

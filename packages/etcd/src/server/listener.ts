@@ -98,9 +98,7 @@ export class EtcdListener {
     await once(server, "listening").catch((error) => {
       throw listenError(formatAddress(address).replace("ws", "http"), error);
     });
-    server.on("error", ({ message }) =>
-      logger.warn({ error: message }, "Error on the etcd listening socket."),
-    );
+    server.on("error", (err) => logger.warn({ err }, "Error on the etcd listening socket."));
     this.#budget.open();
     const useCurrent = (): void =>
       void (server instanceof TlsServer && server.setSecureContext(credentials.current.pem));

@@ -207,7 +207,7 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
 function handOver(node: NodeOnPorts<unknown>, logger: Logger): void {
   if (node.status().role !== "leader") return;
   node.transferLeadership().catch((error: unknown) => {
-    logger.warn({ reason: errorText(error) }, "No other node took over from the stalled state machine.");
+    logger.warn({ err: error }, "No other node took over from the stalled state machine.");
   });
 }
 

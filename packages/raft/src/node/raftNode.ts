@@ -292,9 +292,9 @@ export type SnapshotEvent =
     }
   /** This node installed a snapshot from the leader. */
   | { readonly kind: "snapshotInstalled"; readonly index: Index; readonly bytes: number }
-  /** A snapshot operation failed and will be retried later. `reason` is the error message. */
+  /** A snapshot operation failed and will be retried later. */
   | {
       readonly kind: "snapshotFailed";
       readonly operation: "take" | "receive" | "send";
-      readonly reason: string;
+      readonly err: unknown;
     };

@@ -335,7 +335,9 @@ export class ChainedLog implements LogStore {
   async #finishWriting(): Promise<void> {
     const location = this.#location;
     if (this.#failure !== undefined) return;
-    await this.#checkpointNow().catch((error: unknown) => this.#logger.warn({ location }, errorText(error)));
+    await this.#checkpointNow().catch((error: unknown) =>
+      this.#logger.warn({ location, err: error }, errorText(error)),
+    );
     this.#failure ??= new QuorateError("CLOSED", `The log in ${location} is closed.`);
   }
 

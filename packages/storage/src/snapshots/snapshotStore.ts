@@ -313,7 +313,7 @@ export class FileSnapshotStore implements SnapshotStore {
         await files.remove(name);
       } catch (error) {
         logger.warn(
-          { location, name, error },
+          { location, file: name, err: error },
           `${location}: failed to remove ${name}. It will be removed at the next start.`,
         );
       }

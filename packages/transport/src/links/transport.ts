@@ -287,7 +287,7 @@ class IncomingLinks {
     const peer = this.#validate(hello);
     if ("kind" in peer) {
       if (hello.greeting === undefined && hello.challenge === undefined)
-        this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
+        this.#context.logger.info({ code: peer.code, peer: hello.node }, `Refused a peer: ${peer.reason}`);
       return peer;
     }
     this.#accepted += 1;

@@ -158,7 +158,7 @@ export class CredentialStore {
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.#reloadError)
-        this.#logger.warn({}, `Keeping the previous credentials. ${message}`);
+        this.#logger.warn({ err: error }, `Keeping the previous credentials. ${message}`);
       this.#reloadError = message;
     }
   }

@@ -144,10 +144,7 @@ class WebSocketListener implements Listener {
     this.#budget.open();
     // An error on the listening socket, such as EMFILE in accept, does not affect open connections.
     this.#server.on("error", (error) => {
-      this.#options.logger.warn(
-        { error: error.message },
-        `Error on the listening socket at ${this.#address}.`,
-      );
+      this.#options.logger.warn({ err: error }, `Error on the listening socket at ${this.#address}.`);
     });
     const real = this.#server.address() as AddressInfo;
     this.#address = formatAddress({ ...this.#requestedAddress, port: real.port });

@@ -31,7 +31,7 @@ export class Presence {
     this.removed = whenAborted(lease.signal).then(() => this.#remove());
     this.removed.catch((error: unknown) =>
       ports.logger.warn(
-        { keys, error: String(error) },
+        { keys, err: error },
         "Failed to delete the keys of a group or barrier member. They remain until the session ends.",
       ),
     );

@@ -187,10 +187,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   #bestEffort(returning: Promise<void>): Promise<void> {
     return returning.catch((error: unknown) => {
       const { logger, name } = this.#queue;
-      logger.warn(
-        { queue: name, id: this.id, error: String(error) },
-        "Failed to return a message to its queue.",
-      );
+      logger.warn({ queue: name, id: this.id, err: error }, "Failed to return a message to its queue.");
     });
   }
 

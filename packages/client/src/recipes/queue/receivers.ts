@@ -247,7 +247,7 @@ export class Receivers {
       // The leader would otherwise offer a message to this client, and keep it from the others for a moment.
       if (signal.aborted)
         requests.request({ ...poll, max: 0 }, "queueTurn", { timeoutMs: leaveTimeoutMs }).catch((error) => {
-          logger.debug({ error: errorText(error) }, "Failed to stop waiting for a message.");
+          logger.debug({ err: error }, "Failed to stop waiting for a message.");
         });
     }
   }

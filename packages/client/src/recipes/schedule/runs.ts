@@ -1,6 +1,6 @@
 /** Takes the active runs of a schedule through their attempts, until each has a result or the runner stops. */
 
-import { AbortScope, errorText, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
+import { AbortScope, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/base";
 import type { StoredRun } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ScheduleRun } from "../../api/schedule.ts";
@@ -227,7 +227,7 @@ export class Runs {
       task.meter.count("moved");
       stop.abort();
     } catch (error) {
-      if (!signal.aborted) ports.logger.warn({ error: errorText(error) }, `Cannot move the ${task.subject}.`);
+      if (!signal.aborted) ports.logger.warn({ err: error }, `Cannot move the ${task.subject}.`);
     }
   }
 

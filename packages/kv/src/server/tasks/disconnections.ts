@@ -76,7 +76,7 @@ export class Disconnections {
       }
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      logger.debug({ code: error.code }, "Did not end the sessions of a client whose connection broke.");
+      logger.debug({ err: error }, "Did not end the sessions of a client whose connection broke.");
     }
     if (!signal.aborted) this.#absent.delete(clientId);
   }

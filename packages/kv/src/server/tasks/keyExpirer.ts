@@ -173,7 +173,7 @@ export class KeyExpirer {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       this.#hasFailed = true;
-      logger.debug({ code: error.code }, "Failed to advance the key clock. Retrying.");
+      logger.debug({ err: error }, "Failed to advance the key clock. Retrying.");
     }
     this.#entries = this.#isBehind() ? maxEntries : Math.ceil(this.#entries / 2);
     this.#isProposing = false;

@@ -47,7 +47,7 @@ export async function proposeOwn(
     return "applied";
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    logger.debug({ kind: command.kind, code: error.code }, "A command of the leader failed.");
+    logger.debug({ kind: command.kind, err: error }, "A command of the leader failed.");
     return error.outcome;
   }
 }
@@ -58,7 +58,7 @@ export async function tryReadIndex({ node, logger }: Ports<"readIndex">): Promis
     return await node.readIndex();
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    logger.debug({ code: error.code }, "Could not confirm leadership.");
+    logger.debug({ err: error }, "Could not confirm leadership.");
     return undefined;
   }
 }

@@ -157,7 +157,7 @@ export class Witness {
         await this.sessions.end(lifeline, lifeline, signal);
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
-        logger.debug({ lifeline, code: error.code }, "Could not end the sessions of a dead process.");
+        logger.debug({ lifeline, err: error }, "Could not end the sessions of a dead process.");
       }
       await sleep(clock, backoffMs(undefined, reportBackoff, tries), signal);
     }

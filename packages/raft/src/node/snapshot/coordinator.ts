@@ -7,7 +7,7 @@
  * installation or compaction stops the node.
  */
 
-import { type Clock, errorText, QuorateError, yieldTurn } from "@quorate/base";
+import { type Clock, QuorateError, yieldTurn } from "@quorate/base";
 import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../../core/index.ts";
 import {
   isSnapshotting,
@@ -193,8 +193,7 @@ export class SnapshotCoordinator {
 
   #reportFailure(operation: "take" | "receive" | "send", error: unknown): void {
     if (this.#isStopped) return;
-    const reason = errorText(error);
-    this.#ports.emit({ kind: "snapshotFailed", operation, reason });
+    this.#ports.emit({ kind: "snapshotFailed", operation, err: error });
   }
 }
 
