@@ -37,6 +37,8 @@ it.each([
   "backup.keep=0",
   'image={"tag":"1"}',
   "resources.limit={}",
+  "podSecurityContext.enabled=false",
+  'extraEnv=[{"name":"A","value":1}]',
 ])("rejects the value %s", (value) =>
   expect(render(secret, value)).rejects.toThrow(/specifications of the schema/),
 );
@@ -48,7 +50,8 @@ it("passes the values for scheduling and security to the pods that they concern"
     'affinity={"nodeAffinity":{"pool":1},"podAntiAffinity":{"apart":1}}',
     'topologySpreadConstraints=[{"topologyKey":"rack"},{"topologyKey":"row","labelSelector":{}}]',
     'priorityClassName="high"',
-    'podSecurityContext={"runAsUser":null,"fsGroup":7}',
+    "resources.limits=null",
+    'podSecurityContext={"runAsUser":null,"runAsGroup":"","fsGroup":7}',
     "securityContext.readOnlyRootFilesystem=false",
   );
   const kindsWith = (part: string): (string | undefined)[] =>
@@ -63,5 +66,5 @@ it("passes the values for scheduling and security to the pods that they concern"
     '{"labelSelector":{},"topologyKey":"row"}',
   ])
     expect(kindsWith(part), part).toEqual(["StatefulSet"]);
-  expect(text).not.toMatch(/runAsUser|topology.kubernetes.io/);
+  expect(text).not.toMatch(/runAsUser|runAsGroup|limits|topology.kubernetes.io/);
 });

@@ -153,7 +153,8 @@ async function checkNetworkPolicy(tool: Tool, install: string): Promise<void> {
   const node = await read("statefulset/quorate", ".template.metadata.labels");
   const backup = await read("cronjob/quorate-backup", ".jobTemplate.spec.template.metadata.labels");
   expect(podSelector.matchLabels).toEqual(node);
-  for (const labels of [node, backup]) expect(labels).toMatchObject(own.from[0].podSelector.matchLabels);
+  expect(own.from).toEqual([node, backup].map((matchLabels) => ({ podSelector: { matchLabels } })));
+  expect(backup["app.kubernetes.io/name"]).not.toBe(node["app.kubernetes.io/name"]);
   expect(clients.from).toContainEqual({ podSelector: {} });
   expect(ingress).toMatchObject([{ ports: [{ port: 7101 }] }, { ports: [{ port: 7101 }] }]);
 

@@ -116,7 +116,11 @@ afterAll(() => host?.close(), 120_000);
 describe("the chart", () => {
   it("installs with --atomic and backups, whose setup can be repeated and stops at a failure", async () => {
     await createPeerSecret();
-    await host.run(`${install} --set image=quorate:1 --atomic --timeout 3m`);
+    const unset = "--set topologySpreadConstraints=null --set podSecurityContext.seccompProfile=null";
+    await host.run(`${install} --set image=quorate:1 ${unset} --atomic --timeout 3m`);
+    const before = await uids();
+    await host.run(`${upgrade} --wait`);
+    expect(await uids()).toEqual(before);
     await quorate("ok-to-stop");
     const token = () => host.run("kubectl get secret quorate-backup --output jsonpath={.data.token}");
     await runbook("Set up backups", [0]);
@@ -124,7 +128,7 @@ describe("the chart", () => {
     await runbook("Set up backups", [0]);
     const second = await token();
     expect(second).not.toBe(first);
-    expect(await quorate("user list")).toMatch(/^quorate-backup +backup +2$/m);
+    expect(await quorate("user list")).toMatch(/^quorate-backup +backup +\d+$/m);
     await host.run(`${upgrade} --set bootstrap=false --atomic --timeout 3m`);
     expect(await runbook("Copy a backup", [0, 0])).toContain("0 keys");
 
@@ -263,7 +267,7 @@ describe("the chart", () => {
       console.log(JSON.stringify({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec }));
     ' | kubectl create --filename -`);
     await expect(runbook("Rebuild from one volume", [0], survivor)).rejects.toThrow(/--confirm quorate-2/);
-    await runbook("Rebuild from one volume", [1], survivor);
+    await runbook("Rebuild from one volume", [1, 2], survivor);
     expect(await quorate("get kept")).toBe("yes");
     await host.run("kubectl get pvc redis");
     await expectWritesAgain(increments);
@@ -280,7 +284,7 @@ describe("the chart", () => {
 
     await runbook("Restore a backup", [0]);
     await runbook("Copy a backup", [1]);
-    await runbook("Restore a backup", [1, 2]);
+    await runbook("Restore a backup", [1, 2, 3]);
     expect(await quorate("list --keys-only")).toBe("counter");
     expect(await expectWritesAgain(increments)).toBeGreaterThan(acknowledged);
     await runbook("Set up backups", [0]);

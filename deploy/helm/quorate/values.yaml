@@ -12,6 +12,7 @@ bootstrap: true
 
 # The chart refuses an upgrade that could take the quorum: one that shrinks the cluster, or that would restart a ready
 # pod while another is not ready. The refusal says when to set this, and to which number. It applies to one revision.
+# A tool that only renders the chart, such as Argo CD, gets no refusal.
 confirmRevision: 0
 
 # The name of a volume claim, such as data-quorate-0 or quorate-backup. If this is set, a maintenance pod mounts that
@@ -50,7 +51,7 @@ networkPolicy:
   # The ports that clients may use besides 7101. Add the etcd port if you set QUORATE_ETCD_LISTEN in extraEnv.
   extraPorts: []
 
-# Further variables, such as { name: QUORATE_ELECTION_TIMEOUT_MS, value: 500-1000 }.
+# Further variables, such as { name: QUORATE_ELECTION_TIMEOUT_MS, value: "500-1000" }.
 extraEnv: []
 podAnnotations: {}
 priorityClassName: ""
@@ -58,14 +59,14 @@ priorityClassName: ""
 topologySpreadConstraints:
   - { topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway }
   - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway }
-# The backup and maintenance pods get only its nodeAffinity, because they must be able to run beside a node. For the
-# same reason, a podAntiAffinity should select app.kubernetes.io/component=node, besides the name and the instance.
+# The backup and maintenance pods get only its nodeAffinity. A podAntiAffinity between the nodes selects the labels
+# app.kubernetes.io/name: quorate and app.kubernetes.io/instance: RELEASE.
 affinity: {}
 
-# These also apply to the backup and maintenance pods.
+# Unlike the values above, these also apply to the backup and maintenance pods.
 nodeSelector: {}
 tolerations: []
-# Your values are merged with these. To remove one, as OpenShift requires for the ids, set it to null.
+# Your values are merged with these. To remove one, as OpenShift requires for the ids, set it to "".
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

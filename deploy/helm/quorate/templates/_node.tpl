@@ -9,7 +9,7 @@ spec:
   priorityClassName: {{ quote . }}
   {{- end }}
   {{- with .Values.affinity }}
-  affinity: {{ toJson . }}
+  affinity: {{ include "quorate.setEntries" . }}
   {{- end }}
   {{- $ownNodes := dict "matchLabels" (include "quorate.nodeLabels" . | fromYaml) }}
   {{- with .Values.topologySpreadConstraints }}
@@ -22,7 +22,7 @@ spec:
     - name: quorate
       {{- include "quorate.container" . | nindent 6 }}
         - { name: credentials, mountPath: /etc/quorate, readOnly: true }
-      resources: {{ toJson .Values.resources }}
+      resources: {{ include "quorate.setEntries" .Values.resources }}
       command: [quorate, node]
       ports: [{ name: quorate, containerPort: 7101 }]
       # QUORATE_ID must come first, because other variables refer to it.
@@ -61,7 +61,7 @@ spec:
 
 {{/* Each pod has this as an annotation, so that an upgrade can tell which pods it would restart. */}}
 {{- define "quorate.nodeChecksum" -}}
-{{ list (include "quorate.nodePod" .) .Values.podAnnotations | toJson | sha256sum }}
+{{ list (include "quorate.nodePod" .) (include "quorate.setEntries" .Values.podAnnotations) | toJson | sha256sum }}
 {{- end -}}
 
 {{/*

@@ -14,6 +14,24 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end -}}
 
+{{/*
+Takes a list of the chart's context and a pod's purpose. These pods have another name, so that an anti-affinity
+between the nodes does not keep them off the nodes' hosts.
+*/}}
+{{- define "quorate.toolLabels" -}}
+app.kubernetes.io/name: quorate-{{ last . }}
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{- end -}}
+
+{{/* A map as JSON, without the entries that are null or "". Helm keeps a null in some cases, and drops it in others. */}}
+{{- define "quorate.setEntries" -}}
+{{- $entries := dict -}}
+{{- range $key, $value := . -}}
+{{- if not (has (toJson $value) (list "null" "\"\"")) }}{{ $_ := set $entries $key $value }}{{ end -}}
+{{- end -}}
+{{- toJson $entries -}}
+{{- end -}}
+
 {{- define "quorate.scheme" -}}{{ if .Values.tlsSecret }}wss{{ else }}ws{{ end }}{{- end -}}
 
 {{/* Takes a list of the chart's context and a pod's name. */}}
@@ -51,7 +69,7 @@ enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
-securityContext: {{ toJson .Values.podSecurityContext }}
+securityContext: {{ include "quorate.setEntries" .Values.podSecurityContext }}
 volumes:
   - { name: temporary, emptyDir: {} }
 {{- end -}}
@@ -61,7 +79,7 @@ volumes:
 image: {{ .Values.image | quote }}
 # Kubernetes' default, which it would otherwise keep from the first image, even if that name was wrong.
 imagePullPolicy: {{ regexMatch "(:latest|(^|/)[^:/]+)$" .Values.image | ternary "Always" "IfNotPresent" }}
-securityContext: {{ toJson .Values.securityContext }}
+securityContext: {{ include "quorate.setEntries" .Values.securityContext }}
 volumeMounts:
   - { name: data, mountPath: /var/lib/quorate }
   - { name: temporary, mountPath: /tmp }

@@ -19,7 +19,7 @@ spec:
       activeDeadlineSeconds: 1800
       template:
         metadata:
-          labels: {{- include "quorate.labels" . | nindent 12 }}
+          labels: {{- include "quorate.toolLabels" (list . "backup") | nindent 12 }}
         spec:
           restartPolicy: Never
           {{- with (.Values.affinity).nodeAffinity }}

@@ -14,14 +14,10 @@ spec:
   # Otherwise, a command could reach the pod of the previous volume.
   strategy: { type: Recreate }
   selector:
-    matchLabels:
-      {{- include "quorate.labels" $ | nindent 6 }}
-      app.kubernetes.io/component: maintenance
+    matchLabels: {{- include "quorate.toolLabels" (list $ "maintenance") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "quorate.labels" $ | nindent 8 }}
-        app.kubernetes.io/component: maintenance
+      labels: {{- include "quorate.toolLabels" (list $ "maintenance") | nindent 8 }}
     spec:
       # As the first process of a container, sleep ignores SIGTERM.
       terminationGracePeriodSeconds: 1

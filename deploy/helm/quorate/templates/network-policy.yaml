@@ -12,7 +12,9 @@ spec:
     # The other nodes and the backup job. Probes need no rule, because a pod's own host can always reach it.
     - from:
         - podSelector:
-            matchLabels: {{- include "quorate.labels" . | nindent 14 }}
+            matchLabels: {{- include "quorate.nodeLabels" . | nindent 14 }}
+        - podSelector:
+            matchLabels: {{- include "quorate.toolLabels" (list . "backup") | nindent 14 }}
       ports: [{ port: 7101 }]
     {{- /* A rule with an empty list of sources would admit everyone. */}}
     {{- with .Values.networkPolicy.clients }}

@@ -32,7 +32,7 @@ spec:
   template:
     metadata:
       labels: {{- include "quorate.nodeLabels" . | nindent 8 }}
-      annotations: {{ merge (dict "checksum/pod" (include "quorate.nodeChecksum" .)) (.Values.podAnnotations | default dict) | toJson }}
+      annotations: {{ merge (dict "checksum/pod" (include "quorate.nodeChecksum" .)) (include "quorate.setEntries" .Values.podAnnotations | fromJson) | toJson }}
     {{- include "quorate.nodePod" . | nindent 4 }}
   volumeClaimTemplates:
     - metadata: { name: data }
