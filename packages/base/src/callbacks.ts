@@ -6,7 +6,7 @@ import { inspect } from "node:util";
 import { QuorateError } from "./errors.ts";
 import { type Clock, type LogFields, type Logger, silentLogger } from "./ports.ts";
 import { InvariantError } from "./pure/invariant.ts";
-import { errorText } from "./pure/values.ts";
+import { errorText, propertiesOf } from "./pure/values.ts";
 
 /** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
 export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
@@ -39,7 +39,10 @@ export function guardLogger(logger: Logger = silentLogger): Logger {
     hasFailed = true;
   };
   const method = (level: keyof Logger) => (fields: LogFields, message: string) =>
-    callGuarded(() => logger[level](fields, message), onError);
+    callGuarded(
+      () => logger[level]("err" in fields ? { ...fields, err: loggable(fields.err) } : fields, message),
+      onError,
+    );
   const guarded = {
     debug: method("debug"),
     info: method("info"),
@@ -48,6 +51,22 @@ export function guardLogger(logger: Logger = silentLogger): Logger {
   };
   guardedLoggers.add(guarded);
   return guarded;
+}
+
+const maxCauses = 4;
+
+/**
+ * Copies only the name, message, stack, code and cause of an error. pino would log every property, and the errors of
+ * HTTP and database clients carry the request with its credentials.
+ */
+function loggable(error: unknown, depth = 0): Error {
+  const { name = "Error", stack, code, cause } = propertiesOf(error);
+  const options = cause === undefined || depth === maxCauses ? {} : { cause: loggable(cause, depth + 1) };
+  return Object.assign(
+    new Error(errorText(error), options),
+    { name, stack },
+    code === undefined ? {} : { code },
+  );
 }
 
 function warn(message: string, error: unknown): void {
