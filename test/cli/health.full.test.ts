@@ -26,9 +26,7 @@ it("ok-to-stop waits for a voter that is down or recovering, whose warning then 
   await c.kill();
   expect(await ask(a, "health", "--timeout", "20s")).toMatchObject({ code: 0 });
   expect(await exitCodesAt(a)).toEqual([0, 0, 3]);
-  expect((await ask(a, "ok-to-stop", "--timeout", "1s")).stderr).toMatch(
-    /2 of 3.* c: This node does not respond/,
-  );
+  expect((await ask(a, "ok-to-stop", "--timeout", "1s")).stderr).toMatch(/2 of 3.* c: .*ECONNREFUSED/);
 
   await rm(`${c.spec.dataDir}/log`, { recursive: true });
   const waiting = ask(a, "ok-to-stop", "--timeout", "30s", "--json");
@@ -74,4 +72,14 @@ it("a rebuilt node that runs alone is at risk, and the return of the old cluster
   expect(lines.join()).toContain("Refused a peer");
   // Parsing would drop one of two equal keys.
   for (const line of lines) expect(JSON.stringify(JSON.parse(line))).toBe(line);
+});
+
+it("status fails as soon as the quorum is lost, although the leader has not noticed yet", async () => {
+  await using cluster = await RealCluster.prepare({ size: 3 });
+  for (const node of cluster.nodes) node.start({ environment: { QUORATE_ELECTION_TIMEOUT_MS: "2500-3750" } });
+  await cluster.healthy();
+  const leader = await cluster.leader();
+  await Promise.all(cluster.nodes.filter((node) => node !== leader).map((node) => node.kill()));
+  const { code, stdout } = await ask(leader, "status", "--timeout", "1s");
+  expect([code, stdout]).toEqual([3, expect.stringContaining(`leader ${leader.id},`)]);
 });

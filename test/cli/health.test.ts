@@ -13,7 +13,7 @@ it.each<[WarningCode[], number | undefined]>([
   expect(clusterFailure({ nodes } as unknown as ClusterStatus)?.exitCode).toBe(exitCode);
 });
 
-/** Voters are ready, down, leaving, or wiped and now a ready plain client. */
+/** A wiped voter is now a ready plain client. A cut one has a broken link, and a full one a low disk. */
 it.each([
   ["ready", false],
   ["ready ready", false],
@@ -25,17 +25,22 @@ it.each([
   ["ready ready ready down", false],
   ["ready ready ready ready down", true],
   ["ready ready ready down down", false],
+  ["ready cut cut", false],
+  ["cut cut cut cut down", true],
+  ["ready ready full", false],
 ])("a voter may stop if the members are %s: %s", (text, isOk) => {
-  const all = text.split(" ").map((kind, at) => ({
+  const members = text.split(" ").map((kind, at) => ({
     id: `n${at}`,
     role: kind === "spare" ? "learner" : "voter",
     leaving: kind === "leaving",
-    standing: { spare: "learner", wiped: "client" }[kind] ?? "voter",
-    notReadyReason: kind === "down" ? "This node does not respond." : null,
   }));
-  const failure = quorumFailure(
-    { nodes: all } as unknown as ClusterStatus,
-    { members: all } as unknown as MemberList,
-  );
+  const nodes = text.split(" ").map((kind, at) => ({
+    id: `n${at}`,
+    standing: { spare: "learner", wiped: "client" }[kind] ?? "voter",
+    role: kind === "down" ? "unreachable" : "follower",
+    notReadyReason: null,
+    warnings: { cut: [notice("LINK_BROKEN", "Broken.")], full: [notice("DISK_LOW", "Low.")] }[kind] ?? [],
+  }));
+  const failure = quorumFailure({ nodes } as unknown as ClusterStatus, { members } as unknown as MemberList);
   expect(failure?.exitCode).toBe(isOk ? undefined : 3);
 });

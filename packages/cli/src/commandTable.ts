@@ -207,21 +207,27 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "status",
     about: "Show the status of each node",
-    exitCodes: { 1: "two clusters run, or writes are refused", 3: "there is no leader, or writes time out" },
+    exitCodes: {
+      1: "two clusters run, writes are refused, or another failure",
+      3: "there is no quorum, or writes time out",
+    },
     options: connection,
     example: "--json",
   },
   {
     usage: "health",
     about: "Check that a node is ready and that the cluster accepts writes",
-    exitCodes: { 1: "two clusters run, or writes are refused", 3: "no node is ready, or there is no quorum" },
+    exitCodes: {
+      1: "two clusters run, writes are refused, or another failure",
+      3: "no node is ready, or there is no quorum",
+    },
     options: connection,
     example: "--endpoints localhost:7101",
   },
   {
     usage: "ok-to-stop",
     about: "Check that the cluster keeps its quorum if one more voter stops",
-    exitCodes: { 1: "two clusters run", 3: "too few voters are ready" },
+    exitCodes: { 1: "two clusters run, or another failure", 3: "too few voters are ready" },
     options: connection,
     example: "--timeout 60s",
     notes: "Waits for the voters until --timeout. It must be able to reach each of them.",

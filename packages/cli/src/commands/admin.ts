@@ -7,7 +7,7 @@ import type {
   MemberList,
   StoreLimits,
 } from "@quorate/client";
-import { listAlarms } from "@quorate/client/internal";
+import { type ClientCluster, listAlarms } from "@quorate/client/internal";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { checkAddress, integerOption, textOption } from "../optionValues.ts";
@@ -18,12 +18,7 @@ import { clusterFailure } from "./health.ts";
 
 export async function runStatus(options: ParsedOptions): Promise<number> {
   const connection = connectionOptions(options);
-  const { status, alarms } = await withCluster(connection, async (cluster) => {
-    const status = await cluster.status();
-    const unknown = (error: unknown) => [`The alarms could not be read. ${errorText(error)}`];
-    const hasLeader = status.nodes.some(({ role }) => role === "leader");
-    return { status, alarms: hasLeader ? await listAlarms(cluster.raw).catch(unknown) : null };
-  });
+  const { status, alarms, quorumError } = await withCluster(connection, readStatus);
   const lines = [
     ...statusLines(status),
     ...(alarms?.length ? ["", "ALARMS", ...alarms.map(escapeControls)] : []),
@@ -32,9 +27,30 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   process.stdout.write(`${text}\n`);
   const reason = unavailableReason(status, connection.endpoints);
   if (reason !== undefined) throw new CommandFailure(exitCodes.unavailable, reason);
-  const failure = clusterFailure(status);
+  const failure = clusterFailure(status) ?? quorumError;
   if (failure !== undefined) throw failure;
   return exitCodes.done;
+}
+
+interface StatusReading {
+  readonly status: ClusterStatus;
+  readonly alarms: readonly string[] | null;
+  readonly quorumError?: unknown;
+}
+
+async function readStatus(cluster: ClientCluster): Promise<StatusReading> {
+  const first = await cluster.status();
+  if (first.leader === null) return { status: first, alarms: null };
+  try {
+    // The nodes still name their leader for a moment after the quorum is lost.
+    await cluster.members.list();
+  } catch (quorumError) {
+    return { status: first, alarms: null, quorumError };
+  }
+  // Only the leader has all warnings. If it cannot be dialled, the read has found a way to it through another node.
+  const status = first.nodes.some(({ role }) => role === "leader") ? first : await cluster.status();
+  const unknown = (error: unknown) => [`The alarms could not be read. ${errorText(error)}`];
+  return { status, alarms: await listAlarms(cluster.raw).catch(unknown) };
 }
 
 /** Do not change these fields, because scripts and monitoring tools depend on them. */
@@ -119,7 +135,7 @@ export function statusLines(status: ClusterStatus): readonly string[] {
 
 function unavailableReason(status: ClusterStatus, endpoints: readonly string[]): string | undefined {
   if (status.nodes.every((node) => node.role === "unreachable")) {
-    return `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, or set --endpoints.`;
+    return `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints and the credentials.`;
   }
   if (status.leader === null) {
     return "The cluster has no leader. A majority of the voters must be running and able to reach each other.";

@@ -1,7 +1,7 @@
 /** The checks for scripts: `quorate health` and `quorate ok-to-stop`. Every user may run them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { WarningCode } from "@quorate/base";
-import type { ClusterStatus, MemberList } from "@quorate/client";
+import type { ClusterStatus, MemberList, NodeReport } from "@quorate/client";
 import { CommandFailure, exitCodes } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls } from "../textTable.ts";
@@ -60,7 +60,7 @@ function readinessFailure(
 }
 
 export async function runOkToStop(options: ParsedOptions): Promise<number> {
-  // A full store or disk is no obstacle, because a restart may be part of the remedy.
+  // A full store is no obstacle, because a restart does not change it.
   await waitUntilPassed(
     connectionOptions(options),
     (status, members) => safetyFailure(status) ?? quorumFailure(status, members),
@@ -74,11 +74,15 @@ export function quorumFailure({ nodes }: ClusterStatus, { members }: MemberList)
   if (members.some(({ leaving }) => leaving))
     return unavailable(["Do not stop a voter. The voters are being changed."]);
   const voters = members.filter(({ role }) => role === "voter");
+  const silent = members.filter(({ id }) =>
+    nodes.some((node) => node.id === id && node.role === "unreachable"),
+  );
   const unready = voters.flatMap(({ id }) => {
-    const node = nodes.find((one) => one.id === id);
-    // A node that lost its data keeps its id, and may be ready as a spare or a plain client.
-    if (node?.standing === "voter" && node.notReadyReason === null) return [];
-    return `${id}: ${node?.notReadyReason ?? "This node does not vote."}`;
+    const reason = whyNotCounted(
+      nodes.find((node) => node.id === id),
+      silent.length,
+    );
+    return reason === undefined ? [] : `${id}: ${reason}`;
   });
   const ready = voters.length - unready.length;
   const quorum = Math.floor(voters.length / 2) + 1;
@@ -87,6 +91,20 @@ export function quorumFailure({ nodes }: ClusterStatus, { members }: MemberList)
     `Do not stop a voter. Ready voters: ${ready} of ${voters.length}. The quorum is ${quorum}.`,
     ...unready,
   ]);
+}
+
+/** Returns why the quorum cannot rely on a voter once another has stopped. */
+function whyNotCounted(node: NodeReport | undefined, silentMembers: number): string | undefined {
+  const messagesOf = (code: WarningCode): string[] =>
+    node?.warnings.flatMap((each) => (each.code === code ? each.message : [])) ?? [];
+  if (node?.role === "unreachable") return messagesOf("NODE_UNREACHABLE").join(" ");
+  // A node that lost its data keeps its id, and may be ready as a spare or a plain client.
+  if (node?.standing !== "voter") return node?.notReadyReason ?? "This node does not vote.";
+  // Readiness covers only the link to the leader, but an election needs the links between the other voters.
+  const brokenLinks = messagesOf("LINK_BROKEN");
+  if (brokenLinks.length > silentMembers) return brokenLinks.join(" ");
+  // If the quorum depends on a disk that is about to fill, the leader refuses all writes.
+  return node.notReadyReason ?? messagesOf("DISK_LOW")[0];
 }
 
 /** Repeats `check` until it passes or the time is up. Listing the members needs a quorum. */

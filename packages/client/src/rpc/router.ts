@@ -14,7 +14,14 @@
  * must be at a configured endpoint.
  */
 
-import { type Clock, errorText, QuorateError, type Random, withTimeout } from "@quorate/base";
+import {
+  type Clock,
+  errorText,
+  QuorateError,
+  type Random,
+  type WarningCode,
+  withTimeout,
+} from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits } from "./connection.ts";
@@ -631,10 +638,28 @@ function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }
   );
 }
 
+/** The warnings that can explain why a node does not serve. Another would read as a false cause. */
+const outageCodes: readonly WarningCode[] = [
+  "JOINING",
+  "BOOTSTRAP_REJECTED",
+  "NOT_MEMBER",
+  "REMOVED",
+  "RECOVERING",
+  "ROLLED_BACK",
+  "QUORUM_LOST",
+  "OTHER_CLUSTER",
+  "REFUSED_BY_PEER",
+  "PEER_OUTDATED",
+  "LINK_BROKEN",
+  "ELECTION_TIMEOUT_SHORT",
+  "ELECTIONS_REPEATING",
+  "DISK_STALLED",
+];
+
 /** Summarizes a node's status for error messages. */
 function formatStatus(status: ReportedStatus, { omitsWarnings }: RouterOptions): string {
   const { role, term, leader, standing } = status;
-  const warning = status.warnings.at(-1)?.message;
+  const warning = status.warnings.findLast(({ code }) => outageCodes.includes(code))?.message;
   const why = warning === undefined || omitsWarnings ? "" : ` (${warning})`;
   if (standing === "closed") return "shutting down";
   if (standing === "client") return "not a member";
