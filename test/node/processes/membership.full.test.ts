@@ -67,7 +67,7 @@ describe("a cluster of real nodes", () => {
     ] as const) {
       c.start(changes);
       expect(await c.exited).toEqual({ code: 6, signal: null });
-      expect(c.log.split("The node cannot rejoin")).toHaveLength(2);
+      expect(c.log.split("\n").filter((line) => line.includes("The node cannot rejoin"))).toHaveLength(1);
       expect(c.log).toMatch(new RegExp(`was removed from cluster [0-9a-f]{32}: ${by}.*empty the directory`));
     }
     await rm(c.spec.dataDir, { recursive: true });
