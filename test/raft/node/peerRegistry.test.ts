@@ -72,7 +72,7 @@ describe("a peer", () => {
   it("is refused once the cluster requires a version that it does not support", () => {
     let required = 1;
     const peers = registry(initialized, [], () => required);
-    const warnings = () => peers.memberHellos().flatMap((one) => peers.outdatedWarning(one) ?? []);
+    const warnings = () => [...peers.memberHellos()].flatMap((one) => peers.outdatedWarning(one) ?? []);
     const older = hello({ supportedVersion: 1 });
     expect(peers.validate(older)).toBeUndefined();
     peers.recordHello(older);

@@ -25,9 +25,7 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   ];
   const text = options.json ? JSON.stringify({ ...statusAsJson(status), alarms }) : lines.join("\n");
   process.stdout.write(`${text}\n`);
-  const reason = unavailableReason(status, connection.endpoints);
-  if (reason !== undefined) throw new CommandFailure(exitCodes.unavailable, reason);
-  const failure = clusterFailure(status) ?? quorumError;
+  const failure = outageFailure(status, connection.endpoints) ?? clusterFailure(status) ?? quorumError;
   if (failure !== undefined) throw failure;
   return exitCodes.done;
 }
@@ -133,12 +131,18 @@ export function statusLines(status: ClusterStatus): readonly string[] {
   ];
 }
 
-function unavailableReason(status: ClusterStatus, endpoints: readonly string[]): string | undefined {
+function outageFailure(status: ClusterStatus, endpoints: readonly string[]): CommandFailure | undefined {
   if (status.nodes.every((node) => node.role === "unreachable")) {
-    return `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints and the credentials.`;
+    return new CommandFailure(
+      exitCodes.unavailable,
+      `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints and the credentials.`,
+    );
   }
   if (status.leader === null) {
-    return "The cluster has no leader. A majority of the voters must be running and able to reach each other.";
+    return new CommandFailure(
+      exitCodes.unavailable,
+      "The cluster has no leader. A majority of the voters must be running and able to reach each other.",
+    );
   }
   return undefined;
 }

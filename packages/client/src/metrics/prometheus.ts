@@ -70,18 +70,7 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     metric("sessions_expired_total", "counter", "Sessions ended by the cluster", [
       { value: sessions.expired },
     ]),
-    metric(
-      "session_remaining_seconds",
-      "gauge",
-      "Shortest remaining validity of an open session",
-      sessions.open.length === 0
-        ? []
-        : [
-            {
-              value: sessions.open.reduce((least, one) => Math.min(least, one.remainingMs), Infinity) / 1_000,
-            },
-          ],
-    ),
+    remainingSessionMetric(sessions),
     ...leaseMetrics(leases),
     metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
       { value: overdueWork.length },
@@ -91,6 +80,17 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     ]),
     ...recipeMetrics(metrics.recipes),
   ];
+}
+
+function remainingSessionMetric({ open }: ClusterMetrics["sessions"]): Metric {
+  const leastMs = open.reduce((least, { remainingMs }) => Math.min(least, remainingMs), Infinity);
+  const samples = open.length === 0 ? [] : [{ value: leastMs / 1_000 }];
+  return metric(
+    "session_remaining_seconds",
+    "gauge",
+    "Shortest remaining validity of an open session",
+    samples,
+  );
 }
 
 function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {

@@ -143,9 +143,11 @@ export class PeerRegistry {
     return this.#validateClusterVersion(peer, nodeIdOf(peer.member))?.reason;
   }
 
-  /** Returns the newest hello of each member that has sent one. */
-  memberHellos(): readonly PeerHello[] {
-    return [...this.#hellos.values()].filter(({ member }) => this.isMember(member));
+  /** Yields the newest hello of each member that has sent one. */
+  *memberHellos(): Iterable<PeerHello> {
+    for (const hello of this.#hellos.values()) {
+      if (this.isMember(hello.member)) yield hello;
+    }
   }
 
   /** Returns the peer's highest supported cluster version, or undefined if it has not sent a hello. */

@@ -151,12 +151,14 @@ export class PeerTraffic<Result> {
 
   /** The warnings about what the members have said in their hellos. */
   warnings(): readonly Notice[] {
-    const hellos = this.registry.memberHellos();
-    return [
-      ...notices("ROLLED_BACK", this.rollback.warning),
-      ...notices("PEER_OUTDATED", ...hellos.map((hello) => this.registry.outdatedWarning(hello))),
-      ...notices("ELECTION_TIMEOUT_SHORT", ...hellos.map((hello) => this.#heartbeatWarning(hello))),
-    ];
+    const warnings = notices("ROLLED_BACK", this.rollback.warning);
+    for (const hello of this.registry.memberHellos()) {
+      const outdated = this.registry.outdatedWarning(hello);
+      const slow = this.#heartbeatWarning(hello);
+      if (outdated !== undefined) warnings.push(notice("PEER_OUTDATED", outdated));
+      if (slow !== undefined) warnings.push(notice("ELECTION_TIMEOUT_SHORT", slow));
+    }
+    return warnings;
   }
 
   /** Reconnects if the offered features change, because peers learn of them only from a hello. */
