@@ -2,7 +2,15 @@
 
 import { isAscii } from "node:buffer";
 import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { promisify } from "node:util";
 import { join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
@@ -22,6 +30,19 @@ beforeAll(async () => {
 }, 300_000);
 
 describe("on this version of Node.js", () => itRunsOn(`node${process.versions.node.split(".")[0]}`, project));
+
+it("names the version of fast-check that it needs", async () => {
+  const other = emptyProject();
+  const load = () => run(process.execPath, ["-e", 'require("@quorate/sim/property")'], other);
+  const isCopied = (path: string): boolean => !path.endsWith("/fast-check");
+  cpSync(`${project}/node_modules`, `${other}/node_modules`, { recursive: true, filter: isCopied });
+  await expect(load()).rejects.toThrow(
+    /fast-check, which is not installed\. Run "npm install .* fast-check@4"/,
+  );
+  mkdirSync(`${other}/node_modules/fast-check`);
+  writeFileSync(`${other}/node_modules/fast-check/package.json`, JSON.stringify({ version: "5.0.1" }));
+  await expect(load()).rejects.toThrow("needs version 4 of fast-check, which has version 5.0.1");
+});
 
 it("a node in a worker serves the dashboard", async () => {
   const script = `import { join } from "quorate";

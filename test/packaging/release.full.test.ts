@@ -68,7 +68,7 @@ it("--prepare leaves the old version only in the records of past releases, and n
   for (const file of records) expect(read(copy, file), file).toContain(history);
   const pages = files.filter((file) => file.endsWith(".md") && !file.startsWith("deploy"));
   expect(pages.filter((file) => /not published|\.tgz/.test(read(copy, file)))).toEqual([]);
-  expect(read(copy, "README.md")).toContain("\nnpm install quorate @quorate/sim fast-check\n");
+  expect(read(copy, "README.md")).toContain("\nnpm install quorate @quorate/sim fast-check@4\n");
 });
 
 it("without a repository, the links in a tarball lead to files in it", async () => {

@@ -33,7 +33,8 @@ import {
   scheduleVersion,
   withoutKinds,
 } from "@quorate/sim-cluster";
-import fc, { type Arbitrary } from "fast-check";
+import type { Arbitrary } from "fast-check";
+import { fc } from "./fastCheck.ts";
 
 export interface ClusterConstraints {
   /** The number of nodes (1 to 7), or an ascending list of choices. Default: 3. */

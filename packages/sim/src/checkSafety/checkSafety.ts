@@ -36,7 +36,7 @@ import {
   seed,
   type Violation,
 } from "@quorate/sim-cluster";
-import fc, { type Arbitrary, type RunDetails } from "fast-check";
+import type { Arbitrary, RunDetails } from "fast-check";
 import {
   arbitrary,
   machineFaultKinds,
@@ -46,6 +46,7 @@ import {
 } from "./arbitraries.ts";
 import { CounterexampleError } from "./counterexample.ts";
 import { underTest } from "./definitionUnderTest.ts";
+import { fc } from "./fastCheck.ts";
 import { stateChangedProbe } from "./instances.ts";
 import { simulate } from "./simulate.ts";
 

@@ -62,7 +62,7 @@ function requirePglite(): PglitePackage {
     return nativeRequire(packageName);
   } catch (error) {
     if (errorCode(error) !== "MODULE_NOT_FOUND") throw error;
-    throw invalidArgument(`postgres() needs PGlite. Run: npm install --save-dev ${packageName}`);
+    throw invalidArgument(`postgres() needs PGlite. Run "npm install --save-dev ${packageName}".`);
   }
 }
 
