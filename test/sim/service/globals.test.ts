@@ -4,9 +4,12 @@ import { randomBytes, randomFill, randomFillSync, randomInt, randomUUID } from "
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { type AddressInfo, connect, createServer } from "node:net";
+import os from "node:os";
+import { monitorEventLoopDelay } from "node:perf_hooks";
 import nodeTimers from "node:timers";
 import { setInterval as every, scheduler, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
+import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { timers as realTimers, whenAborted } from "@quorate/base";
 import { checkLinearizability } from "@quorate/sim";
 import { checkSafety } from "@quorate/sim/property";
@@ -189,4 +192,38 @@ it("gives the formatter of a stack its own random numbers", async () => {
     return Math.random();
   });
   expect(afterFormatting).toBe(await inProcess(() => Math.random()));
+});
+
+it("gives a process the same CPU and memory figures in each run, whose times grow", async () => {
+  const { cpuUsage, memoryUsage, resourceUsage } = process;
+  const play = () =>
+    inProcess(async () => {
+      await sleep(1_000);
+      const [cpu, loop, [core]] = [cpuUsage(), performance.eventLoopUtilization(), os.cpus()];
+      const delays = monitorEventLoopDelay({ resolution: 20 });
+      delays.enable();
+      delays.reset();
+      await sleep(8_000);
+      expect(delays.mean / 1e6).toBeCloseTo(20, 1);
+      expect(cpuUsage(cpu)).toEqual({ user: 1e6, system: 0 });
+      expect(performance.eventLoopUtilization(loop)).toEqual({
+        active: 1_000,
+        idle: 7_000,
+        utilization: 0.125,
+      });
+      expect(Number(os.cpus()[0]?.times.idle) - Number(core?.times.idle)).toBe(7_000);
+      const ofMachine = [os.cpus(), os.freemem(), os.loadavg(), os.uptime(), process.availableMemory()];
+      return [
+        ofMachine,
+        memoryUsage(),
+        memoryUsage.rss(),
+        resourceUsage(),
+        getHeapStatistics(),
+        getHeapSpaceStatistics(),
+      ];
+    });
+  expect(await play()).toEqual(await play());
+  expect(await inWorld(async () => memoryUsage().heapUsed)).not.toBe(
+    await inProcess(() => memoryUsage().heapUsed),
+  );
 });

@@ -1,8 +1,8 @@
 /**
  * Wraps built-in functions, so that they are virtual for the code of a run and unchanged for all other code.
  *
- * Timers, clocks, random functions and `process.exit` are wrapped when this module loads, because a library may save
- * them when it loads. Everything else is wrapped only while a run is in progress.
+ * Timers, clocks, random functions, usage figures and `process.exit` are wrapped when this module loads, because a
+ * library may save them when it loads. Everything else is wrapped only while a run is in progress.
  */
 
 import { AsyncResource, createHook } from "node:async_hooks";
@@ -15,6 +15,7 @@ import { contexts, currentContext } from "./context.ts";
 import { processAndIo, type Replacements, readClock, timeAndChance, timerOwners } from "./replacements.ts";
 import { Runtime } from "./runtime.ts";
 import { timersById, VirtualTimer } from "./timers.ts";
+import { usage } from "./usage.ts";
 
 type BuiltIn = (...given: unknown[]) => unknown;
 
@@ -83,6 +84,7 @@ function libraryOf(file: string | undefined): string {
 
 function wrapTimeAndChance(): void {
   replace(timeAndChance());
+  replace(usage());
   // The handle decides here, and not the context, because any code may clear a virtual timer.
   const apply = (target: BuiltIn, self: unknown, [handle]: unknown[]): void => {
     const timer = ["number", "string"].includes(typeof handle) ? timersById.get(Number(handle)) : handle;
