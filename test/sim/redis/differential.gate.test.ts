@@ -11,7 +11,7 @@ import { expect, onTestFinished } from "vitest";
 import type { Value } from "../../../packages/sim/src/redis/resp.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { Client, describeServers, withRedis } from "./harness.ts";
-import { randomSteps, type Step } from "./randomCommands.ts";
+import { consumerSteps, randomSteps, type Step } from "./randomCommands.ts";
 
 async function startPlainServer(): Promise<NetConnectOpts> {
   const folder = mkdtempSync(`${tmpdir()}/plain-redis-`);
@@ -74,7 +74,7 @@ class Player {
     const given = words.map((word) =>
       word
         .replace(/^now\+(\d+)$/, (_, s) => String(Math.floor(this.#startMs / 1_000) + Number(s)))
-        .replace(/^nowMs\+(\d+)$/, (_, ms) => String(this.#startMs + Number(ms))),
+        .replace(/^nowMs\+(-?\d+)$/, (_, ms) => String(this.#startMs + Number(ms))),
     );
     const reply = await this.#client.send(given).next();
     if (shape === "MULTI" && reply.text === "OK") this.#queued = [];
@@ -90,6 +90,8 @@ class Player {
       const all = items.map((item, at) =>
         this.#describe(item, typeof shape === "string" ? shape : (shape[at] ?? "")),
       );
+      if (verb === "XPENDING" && items[2]?.type === ":")
+        all[2] = `idle for ${Math.round(Number(items[2].text) / 100_000)} × 100 s`;
       return `${type}[${unordered.test(verb) ? all.sort() : verb === "TIME" ? all[0] : all}]`;
     }
     const number = Number(text);
@@ -127,12 +129,55 @@ async function transcript(steps: readonly Step[], resp: number, address?: NetCon
   return player.lines.filter((line) => line !== "");
 }
 
+/** Scans each collection to its end, and deletes half of what each page has. */
+async function scans(resp: number, address?: NetConnectOpts): Promise<unknown[]> {
+  const client = new Client(address);
+  const results: unknown[] = [];
+  await client.ask(`HELLO ${resp}`);
+  const collections = [
+    ["SCAN", "SET # 1", "DEL #"],
+    ["SSCAN c", "SADD c #", "SREM c #"],
+    ["HSCAN c", "HSET c # 1", "HDEL c #"],
+    ["ZSCAN c", "ZADD c 1 #", "ZREM c #"],
+  ] as const;
+  for (const [scan, add, remove] of collections) {
+    for (const size of [3, 100, 600]) {
+      for (const options of ["", " MATCH n1* COUNT 30", " COUNT 5000", " NOVALUES"]) {
+        const adds = Array.from({ length: size }, (_, at) => add.replace("#", `n${at}`));
+        await client.send("FLUSHALL", ...adds).drain();
+        const found = new Set<string>();
+        let pages = 0;
+        for (let cursor = "0"; pages === 0 || cursor !== "0"; pages += 1) {
+          const { items } = await client.send(`${scan} ${cursor}${options}`).next();
+          const words = items[1]?.items.map(({ text }) => text) ?? ["an error"];
+          for (const word of words) found.add(word);
+          const odd = words.filter((word) => /^n.*[13579]$/.test(word));
+          await client.send(...odd.map((name) => remove.replace("#", name))).drain();
+          cursor = items[0]?.text ?? "0";
+        }
+        results.push({ scan, size, options, hasPages: pages > 1, found: [...found].sort() });
+      }
+    }
+  }
+  client.socket.destroy();
+  return results;
+}
+
 // No seed runs in the gate, because only the full run installs the servers.
 describeServers(() => {
-  itWithSeeds("redis() replies as a plain server does", { count: 30, inGate: 0 }, async (seed) => {
-    const [steps = []] = fc.sample(fc.noBias(randomSteps), { seed, numRuns: 1 });
+  const kinds = { replies: randomSteps, "lets consumers claim entries": consumerSteps };
+  for (const [name, arbitrary] of Object.entries(kinds)) {
+    itWithSeeds(`redis() ${name} as a plain server does`, { count: 30, inGate: 0 }, async (seed) => {
+      const [steps = []] = fc.sample(fc.noBias(arbitrary), { seed, numRuns: 1 });
+      const resp = 2 + (seed % 2);
+      const expected = await transcript(steps, resp, await startPlainServer());
+      expect(await withRedis(() => transcript(steps, resp))).toEqual(expected);
+    });
+  }
+
+  itWithSeeds("redis() scans in pages where a plain server does", { count: 2, inGate: 0 }, async (seed) => {
     const resp = 2 + (seed % 2);
-    const expected = await transcript(steps, resp, await startPlainServer());
-    expect(await withRedis(() => transcript(steps, resp))).toEqual(expected);
+    const expected = await scans(resp, await startPlainServer());
+    expect(await withRedis(() => scans(resp))).toEqual(expected);
   });
 });

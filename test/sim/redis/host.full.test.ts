@@ -2,6 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { redis, virtualCluster } from "@quorate/sim";
 import { expect, it, vi } from "vitest";
 import { replyOf } from "../../../packages/sim/src/redis/resp.ts";
 import { Client, describeServers, withRedis } from "./harness.ts";
@@ -42,11 +43,12 @@ describeServers(() => {
   it("gives TIME and the ids of a stream the virtual clock, also in a script", () =>
     withRedis(async (cache) => {
       await sleep(1_234);
-      const time = [String(Math.floor(Date.now() / 1_000)), String((Date.now() % 1_000) * 1_000)];
-      expect(await cache.call("TIME")).toEqual(time);
+      const time = (us: number) =>
+        [Math.floor(Date.now() / 1_000), (Date.now() % 1_000) * 1_000 + us].map(String);
+      expect([await cache.call("TIME"), await cache.call("TIME")]).toEqual([time(0), time(1)]);
       expect(await cache.call("XADD", "s", "*", "a", "*")).toBe(`${Date.now()}-0`);
       const script = "#!lua\nreturn { redis.call('time'), server.pcall('xadd', 's', '*', 1, 2) }";
-      expect(await cache.call("EVAL", script, 0)).toEqual([time, `${Date.now()}-1`]);
+      expect(await cache.call("EVAL", script, 0)).toEqual([time(3), `${Date.now()}-1`]);
     }));
 
   it("reads the clock at EXEC, and aborts a transaction whose watched key has expired", () =>
@@ -82,6 +84,79 @@ describeServers(() => {
       expect(world.nowMs - startMs).toBeLessThan(60_030);
     }));
 
+  it("counts the idle time of an entry from its last delivery, however it was read", () =>
+    withRedis(async (cache) => {
+      const read = ["XREADGROUP", "GROUP", "g", "a", "COUNT", "1", "STREAMS", "s", ">"] as const;
+      const blocked = new Client();
+      const reads = [
+        async () => {},
+        () => cache.call(...read),
+        () => cache.call("EVAL", "return redis.call(unpack(ARGV))", 0, ...read),
+        () => Promise.all([cache.call("MULTI"), cache.call(...read), cache.call("EXEC")]),
+      ];
+      await cache.call("SELECT", 3);
+      await cache.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM");
+      blocked.send("SELECT 3", "XREADGROUP GROUP g a BLOCK 0 STREAMS s >");
+      await sleep(5_000);
+      for (const [at, deliver] of reads.entries()) {
+        await cache.call("XADD", "s", `${at + 1}-0`, "job", at);
+        await deliver();
+        await sleep(1_000);
+      }
+      const pending = async () =>
+        (await cache.call<string[][]>("XPENDING", "s", "g", "-", "+", 9)).map(String);
+      expect(await pending()).toEqual(["1-0,a,4000,1", "2-0,a,3000,1", "3-0,a,2000,1", "4-0,a,1000,1"]);
+      expect(await cache.call("XAUTOCLAIM", "s", "g", "b", 3_000, 0, "JUSTID")).toEqual([
+        "0-0",
+        ["1-0", "2-0"],
+        [],
+      ]);
+      expect(await cache.call("XCLAIM", "s", "g", "c", 2_001, "1-0", "3-0")).toEqual([]);
+      await sleep(1);
+      expect(await cache.call("XCLAIM", "s", "g", "c", 2_001, "1-0", "3-0")).toEqual([["3-0", ["job", "2"]]]);
+      expect(await pending()).toEqual(["1-0,b,1,1", "2-0,b,1,1", "3-0,c,0,2", "4-0,a,1001,1"]);
+    }));
+
+  it("keeps its data and the test's settings in an outage, but loses scripts and the service's settings", () =>
+    withRedis(async (cache, world) => {
+      const setting = async (name: string) => (await cache.call<string[]>("CONFIG", "GET", name))[1];
+      const hash = await cache.call<string>("SCRIPT", "LOAD", "return 1");
+      await cache.call("SET", "a", 1, "EX", 60);
+      await new Client().ask("CONFIG SET maxmemory-policy allkeys-lru");
+      world.process("a", async () => {
+        const client = new Client();
+        client.socket.on("error", () => {});
+        await client.ask("CONFIG SET notify-keyspace-events xE");
+      });
+      await sleep(1_000);
+      expect(await setting("notify-keyspace-events")).toBe("xE");
+      world.failRemote(cache, "outage", 1_000);
+      await sleep(2_000);
+      expect([await setting("notify-keyspace-events"), await setting("maxmemory-policy")]).toEqual([
+        "",
+        "allkeys-lru",
+      ]);
+      expect([await cache.call("SCRIPT", "EXISTS", hash), await cache.call("TTL", "a")]).toEqual([[0], 57]);
+    }));
+
+  it("drops a lost subscriber after its keep-alive, and tells of it until then", async () => {
+    const subscribersAfter = (ms: number, withinMs: number) =>
+      virtualCluster({ nodes: 1, heartbeatMs: 1_000, timeline: false, withinMs }, async (world) => {
+        const cache = redis();
+        world.host("cache", cache);
+        world.process("a", () => new Client().ask("SUBSCRIBE peers"));
+        await sleep(1_000);
+        world.crash("a", { silent: true });
+        await sleep(ms);
+        return cache.call("PUBSUB", "NUMSUB", "peers");
+      });
+    expect((await subscribersAfter(599_000, 1e6)).value).toEqual(["peers", 1]);
+    expect((await subscribersAfter(601_000, 1e6)).value).toEqual(["peers", 0]);
+    await expect(subscribersAfter(601_000, 60_000)).rejects.toThrow(
+      /its lost session still counts as a subscriber, after SUBSCRIBE peers.*until its keep-alive fails/s,
+    );
+  });
+
   it("notifies of an expiry, and not of a deletion", () =>
     withRedis(async (cache) => {
       await cache.call("SET", "a", 1, "EX", 60);
@@ -93,6 +168,11 @@ describeServers(() => {
         ["pmessage", "*", "__keyevent@0__:expired", "a"],
       ]);
     }));
+
+  it("reports a constant use of memory", () =>
+    withRedis(async (cache) =>
+      expect(await cache.call("INFO", "memory")).toMatch(/^used_memory:1048576\r$/m),
+    ));
 
   it("accepts any user and password, and a command that arrives in parts", () =>
     withRedis(async () => {
@@ -153,8 +233,8 @@ describeServers(() => {
     ["CLIENT LIST", "client", "list"],
     ["CONFIG SET", "CONFIG", "SET", "maxmemory", "1"],
     ["JSON.SET", "JSON.SET", "a", "$", "1"],
-    ["a form of XPENDING that reads idle times", "XPENDING", "s", "g", "-", "+", "9"],
-    ["XAUTOCLAIM", "EVAL", "pcall(redis.call, 'xautoclaim', 's', 'g', 'c', 0, 0) return 1", "0"],
+    ["a form of XINFO that reads idle times", "XINFO", "CONSUMERS", "s", "g"],
+    ["HRANDFIELD", "EVAL", "pcall(redis.call, 'hrandfield', 'h') return 1", "0"],
     ["OBJECT", "EVAL_RO", "return redis.pcall('OBJECT', 'IDLETIME', 'a')", "0"],
     ["os in a script", "EVAL", "return os.clock()", "0"],
     ["_G in a script", "EVAL", "return _G.redis.call('TIME')", "0"],
@@ -164,15 +244,11 @@ describeServers(() => {
     ),
   );
 
-  it("passes a large value on, and refuses to scan a sorted set whose order is random", () =>
-    expect(
-      withRedis(async (cache) => {
-        await cache.call("SET", "large", "x".repeat(20_000_000));
-        expect(await new Client().ask("GET large")).toHaveLength(20_000_000);
-        await cache.call("EVAL", "for n = 1, 1001 do redis.call('ZADD', 'z', n, n) end", 0);
-        await cache.call("ZSCAN", "z", 0);
-      }),
-    ).rejects.toThrow(/^Redis got ZSCAN of a large set at host\.full\.test\.ts:\d+/));
+  it("passes a large value on", () =>
+    withRedis(async (cache) => {
+      await cache.call("SET", "large", "x".repeat(20_000_000));
+      expect(await new Client().ask("GET large")).toHaveLength(20_000_000);
+    }));
 
   it("refuses another protocol", () =>
     expect(withRedis(() => fetch("http://cache"))).rejects.toThrow("redis() got another protocol"));

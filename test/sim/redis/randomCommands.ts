@@ -17,6 +17,13 @@ const parts: Readonly<Record<string, readonly string[]>> = {
   when: ["NX", "XX", "?"],
   count: ["0", "1", "2", "9", "-3", "x"],
   id: ["*", "*", "*", "5-1", "9000000000000-5", "7-*"],
+  entry: ["1-1", "2-1", "3-1", "4-1", "5-1", "9-9", "2", "x"],
+  start: ["-", "0", "2-1", "(2-1", "x"],
+  consumer: ["c", "d", "IDLE"],
+  // No two idle times or limits are within 50 s of each other.
+  least: ["0", "-1", "150000", "350000", "x"],
+  idle: ["0", "200000", "400000", "-5", "x"],
+  past: ["nowMs+-200000", "nowMs+-400000", "nowMs+600000", "-5"],
   wait: ["0.01", "0.02", "-1", "x", ""],
 };
 
@@ -42,6 +49,20 @@ const templates = `
   XREAD BLOCK x STREAMS stream 0|XGROUP CREATE stream g 0 MKSTREAM|XREADGROUP GROUP g c BLOCK 10 STREAMS stream >
   XREADGROUP GROUP g c STREAMS stream 0|XPENDING stream g|XINFO GROUPS stream|PUBLISH key value|PUBSUB CHANNELS
   PUBSUB NUMSUB key`
+  .trim()
+  .split(/\||\n */);
+
+const consumerTemplates = `
+  XADD x entry value value|XADD x entry value value|XDEL x entry|XACK x g entry|XGROUP DELCONSUMER x g consumer
+  XGROUP SETID x g 0|XREADGROUP GROUP g consumer COUNT count STREAMS x >|XREADGROUP GROUP g consumer STREAMS x 0
+  XREADGROUP COUNT 1 GROUP g consumer BLOCK 10 STREAMS x >|XREADGROUP GROUP g consumer NOACK COUNT 1 STREAMS x >
+  XREADGROUP GROUP g|XPENDING x g|XPENDING x g - + 9|XPENDING x g start + count|XPENDING x g - entry count consumer
+  XPENDING x g IDLE least - + count|XPENDING x g idle least start + 9 consumer|XPENDING x g IDLE least|XPENDING x h - + 9
+  XPENDING x|XCLAIM x g consumer least entry|XCLAIM x g consumer least entry entry entry JUSTID|XCLAIM x g consumer least
+  XCLAIM x g consumer 0 entry entry IDLE idle|XCLAIM x g consumer least entry entry TIME past RETRYCOUNT count
+  XCLAIM x g consumer least entry FORCE IDLE idle LASTID entry|XCLAIM stream h consumer 0 entry|XCLAIM x g c 0 entry ?
+  XAUTOCLAIM x g consumer least start|XAUTOCLAIM x g consumer least start COUNT count
+  XAUTOCLAIM x g consumer least 0 COUNT 1 JUSTID|XAUTOCLAIM x g|XINFO GROUPS x`
   .trim()
   .split(/\||\n */);
 
@@ -73,6 +94,16 @@ export type Step =
   /** Gives the key a short TTL, sends `then` in the same transaction, and waits until that TTL has passed. */
   | { readonly kind: "expiry"; readonly key: string; readonly then: readonly string[] };
 
+function scriptOf(command: Arbitrary<string[]>): Arbitrary<Step> {
+  return fc.record({
+    kind: fc.constant("script"),
+    commands: fc.array(command, { minLength: 1, maxLength: 4 }),
+    method: fc.constantFrom("call", "pcall"),
+    resp: fc.constantFrom(2, 3),
+    byHash: fc.boolean(),
+  });
+}
+
 const command = commandOf(templates);
 
 export const randomSteps: Arbitrary<Step[]> = fc.array<Step>(
@@ -82,16 +113,7 @@ export const randomSteps: Arbitrary<Step[]> = fc.array<Step>(
       weight: 5,
       arbitrary: fc.record({ kind: fc.constant("command"), words: commandOf(connectionTemplates) }),
     },
-    {
-      weight: 8,
-      arbitrary: fc.record({
-        kind: fc.constant("script"),
-        commands: fc.array(command, { minLength: 1, maxLength: 4 }),
-        method: fc.constantFrom("call", "pcall"),
-        resp: fc.constantFrom(2, 3),
-        byHash: fc.boolean(),
-      }),
-    },
+    { weight: 8, arbitrary: scriptOf(command) },
     {
       weight: 1,
       arbitrary: fc.record({
@@ -110,3 +132,24 @@ export const randomSteps: Arbitrary<Step[]> = fc.array<Step>(
   ),
   { minLength: 150, maxLength: 150 },
 );
+
+const consumerCommand = commandOf(consumerTemplates);
+const filledStream = ["XGROUP CREATE x g 0 MKSTREAM", "XADD x 1-1 a 1", "XADD x 2-1 a 2", "XADD x 3-1 a 3"];
+
+/** The consumers of one stream read, claim and acknowledge its entries. */
+export const consumerSteps: Arbitrary<Step[]> = fc
+  .array<Step>(
+    fc.oneof(
+      { weight: 20, arbitrary: fc.record({ kind: fc.constant("command"), words: consumerCommand }) },
+      {
+        weight: 2,
+        arbitrary: fc.record({ kind: fc.constant("command"), words: commandOf(["MULTI", "EXEC", "EXEC"]) }),
+      },
+      { weight: 5, arbitrary: scriptOf(consumerCommand) },
+    ),
+    { minLength: 150, maxLength: 150 },
+  )
+  .map((steps) => [
+    ...filledStream.map((text): Step => ({ kind: "command", words: text.split(" ") })),
+    ...steps,
+  ]);

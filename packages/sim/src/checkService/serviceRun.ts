@@ -27,7 +27,7 @@ import { messageOf } from "./report.ts";
 const restartMs = 1_000;
 /** How long the load continues after a fault has ended, so that its effects can show. */
 const aftermathMs = 5_000;
-/** Faults do not outlast longer leases, because a run would take too long. */
+/** Faults outlast longer leases only if the option `client` asks for that, because a run would take too long. */
 const maxTtlMs = 300_000;
 /** How long a wall clock stays wrong. */
 const skewedMs = 15_000;
@@ -98,7 +98,7 @@ export class ServiceRun {
     for (const host of cluster.hosts) options.service?.configure(host);
     const { requestTimeoutMs, sessionTtlMs } = cluster.host("n1").clientOptions;
     this.requestTimeoutMs = requestTimeoutMs;
-    this.ttlMs = Math.min(sessionTtlMs, maxTtlMs);
+    this.ttlMs = sessionTtlMs;
     this.replicas = embedded
       ? cluster.hosts.map(({ name }) => name)
       : [..."abcdefghijklmnopqrstuvwxyz".slice(0, replicas)];
@@ -407,8 +407,9 @@ export class ServiceRun {
         }
         const services = point?.service ? [point.service] : [...remotes.services.keys()];
         if (services.length === 0) return undefined;
+        const names = services.map((each) => remotes.serviceOf(each).name ?? point?.connection?.address);
         return [
-          describeRemoteFault(kind, forMs),
+          describeRemoteFault(kind, forMs, names),
           () => services.map((each) => remotes.inject(each, kind, forMs)),
         ];
       }

@@ -5,7 +5,7 @@
 import type { Words } from "./resp.ts";
 
 const reads = `BITCOUNT BITFIELD_RO BITPOS DBSIZE DIGEST ECHO EXISTS GEODIST GEOHASH GEOPOS GEORADIUS_RO
-  GEORADIUSBYMEMBER_RO GEOSEARCH GET GETBIT GETRANGE HEXISTS HGET HGETALL HKEYS HLEN HMGET HSCAN HSTRLEN HVALS LCS LINDEX
+  GEORADIUSBYMEMBER_RO GEOSEARCH GET GETBIT GETRANGE HEXISTS HGET HGETALL HKEYS HLEN HMGET HSTRLEN HVALS LCS LINDEX
   LLEN LPOS LRANGE MGET PFCOUNT PING PUBLISH SCARD SELECT SINTERCARD SISMEMBER SMISMEMBER SPUBLISH STRLEN SUBSTR TOUCH
   TYPE XLEN XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZDIFF ZINTER ZINTERCARD ZLEXCOUNT ZMSCORE ZRANGE ZRANGEBYLEX
   ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYLEX ZREVRANGEBYSCORE ZREVRANK ZSCORE ZUNION`.split(/\s+/);
@@ -20,10 +20,9 @@ const writes =
 
 export const exactCommands: ReadonlySet<string> = new Set([...reads, ...writes]);
 
-/** The forms of three more commands that read how long an entry has been idle. The patterns are also valid in Lua. */
+/** The forms of two more commands that read idle times, and are refused. The patterns are also valid in Lua. */
 export const idleForms: readonly string[] = [
   "^XREADGROUP .* CLAIM [0-9]+ .*STREAMS ",
-  "^XPENDING .* .* .* .",
   "^XINFO CONSUMERS ",
   "^XINFO STREAM .* FULL",
 ];
@@ -38,7 +37,9 @@ const connectionCommands = [
 export function isExact(words: Words): boolean {
   if (exactCommands.has(verbOf(words))) return true;
   const text = `${words.join(" ").toUpperCase()} `;
-  if (/^X(READGROUP|PENDING|INFO) /.test(text)) return !idleForms.some((form) => text.match(form));
+  // Only the summary has no idle times.
+  if (text.startsWith("XPENDING ")) return words.length <= 3;
+  if (/^X(READGROUP|INFO) /.test(text)) return !idleForms.some((form) => text.match(form));
   return connectionCommands.some((pattern) => pattern.test(text));
 }
 

@@ -1,13 +1,13 @@
 /** The Redis of one run. It runs one command at a time, in events of its own, during which virtual time stops. */
 import { type Cancel, QuorateError, timers } from "@quorate/base";
-import type { Endpoint } from "../nodejs/net/endpoint.ts";
+import { type Endpoint, linuxTcp, type TcpTimeouts } from "../nodejs/net/endpoint.ts";
 import { inRealTime } from "../nodejs/runtime/context.ts";
 import { callLimitMs } from "../nodejs/runtime/externalCall.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { duration } from "../story/story.ts";
 import { timeoutOf, verbOf } from "./commands.ts";
 import { inStableOrder } from "./messages.ts";
-import { channel, expire, offsetMs, refusalMark } from "./prelude.ts";
+import { channel, expire, offsetMs, refusalMark, stampVerb } from "./prelude.ts";
 import { Decoder, errorIn, type Value, type Words, wordsOf } from "./resp.ts";
 import { Link, startServer } from "./server.ts";
 import { Translator } from "./translator.ts";
@@ -20,10 +20,18 @@ interface Session {
   /** The server's `CLIENT ID`. */
   readonly id: string;
   hasSubscribed?: boolean;
+  /** The number of channels and patterns, as of the last reply that has told it. */
+  subscriptions?: number;
   /** The commands since `MULTI`. They reach the server together with `EXEC`, so they read the clock only then. */
   transaction?: { readonly words: Words; readonly isQueued: boolean }[] | undefined;
   /** Set until a blocking command has its reply. */
-  blocked?: { readonly replies: Promise<Value[]>; readonly cancelTimeout: Cancel | undefined } | undefined;
+  blocked?:
+    | {
+        readonly words: Words;
+        readonly replies: Promise<Value[]>;
+        readonly cancelTimeout: Cancel | undefined;
+      }
+    | undefined;
 }
 
 const ok = Buffer.from("+OK\r\n");
@@ -31,6 +39,8 @@ const stuck = `Redis has not answered in ${duration(callLimitMs)} of real time. 
 const portRemedy = 'Name each host with its port, as in "cache:6379".';
 const refusalPattern = new RegExp(`${refusalMark}([^,]*)`);
 const refusalRemedy = "redis() cannot simulate that exactly. Turn it off through env, or replace its module.";
+/** With the default `tcp-keepalive` of 300 s, the server sends three probes, 100 s apart. */
+const tcpTimeouts: TcpTimeouts = { keepAliveMs: 600_000, unacknowledgedMs: linuxTcp.retriesMs };
 
 export class Keyspace {
   /** The name of each script in the story, by its hash. */
@@ -39,6 +49,10 @@ export class Keyspace {
   readonly #translator: Translator;
   readonly #sessions = new Set<Session>();
   readonly #tasks: (() => unknown)[] = [];
+  /** Stands for the server's configuration file: the defaults, and then what the test has set. */
+  readonly #configuration: Words[] = [
+    ["CONFIG", "SET", "notify-keyspace-events", "", "maxmemory-policy", "noeviction"],
+  ];
   #path = "";
   /** The simulator's own connections. */
   #admin!: Link;
@@ -72,7 +86,14 @@ export class Keyspace {
       const commands = decoder.push(bytes).map(wordsOf);
       this.#enqueue(() => (session.commands = session.commands.concat(commands)));
     };
-    return { write, end, reset: end };
+    const isSubscriber = (): boolean => this.#sessions.has(session) && Boolean(session.subscriptions);
+    return { write, end, reset: end, isSubscriber, tcpTimeouts: () => tcpTimeouts };
+  }
+
+  /** Loses what a server with persistence loses. The outage itself resets the connections. */
+  restart(): void {
+    this.#run.story.note("", "Redis restarts, which undoes SCRIPT LOAD and CONFIG SET");
+    this.#enqueue(() => this.#admin.ask(["SCRIPT", "FLUSH"], ...this.#configuration));
   }
 
   #enqueue(task: () => unknown): void {
@@ -128,6 +149,7 @@ export class Keyspace {
     }
     if (transaction ? verb.endsWith("SUBSCRIBE") : hasSubscribed && (timeout || verb === "MULTI"))
       throw this.#refuse(session, "a subscription together with a transaction or a blocking command");
+    if (client.isTest && verb === "CONFIG") this.#configuration.push(words);
     if (transaction) return this.#inTransaction(session, transaction, words);
     if (verb === "MULTI" && words.length === 1) {
       session.transaction = [];
@@ -141,7 +163,7 @@ export class Keyspace {
       const timeOut = () =>
         session.blocked?.replies === replies && this.#admin.ask(["CLIENT", "UNBLOCK", session.id]);
       const cancelTimeout = timeout.ms > 0 ? this.#enqueueAfter(timeout.ms, timeOut) : undefined;
-      session.blocked = { replies, cancelTimeout };
+      session.blocked = { words, replies, cancelTimeout };
       // The command may be served at once and wake others, which must happen before anyone looks at them.
       return void (await this.#isBlocked(session));
     }
@@ -150,6 +172,13 @@ export class Keyspace {
     const isRejected =
       !verb.startsWith("EVAL") && /^-ERR (Wrong number of|Can't execute)/.test(`${replies[0]?.raw}`);
     this.#reply(session, isRejected ? await link.ask(words) : replies);
+    await this.#stampDeliveries(session, words);
+  }
+
+  /** The server has given the entries that `XREADGROUP` has delivered its real time, in the session's database. */
+  async #stampDeliveries({ link }: Session, words: Words): Promise<void> {
+    if (verbOf(words) !== "XREADGROUP") return;
+    await link.ask(this.#translator.translate([stampVerb, ...words.slice(1)]));
   }
 
   async #inTransaction(
@@ -160,7 +189,9 @@ export class Keyspace {
     if (verbOf(words) === "EXEC" || (verbOf(words) === "DISCARD" && words.length === 1)) {
       const all = queue.map((each) => (each.isQueued ? this.#translator.translate(each.words) : each.words));
       session.transaction = undefined;
-      return this.#reply(session, (await session.link.ask(["MULTI"], ...all, words)).slice(-1));
+      this.#reply(session, (await session.link.ask(["MULTI"], ...all, words)).slice(-1));
+      for (const each of queue) await this.#stampDeliveries(session, each.words);
+      return;
     }
     const replies = await this.#admin.ask(["MULTI"], words, ["DISCARD"]);
     queue.push({ words, isQueued: replies[1]?.type === "+" });
@@ -176,6 +207,7 @@ export class Keyspace {
       blocked.cancelTimeout?.();
       session.blocked = undefined;
       this.#reply(session, await blocked.replies);
+      await this.#stampDeliveries(session, blocked.words);
     }
     for (const [, , text = ""] of (await this.#announcements.ask()).map(wordsOf)) {
       const [, atMs, key = ""] = /^(\d+) (.*)/s.exec(text) ?? [];
@@ -206,6 +238,9 @@ export class Keyspace {
     // A read-only script cannot announce its refusal.
     const [, refused] = refusalPattern.exec(errorIn(replies)?.text ?? "") ?? [];
     if (refused !== undefined) throw this.#refuse(session, refused);
+    const change =
+      session.hasSubscribed && replies.findLast(({ items }) => items[0]?.text.endsWith("subscribe"));
+    if (change) session.subscriptions = Number(change.items[2]?.text);
     const bytes = (session.hasSubscribed ? inStableOrder(replies) : replies.map(({ raw }) => raw)).join("");
     if (bytes !== "") session.client.write(Buffer.from(this.#translator.restoreHashes(bytes), "latin1"));
   }

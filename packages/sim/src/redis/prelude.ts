@@ -4,6 +4,9 @@
  *
  * The server stores each deadline as virtual time plus `offsetMs`, which its own clock never reaches. The substitutes
  * announce the deadline, and the simulator deletes the key when virtual time has passed it.
+ *
+ * The server accepts no delivery time of a stream's entry that lies in its future. So each one is *stamped*: replaced
+ * by virtual time modulo 10^12 ms, which is before the year 2002. An entry with a later time has just been delivered.
  */
 import { exactCommands, idleForms } from "./commands.ts";
 
@@ -12,6 +15,8 @@ export const offsetMs = 1e13;
 export const channel = "quorate";
 /** Precedes the name of a refused command. */
 export const refusalMark = "Quorate cannot simulate ";
+/** A command that only the substitutes know. It has the arguments of an `XREADGROUP` that has just run. */
+export const stampVerb = "QUORATE.STAMP";
 
 /** The other fields of `INFO` are measurements, or differ between two starts of the server. */
 const infoFields =
@@ -76,7 +81,7 @@ define('TTL PTTL EXPIRETIME PEXPIRETIME', function(w)
   return w[1]:match('^P') and ms or math.floor((ms + 500) / 1000)
 end)
 define('TIME', function(w)
-  return #w > 1 and run(unpack(w)) or { digits(math.floor(now / 1000)), digits(now % 1000 * 1000) }
+  return #w > 1 and run(unpack(w)) or { digits(math.floor(now / 1000)), digits(nowUs % 1e6) }
 end)
 
 define('XADD', function(w)
@@ -97,11 +102,82 @@ define('XADD', function(w)
   real.setresp(resp)
   return run(unpack(w))
 end)
-define('XREADGROUP XPENDING XINFO', function(w)
+
+local era, years, everything = 1e12, 1e11, '1000000000'
+-- XPENDING would subtract each delivery time from a reading of the real clock.
+local function pending(key, group)
+  local summary, entries = run('XPENDING', key, group), {}
+  if failed(summary) or summary[1] == 0 then return entries end
+  real.setresp(3)
+  local groups = run('XINFO', 'STREAM', key, 'FULL', 'COUNT', summary[1]).map.groups
+  real.setresp(resp)
+  for _, each in ipairs(groups) do
+    for i, entry in ipairs(each.map.name == group and each.map.pending or {}) do
+      entries[i] = { id = entry[1], consumer = entry[2], idle = entry[3] < era and (now - entry[3]) % era or 0 }
+    end
+  end
+  return entries
+end
+-- XCLAIM would drop an entry that the stream no longer has.
+local function setDelivery(key, group, id, consumer, ...)
+  if #run('XRANGE', key, id, id) > 0 then run('XCLAIM', key, group, consumer, 0, id, 'JUSTID', ...) end
+end
+local function stamp(key, group, idle)
+  for _, row in ipairs(run('XPENDING', key, group, '-', '+', everything)) do
+    if row[3] < years then setDelivery(key, group, row[1], row[2], 'TIME', digits((now - idle) % era)) end
+  end
+end
+local function stampRead(w)
+  local i, group = 2, ''
+  while w[i] and w[i]:upper() ~= 'STREAMS' do
+    if w[i]:upper() == 'GROUP' then group, i = w[i + 1] or '', i + 2 end
+    i = i + 1
+  end
+  for at = i + 1, (i + #w) / 2 do stamp(w[at], group, 0) end
+end
+define('${stampVerb}', stampRead)
+define('XREADGROUP XINFO', function(w)
   for _, form in ipairs({ ${idleForms.map((form) => `'${form}'`)} }) do
     if table.concat(w, ' '):upper():match(form) then refuse('a form of ' .. w[1] .. ' that reads idle times') end
   end
-  return run(unpack(w))
+  local reply = run(unpack(w))
+  if w[1] == 'XREADGROUP' then stampRead(w) end
+  return reply
+end)
+define('XPENDING', function(w)
+  local reply, hasIdle = run(unpack(w)), (w[4] or ''):upper() == 'IDLE'
+  if failed(reply) or #w == 3 then return reply end
+  local countAt, least, idles, found = hasIdle and 8 or 6, hasIdle and tonumber(w[5]) or 0, {}, {}
+  local count = tonumber(w[countAt])
+  if hasIdle then w[5], w[countAt] = '0', everything end
+  for _, entry in ipairs(pending(w[2], w[3])) do idles[entry.id] = entry.idle end
+  for _, row in ipairs(run(unpack(w))) do
+    row[3] = idles[row[1]]
+    if row[3] >= least and #found < count then found[#found + 1] = row end
+  end
+  return found
+end)
+-- To the server, a stamped entry has been idle for years. Those that must stay get its real time during the command.
+define('XCLAIM XAUTOCLAIM', function(w)
+  if not isInteger(w[5]) then return run(unpack(w)) end
+  local key, group, least, entries, young, idle = w[2], w[3], tonumber(w[5]), pending(w[2], w[3]), {}, 0
+  for _, entry in ipairs(entries) do
+    if entry.idle < least then young[#young + 1] = entry end
+  end
+  if least > 0 then w[5] = digits(years) end
+  -- Mostly no entry is due, and then a limit that none reaches is faster.
+  if least > 0 and #young == #entries then w[5], young = digits(10 * era), {} end
+  for _, entry in ipairs(young) do setDelivery(key, group, entry.id, entry.consumer) end
+  local reply = run(unpack(w))
+  for _, entry in ipairs(young) do
+    setDelivery(key, group, entry.id, entry.consumer, 'TIME', digits((now - entry.idle) % era))
+  end
+  for i = 7, failed(reply) and 0 or #w do
+    local option, amount = w[i]:upper(), tonumber(w[i + 1])
+    if option == 'IDLE' or option == 'TIME' then idle = option == 'IDLE' and amount or now - amount end
+  end
+  stamp(key, group, (idle < 0 or idle > now) and 0 or idle)
+  return reply
 end)
 
 local function listOf(reply)
@@ -121,14 +197,53 @@ define('KEYS SMEMBERS SINTER SUNION SDIFF', function(w)
   local reply = run(unpack(w))
   return failed(reply) and reply or reply.set and setOf(listOf(reply)) or listOf(reply)
 end)
-define('ZSCAN', function(w)
-  return w[2] and run('OBJECT', 'ENCODING', w[2]) == 'skiplist' and refuse('ZSCAN of a large set') or run(unpack(w))
-end)
-define('SCAN SSCAN', function(w)
-  local page = run(unpack(w))
-  if failed(page) then return page end
-  w[#w + 1], w[#w + 2] = 'COUNT', '1000000000'
-  return { '0', listOf(run(unpack(w))[2]) }
+-- A real server returns a compact collection at once. Here, all hashes are compact, so the default limits decide.
+local function isCompact(w, all)
+  local encoding = w[1] ~= 'SCAN' and run('OBJECT', 'ENCODING', w[2])
+  if w[1] ~= 'HSCAN' then return encoding == 'listpack' or encoding == 'intset' end
+  for _, word in ipairs(all) do
+    if #word > 64 then return false end
+  end
+  return #all <= 2 * 512
+end
+local function positionOf(name) return tonumber(real.sha1hex(name):sub(1, 8), 16) + 1 end
+-- A cursor is a position in the order of the names' hashes, so changes between two pages skip nothing. As on a real
+-- server, MATCH filters a page afterwards, and may leave it empty. Each page reads all names, so there are at most
+-- about 100 full ones.
+define('SCAN SSCAN HSCAN ZSCAN', function(w)
+  local reply, cursorAt = run(unpack(w)), w[1] == 'SCAN' and 2 or 3
+  if failed(reply) then return reply end
+  local function scanAll(last)
+    local words = { unpack(w, 1, last) }
+    words[cursorAt], words[last + 1], words[last + 2] = '0', 'COUNT', everything
+    return run(unpack(words))[2]
+  end
+  local all, from = scanAll(cursorAt), tonumber(w[cursorAt]) or 0
+  if #all == 0 then return { '0', all } end
+  if from == 0 and isCompact(w, all) then return w[1] == 'SSCAN' and { '0', listOf(reply[2]) } or reply end
+  local width = (w[1] == 'HSCAN' or w[1] == 'ZSCAN') and 2 or 1
+  local count, shownWidth, i = 10, width, cursorAt + 1
+  while w[i] do
+    local option = w[i]:upper()
+    if option == 'COUNT' then count = tonumber(w[i + 1]) end
+    if option == 'NOVALUES' or option == 'NOSCORES' then shownWidth, i = 1, i + 1 else i = i + 2 end
+  end
+  local ahead, positions = {}, {}
+  for at = 1, #all, width do
+    positions[all[at]] = positionOf(all[at])
+    if positions[all[at]] >= from then ahead[#ahead + 1] = positions[all[at]] end
+  end
+  table.sort(ahead)
+  local size = math.max(count, math.ceil(#all / width / 100))
+  local last, matches, chosen, page = ahead[size] or math.huge, scanAll(#w), {}, {}
+  for at = 1, #matches, shownWidth do
+    if positions[matches[at]] >= from and positions[matches[at]] <= last then chosen[#chosen + 1] = at end
+  end
+  table.sort(chosen, function(one, other) return real.sha1hex(matches[one]) < real.sha1hex(matches[other]) end)
+  for _, at in ipairs(chosen) do
+    for offset = 0, shownWidth - 1 do page[#page + 1] = matches[at + offset] end
+  end
+  return { #ahead > size and digits(last + 1) or '0', page }
 end)
 define('SPOP SRANDMEMBER', function(w)
   local count, all = tonumber(w[3] or 1), #w > 1 and run('SMEMBERS', w[2])
@@ -150,9 +265,11 @@ define('PUBSUB', function(w)
   if subject == 'SHARDCHANNELS' then refuse('PUBSUB ' .. subject) end
   return subject == 'CHANNELS' and listOf(reply) or reply
 end)
+local figures = { used_memory = '1048576', used_memory_human = '1.00M', connected_clients = '1' }
 define('INFO', function(w)
   local reply = run(unpack(w))
   local text = (reply.verbatim_string or { string = reply }).string:gsub('([^\\n:]+):[^\\n]*\\n', function(field)
+    if figures[field] then return field .. ':' .. figures[field] .. '\\r\\n' end
     return not (' ${infoFields} '):find(' ' .. field .. ' ', 1, true) and ''
   end)
   return resp == 2 and text or { verbatim_string = { format = 'txt', string = text } }
@@ -188,12 +305,13 @@ local api = setmetatable({ call = call, pcall = pcall_, setresp = setresp }, { _
 return api, api, refusing('os'), refusing('_G'), refusing('load'), refusing('loadstring')`;
 
 /**
- * Takes the virtual time and a seed from the end of `ARGV`. It hides the globals that lead to the real clock. It is one
- * line, so that the lines of the script keep their numbers.
+ * Takes the virtual time in µs and a seed from the end of `ARGV`. It hides the globals that lead to the real clock. It
+ * is one line, so that the lines of the script keep their numbers.
  */
 export const prelude: string = `local redis, server, os, _G, load, loadstring = (function(real)
 math.randomseed(tonumber(table.remove(ARGV)))
-local now = tonumber(table.remove(ARGV))
+local nowUs = tonumber(table.remove(ARGV))
+local now = math.floor(nowUs / 1000)
 ${substitutes}
 end)(redis);`.replace(/(\n\s*(-- .*)?)+/g, " ");
 

@@ -27,7 +27,8 @@ export interface Redis {
 /**
  * Returns a Redis server whose TTLs, clock and blocking commands use virtual time. Each run that uses it starts
  * `redis-server` or `valkey-server` from the PATH, version 7 or later. The run fails with `INVALID_ARGUMENT` if there
- * is none, or if a command cannot be simulated.
+ * is none, or if a command cannot be simulated. An outage is a restart, which keeps the data, but loses the scripts and
+ * what the service has set with `CONFIG SET`.
  */
 export function redis(): Redis;
 export function redis(...given: readonly unknown[]): Redis {
@@ -51,6 +52,7 @@ export function redis(...given: readonly unknown[]): Redis {
   acceptors.set(handle, {
     reader: (run) => new CommandReader(keyspaceOf(run).scriptNames),
     accept: (client, { run }) => keyspaceOf(run).accept(client),
+    restart: (run) => keyspaceOf(run).restart(),
   });
   return handle;
 }
@@ -68,7 +70,13 @@ function connect(keyspace: Keyspace, { world }: Run): (words: Words) => Promise<
     const call = calls.shift();
     world.scheduler.schedule(0, undefined, () => call?.resolve(new Decoder().push(bytes)[0] as Value));
   };
-  const server = keyspace.accept({ write, end() {}, reset() {}, lastSite: () => calls[0]?.site });
+  const server = keyspace.accept({
+    write,
+    end() {},
+    reset() {},
+    isTest: true,
+    lastSite: () => calls[0]?.site,
+  });
   return (words) => {
     server.write(Buffer.from(encode(words), "latin1"));
     return new Promise((resolve) => calls.push({ site: currentSite(), resolve }));

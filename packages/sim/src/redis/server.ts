@@ -15,8 +15,7 @@ const startFailure =
   '"apt-get install redis-server" or "brew install valkey". On Windows, run the test in WSL.';
 
 /** A listpack keeps the order of its elements. The order of a hash table depends on a seed from the kernel. */
-const settings = `--hash-max-listpack-entries 100000000 --hash-max-listpack-value 100000000
-  --zset-max-listpack-entries 1000 --zset-max-listpack-value 100000000`.split(/\s+/);
+const settings = ["--hash-max-listpack-entries", "100000000", "--hash-max-listpack-value", "100000000"];
 
 /**
  * Runs the server until the shell's input ends, and then deletes the folder `$0`. The input also ends if the test's

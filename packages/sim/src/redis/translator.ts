@@ -14,6 +14,7 @@ export class Translator {
   /** The server knows each script by its hash with the prelude. */
   readonly #serverHashes = new Map<string, string>();
   readonly #serviceHashes = new Map<string, string>();
+  #lastUs = 0;
 
   constructor(run: Run) {
     this.#run = run;
@@ -60,6 +61,9 @@ export class Translator {
   /** `given` begins with the number of keys. If that is too large, more arguments would hide it from the server. */
   #withClock(given: Words): Words {
     const seed = Math.floor(this.#run.random("redis").fraction() * 2 ** 31);
-    return Number(given[0]) < given.length ? [...given, String(this.#run.wallMs), String(seed)] : given;
+    // A real server takes some microseconds for each command, so `TIME` does not repeat.
+    const startUs = this.#run.wallMs * 1_000;
+    this.#lastUs = Math.min(Math.max(startUs, this.#lastUs + 1), startUs + 999);
+    return Number(given[0]) < given.length ? [...given, String(this.#lastUs), String(seed)] : given;
   }
 }

@@ -30,7 +30,7 @@ export type Result =
 
 /** What a note is about. A story shows only one of the notes that differ in nothing but numbers and ids. */
 export interface Remark {
-  readonly topic: "callbackError" | "uncaughtError" | "exitCode" | "refused" | "silence" | "locks" | "wait";
+  readonly topic: "callbackError" | "uncaughtError" | "exitCode" | "refused" | "silence" | "held" | "wait";
   /** The error, the address or the request. */
   readonly value: string;
 }

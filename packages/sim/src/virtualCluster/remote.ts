@@ -104,13 +104,14 @@ export class Remotes {
       );
     const { name, latencyMs } = parseOptions(remoteOptions, options, "remote()");
     const own = typeof service.object === "function" ? service.object.name || "remote" : "";
+    service.name ??= name ?? (own || undefined);
     return this.#proxy({ service, latencyMs }, service.object, name ?? own) as Remote<T>;
   }
 
   inject(object: object, kind: RemoteFault, forMs: number): void {
     const { scheduler, trace } = this.#test.run.world;
     const service = this.serviceOf(object);
-    trace.fault(kind, describeRemoteFault(kind, forMs));
+    trace.fault(kind, describeRemoteFault(kind, forMs, [service.name]));
     if (kind === "outage") {
       service.downUntilMs = Math.max(service.downUntilMs, scheduler.nowMs + forMs);
       for (const reset of service.onOutage) reset();
@@ -300,11 +301,17 @@ export class Remotes {
   }
 }
 
-export function describeRemoteFault(kind: RemoteFault, forMs: number): string {
+/** `names` are those of the services that the fault affects. */
+export function describeRemoteFault(
+  kind: RemoteFault,
+  forMs: number,
+  names: readonly Service["name"][],
+): string {
+  const affected = new Set(names.map((name) => name ?? "a remote object"));
   return {
     lateRequest: `REQUEST DELAYED by ${duration(forMs)}`,
     lostRequest: "REQUEST LOST",
     lostResponse: "RESPONSE LOST",
-    outage: `SERVICE DOWN for ${duration(forMs)}`,
+    outage: `OUTAGE of ${[...affected].join(" and ")} for ${duration(forMs)}`,
   }[kind];
 }

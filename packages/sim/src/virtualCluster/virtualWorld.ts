@@ -39,6 +39,7 @@ import {
   timedKinds,
 } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
+import { acceptors } from "../nodejs/net/endpoint.ts";
 import type { HttpHost } from "../nodejs/net/httpHost.ts";
 import { VirtualNetwork } from "../nodejs/net/virtualNetwork.ts";
 import {
@@ -202,7 +203,9 @@ export class VirtualWorld {
   host(name: string, host: Host): void {
     this.#requireOpen();
     this.network.addHost(parseValue(text, name, "The name"), host);
-    this.remotes.serviceOf(host);
+    const service = this.remotes.serviceOf(host);
+    service.name ??= name;
+    service.onOutage.add(() => acceptors.get(host)?.restart?.(this.test.run));
   }
 
   /**
@@ -211,7 +214,7 @@ export class VirtualWorld {
    * - `lateRequest` delays the next request by `forMs`.
    * - `lostRequest` makes the next call reject with `ECONNRESET`, without an effect.
    * - `lostResponse` makes the next call take effect, and then reject with `ECONNRESET`.
-   * - `outage` makes all calls reject with `ECONNREFUSED` for `forMs`.
+   * - `outage` makes all calls reject with `ECONNREFUSED` for `forMs`. It also restarts `redis()`.
    */
   failRemote(object: object, fault: RemoteFault, forMs?: number): void {
     this.#requireOpen();

@@ -31,6 +31,9 @@ const timeoutRemedy =
 const lockRemedy =
   "PostgreSQL can keep the locks of a lost client for two hours. Set idle_in_transaction_session_timeout for the\n" +
   "connection, or idle_session_timeout if it holds an advisory lock outside a transaction.";
+const subscriberRemedy =
+  "Redis counts a lost subscriber in PUBSUB NUMSUB and in the reply to PUBLISH until its keep-alive fails, which\n" +
+  "takes 10 to 26 minutes. Do not wait for an answer from each subscriber. If that delay is acceptable, raise withinMs.";
 
 /** The server of a connection. */
 export interface Destination {
@@ -107,6 +110,8 @@ class Direction {
 export class Connection {
   /** True if the connection carries nothing more in either direction. Neither end is told. */
   isSilent = false;
+  /** Names the server in errors and stories. */
+  readonly address: string;
   readonly #run: Run;
   readonly #client: VirtualSocket;
   readonly #destination: Destination;
@@ -130,10 +135,16 @@ export class Connection {
   #losesResponse = false;
   #isReset = false;
 
-  constructor(client: VirtualSocket, destination: Destination, services: ReadonlyMap<object, Service>) {
+  constructor(
+    client: VirtualSocket,
+    address: string,
+    destination: Destination,
+    services: ReadonlyMap<object, Service>,
+  ) {
     const { owner } = client;
     const { paths } = owner.run.world;
     const peer = destination.process?.name;
+    this.address = address;
     this.#run = owner.run;
     this.#client = client;
     this.#destination = destination;
@@ -144,8 +155,9 @@ export class Connection {
     this.#down = new Direction(owner, () => peer !== undefined && paths.isCut(peer, owner.name));
   }
 
-  /** Performs the handshake. `address` names the server in errors. */
-  open(address: string): void {
+  /** Performs the handshake. */
+  open(): void {
+    const { address } = this;
     const client = this.#client;
     const { owner, site, socket } = client;
     this.#up.send(() => {
@@ -203,9 +215,13 @@ export class Connection {
       else tell("silence", "has not noticed that its connection is silent");
       story.remedies.add(timeoutRemedy);
     }
+    if (this.#server?.isSubscriber?.()) {
+      tell("held", "its lost session still counts as a subscriber");
+      story.remedies.add(subscriberRemedy);
+    }
     const locks = this.#server?.locks?.();
     if (locks === undefined) return;
-    tell("locks", `its lost session still holds ${locks}`, locks);
+    tell("held", `its lost session still holds ${locks}`, locks);
     story.remedies.add(lockRemedy);
     for (const other of all)
       if (!other.isSilent && other.#service === this.#service) other.#tellWait(blockedMs);
@@ -258,6 +274,7 @@ export class Connection {
         this.#down.end(() => this.#client.end());
       },
       reset: () => this.#reset(),
+      isTest: this.#isInbound,
       lastSite: () => (!this.#isInbound && this.#lastArrived?.site) || this.#client.site,
     };
   }

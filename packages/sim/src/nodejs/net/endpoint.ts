@@ -26,6 +26,10 @@ export interface Endpoint {
   tcpTimeouts?(): TcpTimeouts;
   /** Names what a server holds for this connection that can block others, such as "its transaction". */
   locks?(): string | undefined;
+  /** Of a server: true if it counts this connection as a subscriber. */
+  isSubscriber?(): boolean;
+  /** Of a client: true if it belongs to the test, and not to a process. */
+  readonly isTest?: boolean;
   /** Of a client: the line of its last request, which a refusal names. */
   lastSite?(): CallSite | undefined;
 }
@@ -72,6 +76,8 @@ export interface Acceptor {
    * context. The server may call `client` in an event, or while it holds virtual time. `test` is the test's context.
    */
   accept(client: Endpoint, test: Context): Endpoint;
+  /** Called when an outage begins. The server loses what it does not write to its disk. */
+  restart?(run: Run): void;
 }
 
 /** The acceptor of each public object that a test can use as a host, other than a function. */

@@ -159,10 +159,10 @@ export class VirtualNetwork {
       return;
     }
     const destination = this.#route(client, name, { local: remote, remote: local });
-    const connection = new Connection(client, destination, this.#services);
+    const connection = new Connection(client, `${name}:${port}`, destination, this.#services);
     this.connections.add(connection);
     socket.once("close", () => connection.isSilent || this.connections.delete(connection));
-    connection.open(`${name}:${port}`);
+    connection.open();
   }
 
   /** Frees the HTTP parsers of the open sockets. Each would keep its process in memory for ever. */

@@ -19,7 +19,7 @@ export interface Point {
   /** The object that a remote call goes to. */
   readonly service?: object;
   /** The connection that carries a request. */
-  readonly connection?: object;
+  readonly connection?: { readonly address: string };
 }
 
 /** A call that has not finished. If a run times out, the error message lists these calls. */

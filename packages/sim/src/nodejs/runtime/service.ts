@@ -8,8 +8,10 @@ export type RemoteFault = (typeof remoteFaults)[number];
 
 export interface Service {
   readonly object: object;
+  /** The name of the host, or the option `name` of `remote`. */
+  name?: string | undefined;
   downUntilMs: number;
-  /** Each function resets an open connection. */
+  /** Each function resets an open connection, or restarts the server. */
   readonly onOutage: Set<() => void>;
   /** The faults of the next requests. */
   readonly faults: { readonly kind: RemoteFault; readonly forMs: number }[];
