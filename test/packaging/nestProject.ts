@@ -163,10 +163,14 @@ export async function expectFailover(node: string, project: string): Promise<voi
   const records = (await schedule.history()).toReversed();
   const upToLast = (event: Tick["event"]) =>
     ticks(event).filter(({ id }) => id <= (records.at(-1)?.id ?? ""));
-  const everySecond = records.map(
-    (_, at) => `tick@${new Date((records[0]?.scheduledMs ?? 0) + at * 1_000).toISOString()}`,
+  const firstMs = Date.parse(ticks("end")[0]?.id.replace("tick@", "") ?? "");
+  const everySecond = Array.from(
+    { length: (Number(records.at(-1)?.scheduledMs) - firstMs) / 1_000 + 1 },
+    (_, at) => `tick@${new Date(firstMs + at * 1_000).toISOString()}`,
   );
-  expect(records.map(({ id, status }) => [id, status])).toEqual(everySecond.map((id) => [id, "completed"]));
+  // The history keeps the last ten.
+  const kept = everySecond.slice(-10).map((id) => [id, "completed"]);
+  expect(records.map(({ id, status }) => [id, status])).toEqual(kept);
   expect(upToLast("end").map(({ id }) => id)).toEqual(everySecond);
   // Only the interrupted run starts twice.
   const starts = everySecond.flatMap((id) => (id === killed.id ? [`${id} 1`, `${id} 2`] : [`${id} 1`]));
