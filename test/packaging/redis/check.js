@@ -1,9 +1,9 @@
-/** `node check.js NAME buggy|fixed SEED` checks the service `NAME.js`. */
+/** `node check.js NAME buggy|fixed SEED [TTL_MS]` checks the service `NAME.js`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { postgres, redis } from "@quorate/sim";
 import { checkService } from "@quorate/sim/property";
 
-const [name, twin, seed] = process.argv.slice(2);
+const [name, twin, seed, ttlMs = "5000"] = process.argv.slice(2);
 const db = postgres();
 const cache = redis();
 
@@ -49,6 +49,12 @@ const checks = {
     eventually: { "the limit ends": async () => (await cache.call("EXISTS", "attempts:ada")) === 0 },
     sometimes: { "requests are limited": (answers) => answers.includes("limited") },
   },
+  rateLimit: {
+    state: () => [],
+    load: rounds(300, async (_, answers) => answers.push(await get("/ada"))),
+    eventually: { "a new user is welcome": async () => (await get(`/${Date.now()}`)) === "welcome" },
+    sometimes: { "requests are limited": (answers) => answers.includes("limited") },
+  },
   cache: {
     state: () => [],
     hosts: { cache, db },
@@ -76,7 +82,7 @@ const checks = {
 
 const { runs } = await checkService({
   entry: new URL(`${name}.js`, import.meta.url),
-  env: { TWIN: twin },
+  env: { TWIN: twin, TTL_MS: ttlMs },
   seed: Number(seed),
   runs: name === "bullmq" ? 50 : 100,
   durationMs: 8_000,

@@ -11,7 +11,7 @@ const fencedSet = `-- Sets the key if no later token exists
   return redis.call("SET", KEYS[1], ARGV[2])`;
 
 serve(() =>
-  redlock.using(["lock"], 5_000, async (signal) => {
+  redlock.using(["lock"], Number(process.env.TTL_MS), async (signal) => {
     const token = isFixed && (await redis.incr("token"));
     const ticket = Number(await redis.get("tickets")) + 1;
     if (signal.aborted) throw signal.error;

@@ -141,7 +141,7 @@ it.each([
     load: ({ fetch, signal }) =>
       Promise.all(
         Array.from({ length }, async () => {
-          for (; !signal.aborted; await sleep(1_000)) await fetch("/");
+          for (; !signal.aborted; await sleep(1_000)) await fetch("/").catch(() => {});
         }),
       ),
   });

@@ -2,7 +2,7 @@
 import { types } from "node:util";
 import { invalidArgument, propertiesOf, QuorateError } from "@quorate/base";
 import { RunRecorder } from "@quorate/sim-cluster";
-import fc from "fast-check";
+import { fc } from "../checkSafety/fastCheck.ts";
 import { traced } from "../nodejs/net/asyncSites.ts";
 import { networks } from "../nodejs/net/virtualNetwork.ts";
 import { retireDatabases } from "../postgres/database.ts";
@@ -349,7 +349,7 @@ function requireWork(survey: ServiceRun): void {
     survey,
     networks.get(run)?.hasLoad
       ? "Look for errors in the story."
-      : "Add load, or set startsAt to a minute before the job is due.",
+      : "Add load, raise durationMs, or set startsAt to a minute before the job is due.",
   );
   const message =
     `${problem} in ${duration(scenario.durationMs)} without faults. ${remedy} ` +

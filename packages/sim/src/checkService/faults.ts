@@ -5,7 +5,8 @@
  * most half of the faults, because a service can have hundreds of migrations.
  */
 import { invalidArgument } from "@quorate/base";
-import fc, { type Arbitrary } from "fast-check";
+import type { Arbitrary } from "fast-check";
+import { fc } from "../checkSafety/fastCheck.ts";
 import type { Point } from "../nodejs/runtime/run.ts";
 import { abridged } from "../story/story.ts";
 
@@ -123,13 +124,28 @@ export function parseScenario(text: string): Scenario {
   };
 }
 
-/** A long fault outlasts a lease. A short one lasts about as long as a request may take, or much less. */
-type Variant = `${ServiceFaultKind} ${"long" | "short"}`;
+/**
+ * A short fault lasts about as long as a request may take, or much less. A long one outlasts the leases. The longest
+ * also outlasts the service's own locks and timeouts, which the search cannot see.
+ */
+type Length = "short" | "long" | "longest";
+type Variant = `${ServiceFaultKind} ${Length}`;
 
-const afterWaiting: readonly Variant[] = ["crash short", "pause long", "pause short"];
+/** The longest faults outlast timeouts of up to this length, or the leases if those are longer. */
+const ownTimeoutMs = 60_000;
+
+const afterWaiting: readonly Variant[] = [
+  "crash short",
+  "crash longest",
+  "pause long",
+  "pause longest",
+  "pause short",
+];
 const beforeRequest: readonly Variant[] = [
   "pause long",
+  "pause longest",
   "lateRequest long",
+  "lateRequest longest",
   "lateRequest short",
   "lostRequest short",
   "lostResponse short",
@@ -140,6 +156,7 @@ const afterResponse: readonly Variant[] = [...afterWaiting, "deploy short", "par
 const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly Variant[]>> = {
   "before call": [
     "pause long",
+    "pause longest",
     "partition long",
     "lostResponse short",
     "lostResponse long",
@@ -160,17 +177,27 @@ const variants: Readonly<Record<`${Point["phase"]} ${Point["kind"]}`, readonly V
 /** Half-done work, a stale holder, a race and an unknown outcome cause most bugs, so they are tried twice as often. */
 const likelyVariants: readonly Variant[] = ["crash short", "pause long", "pause short", "lostResponse short"];
 
+/** The longest faults make a run slow, so they are tried after the likely variants, but before the others. */
+function priceOf(variant: Variant): number {
+  if (likelyVariants.includes(variant)) return 1;
+  return /^(crash|pause) longest$/.test(variant) ? 1.5 : 2;
+}
+
 const timedKinds = serviceFaultKinds.filter((kind) => !hitsMessage(kind));
 const timedShare = 0.2;
+const timedLengths: readonly Length[] = ["longest", "long", "long", "short", "short", "short"];
 /** A wrong clock matters for as long as it is wrong, so it is aimed at each replica instead of each point. */
-const clockVariants: readonly Variant[] = ["clockAhead long", "clockBehind long"];
-/** The search cannot see the expiry times that a service computes itself, so some clocks are off by more than this. */
-const farSkewMs = 60_000;
+const clockVariants: readonly Variant[] = [
+  "clockAhead long",
+  "clockAhead longest",
+  "clockBehind long",
+  "clockBehind longest",
+];
 /** Most bugs need one fault, so code that only another fault reaches is tried this many times less often. */
 const recoveryCost = 3;
 
 /** The random choices for one fault, each in [0, 1). The planner gives them their meaning. */
-type Draw = Readonly<Record<"placement" | "target" | "at" | "length" | "scale", number>>;
+type Draw = Readonly<Record<"placement" | "target" | "at" | "stretch" | "scale", number>>;
 
 export interface Draws {
   readonly seed: number;
@@ -179,7 +206,7 @@ export interface Draws {
 
 export function draws(maxFaults: number): Arbitrary<Draws> {
   const share = fc.nat(999_999).map((value) => value / 1e6);
-  const draw = fc.record({ placement: share, target: share, at: share, length: share, scale: share });
+  const draw = fc.record({ placement: share, target: share, at: share, stretch: share, scale: share });
   const faults = fc.array(draw, { minLength: Math.min(1, maxFaults), maxLength: maxFaults, size: "max" });
   return fc.noBias(fc.record({ seed: fc.nat(999_999), faults }));
 }
@@ -202,7 +229,7 @@ interface Aim {
   readonly site?: Site;
   readonly count: number;
   readonly kind: ServiceFaultKind;
-  readonly isLong: boolean;
+  readonly length: Length;
   /** The run that leads to the point, unless the first run has reached it. */
   readonly prefix: Scenario | undefined;
   /** What each try adds to `cost`. The aim with the lowest cost is tried next. */
@@ -278,10 +305,9 @@ export class FaultPlanner {
 
   #addAims(list: readonly Variant[], place: Pick<Aim, "target" | "site" | "count" | "prefix">): void {
     for (const variant of list) {
-      const [kind, length] = variant.split(" ") as [ServiceFaultKind, string];
-      const price =
-        (likelyVariants.includes(variant) ? 1 : 2) * (place.prefix?.faults.length ? recoveryCost : 1);
-      this.#aims.push({ ...place, kind, isLong: length === "long", price, cost: price / 2 });
+      const [kind, length] = variant.split(" ") as [ServiceFaultKind, Length];
+      const price = priceOf(variant) * (place.prefix?.faults.length ? recoveryCost : 1);
+      this.#aims.push({ ...place, kind, length, price, cost: price / 2 });
     }
   }
 
@@ -320,12 +346,12 @@ export class FaultPlanner {
         const kind = pick(timed, (draw.placement / timedShare) % 1);
         const target = pick(replicas, draw.target) ?? "";
         if (kind === undefined) continue;
-        const forMs = this.#lengthMs(kind, draw, (draw.scale * 100) % 1 < 0.5);
+        const forMs = this.#lengthMs(pick(timedLengths, (draw.scale * 100) % 1) ?? "short", draw);
         faults.push({ kind, forMs, target, at: Math.floor(draw.at * durationMs) });
         continue;
       }
       const { kind } = aim;
-      const forMs = this.#lengthMs(kind, draw, aim.isLong);
+      const forMs = this.#lengthMs(aim.length, draw);
       faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
       aim.cost += aim.price;
       if (aim.site !== undefined) this.#onceLead += aim.site.runsOnce ? 1 : -1;
@@ -350,9 +376,10 @@ export class FaultPlanner {
     );
   }
 
-  #lengthMs(kind: ServiceFaultKind, { length, scale }: Draw, isLong: boolean): number {
-    const longMs = kind.startsWith("clock") && scale < 0.3 ? farSkewMs : this.#options.ttlMs;
-    if (isLong) return Math.ceil(longMs * (1.1 + 0.6 * length));
-    return Math.ceil(1 + this.#options.requestTimeoutMs * (scale < 0.2 ? 0.1 : 1.6) * length);
+  #lengthMs(length: Length, { scale, stretch }: Draw): number {
+    const { requestTimeoutMs, ttlMs } = this.#options;
+    if (length === "short") return Math.ceil(1 + requestTimeoutMs * (scale < 0.2 ? 0.1 : 1.6) * stretch);
+    const outlastedMs = length === "long" ? ttlMs : Math.max(ttlMs, ownTimeoutMs);
+    return Math.ceil(outlastedMs * (1.1 + 0.6 * stretch));
   }
 }

@@ -108,7 +108,10 @@ export interface ServiceOptions<State>
   readonly replicas?: number;
   /** If true, each replica embeds a node, and has its name. Default: whether `entry` calls `join()`. */
   readonly embedded?: boolean;
-  /** The options of the replicas' clients, unless `entry` sets them. Default: the defaults of `connect()`. */
+  /**
+   * The options of the replicas' clients, unless `entry` sets them. Default: the defaults of `connect()`. Faults
+   * outlast timeouts of a minute, or of `sessionTtlMs` if that is longer.
+   */
   readonly client?: Pick<ConnectOptions, "requestTimeoutMs" | "sessionTtlMs" | "failureDetector">;
   /** The number of runs with faults. Default: 100. */
   readonly runs?: number;
