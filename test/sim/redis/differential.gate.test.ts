@@ -163,21 +163,27 @@ async function scans(resp: number, address?: NetConnectOpts): Promise<unknown[]>
   return results;
 }
 
+/** The seed selects the version of the protocol. */
+async function compare(
+  seed: number,
+  play: (resp: number, address?: NetConnectOpts) => Promise<unknown>,
+): Promise<void> {
+  const resp = 2 + (seed % 2);
+  const expected = await play(resp, await startPlainServer());
+  expect(await withRedis(() => play(resp))).toEqual(expected);
+}
+
 // No seed runs in the gate, because only the full run installs the servers.
 describeServers(() => {
   const kinds = { replies: randomSteps, "lets consumers claim entries": consumerSteps };
   for (const [name, arbitrary] of Object.entries(kinds)) {
     itWithSeeds(`redis() ${name} as a plain server does`, { count: 30, inGate: 0 }, async (seed) => {
       const [steps = []] = fc.sample(fc.noBias(arbitrary), { seed, numRuns: 1 });
-      const resp = 2 + (seed % 2);
-      const expected = await transcript(steps, resp, await startPlainServer());
-      expect(await withRedis(() => transcript(steps, resp))).toEqual(expected);
+      await compare(seed, (resp, address) => transcript(steps, resp, address));
     });
   }
 
-  itWithSeeds("redis() scans in pages where a plain server does", { count: 2, inGate: 0 }, async (seed) => {
-    const resp = 2 + (seed % 2);
-    const expected = await scans(resp, await startPlainServer());
-    expect(await withRedis(() => scans(resp))).toEqual(expected);
-  });
+  itWithSeeds("redis() scans in pages where a plain server does", { count: 2, inGate: 0 }, (seed) =>
+    compare(seed, scans),
+  );
 });

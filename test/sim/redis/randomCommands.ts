@@ -48,9 +48,7 @@ const templates = `
   XRANGE stream - +|XLEN stream|XREAD BLOCK 10 STREAMS stream $|XREAD COUNT 2 BLOCK 10 STREAMS stream 0
   XREAD BLOCK x STREAMS stream 0|XGROUP CREATE stream g 0 MKSTREAM|XREADGROUP GROUP g c BLOCK 10 STREAMS stream >
   XREADGROUP GROUP g c STREAMS stream 0|XPENDING stream g|XINFO GROUPS stream|PUBLISH key value|PUBSUB CHANNELS
-  PUBSUB NUMSUB key`
-  .trim()
-  .split(/\||\n */);
+  PUBSUB NUMSUB key`;
 
 const consumerTemplates = `
   XADD x entry value value|XADD x entry value value|XDEL x entry|XACK x g entry|XGROUP DELCONSUMER x g consumer
@@ -62,22 +60,22 @@ const consumerTemplates = `
   XCLAIM x g consumer 0 entry entry IDLE idle|XCLAIM x g consumer least entry entry TIME past RETRYCOUNT count
   XCLAIM x g consumer least entry FORCE IDLE idle LASTID entry|XCLAIM stream h consumer 0 entry|XCLAIM x g c 0 entry ?
   XAUTOCLAIM x g consumer least start|XAUTOCLAIM x g consumer least start COUNT count
-  XAUTOCLAIM x g consumer least 0 COUNT 1 JUSTID|XAUTOCLAIM x g|XINFO GROUPS x`
-  .trim()
-  .split(/\||\n */);
+  XAUTOCLAIM x g consumer least 0 COUNT 1 JUSTID|XAUTOCLAIM x g|XINFO GROUPS x`;
 
 /** A script cannot send these. */
 const connectionTemplates = `
   MULTI|MULTI|EXEC|EXEC|EXEC|DISCARD|EXEC key|WATCH key|UNWATCH|SELECT 0|SELECT 1|SCRIPT FLUSH|SCRIPT EXISTS|AUTH
   EVALSHA 0000000000000000000000000000000000000000 0|EVAL|EVAL return(1)|EVAL return(#ARGV) count key key
-  EVAL return( 0|EVAL_RO return(redis.call('TTL',KEYS[1])>0) 1 key|CLIENT SETNAME value|CLIENT GETNAME`
-  .trim()
-  .split(/\||\n */);
+  EVAL return( 0|EVAL_RO return(redis.call('TTL',KEYS[1])>0) 1 key|CLIENT SETNAME value|CLIENT GETNAME`;
 
-function commandOf(choices: readonly string[]): Arbitrary<string[]> {
-  const filled = choices.map((template) =>
-    fc.tuple(...template.split(" ").map((word) => fc.constantFrom(...(parts[word] ?? [word])))),
-  );
+/** `choices` are separated by bars or line breaks. */
+function commandOf(choices: string): Arbitrary<string[]> {
+  const filled = choices
+    .trim()
+    .split(/\||\n */)
+    .map((template) =>
+      fc.tuple(...template.split(" ").map((word) => fc.constantFrom(...(parts[word] ?? [word])))),
+    );
   return fc.oneof(...filled);
 }
 
@@ -94,6 +92,10 @@ export type Step =
   /** Gives the key a short TTL, sends `then` in the same transaction, and waits until that TTL has passed. */
   | { readonly kind: "expiry"; readonly key: string; readonly then: readonly string[] };
 
+function stepOf(words: Arbitrary<string[]>): Arbitrary<Step> {
+  return fc.record({ kind: fc.constant("command"), words });
+}
+
 function scriptOf(command: Arbitrary<string[]>): Arbitrary<Step> {
   return fc.record({
     kind: fc.constant("script"),
@@ -108,25 +110,15 @@ const command = commandOf(templates);
 
 export const randomSteps: Arbitrary<Step[]> = fc.array<Step>(
   fc.oneof(
-    { weight: 24, arbitrary: fc.record({ kind: fc.constant("command"), words: command }) },
-    {
-      weight: 5,
-      arbitrary: fc.record({ kind: fc.constant("command"), words: commandOf(connectionTemplates) }),
-    },
+    { weight: 24, arbitrary: stepOf(command) },
+    { weight: 5, arbitrary: stepOf(commandOf(connectionTemplates)) },
     { weight: 8, arbitrary: scriptOf(command) },
     {
       weight: 1,
       arbitrary: fc.record({
         kind: fc.constant("expiry"),
         key: fc.constantFrom("a", "b", "s", "l"),
-        then: commandOf([
-          "PING",
-          "PERSIST key",
-          "RENAME key key",
-          "MOVE key 1",
-          "SET key value flag",
-          "APPEND key value",
-        ]),
+        then: commandOf("PING|PERSIST key|RENAME key key|MOVE key 1|SET key value flag|APPEND key value"),
       }),
     },
   ),
@@ -140,11 +132,8 @@ const filledStream = ["XGROUP CREATE x g 0 MKSTREAM", "XADD x 1-1 a 1", "XADD x 
 export const consumerSteps: Arbitrary<Step[]> = fc
   .array<Step>(
     fc.oneof(
-      { weight: 20, arbitrary: fc.record({ kind: fc.constant("command"), words: consumerCommand }) },
-      {
-        weight: 2,
-        arbitrary: fc.record({ kind: fc.constant("command"), words: commandOf(["MULTI", "EXEC", "EXEC"]) }),
-      },
+      { weight: 20, arbitrary: stepOf(consumerCommand) },
+      { weight: 2, arbitrary: stepOf(commandOf("MULTI|EXEC|EXEC")) },
       { weight: 5, arbitrary: scriptOf(consumerCommand) },
     ),
     { minLength: 150, maxLength: 150 },

@@ -149,7 +149,8 @@ export class Keyspace {
     }
     if (transaction ? verb.endsWith("SUBSCRIBE") : hasSubscribed && (timeout || verb === "MULTI"))
       throw this.#refuse(session, "a subscription together with a transaction or a blocking command");
-    if (client.isTest && verb === "CONFIG") this.#configuration.push(words);
+    if (client.isTest && verb === "CONFIG" && verbOf(words.slice(1)) === "SET")
+      this.#configuration.push(words);
     if (transaction) return this.#inTransaction(session, transaction, words);
     if (verb === "MULTI" && words.length === 1) {
       session.transaction = [];
@@ -172,7 +173,8 @@ export class Keyspace {
     const isRejected =
       !verb.startsWith("EVAL") && /^-ERR (Wrong number of|Can't execute)/.test(`${replies[0]?.raw}`);
     this.#reply(session, isRejected ? await link.ask(words) : replies);
-    await this.#stampDeliveries(session, words);
+    // Most polls find nothing.
+    if (replies[0]?.items.length) await this.#stampDeliveries(session, words);
   }
 
   /** The server has given the entries that `XREADGROUP` has delivered its real time, in the session's database. */

@@ -122,9 +122,10 @@ end
 local function setDelivery(key, group, id, consumer, ...)
   if #run('XRANGE', key, id, id) > 0 then run('XCLAIM', key, group, consumer, 0, id, 'JUSTID', ...) end
 end
+local function deliveredAt(idle) return digits((now - idle) % era) end
 local function stamp(key, group, idle)
   for _, row in ipairs(run('XPENDING', key, group, '-', '+', everything)) do
-    if row[3] < years then setDelivery(key, group, row[1], row[2], 'TIME', digits((now - idle) % era)) end
+    if row[3] < years then setDelivery(key, group, row[1], row[2], 'TIME', deliveredAt(idle)) end
   end
 end
 local function stampRead(w)
@@ -170,7 +171,7 @@ define('XCLAIM XAUTOCLAIM', function(w)
   for _, entry in ipairs(young) do setDelivery(key, group, entry.id, entry.consumer) end
   local reply = run(unpack(w))
   for _, entry in ipairs(young) do
-    setDelivery(key, group, entry.id, entry.consumer, 'TIME', digits((now - entry.idle) % era))
+    setDelivery(key, group, entry.id, entry.consumer, 'TIME', deliveredAt(entry.idle))
   end
   for i = 7, failed(reply) and 0 or #w do
     local option, amount = w[i]:upper(), tonumber(w[i + 1])
@@ -239,7 +240,7 @@ define('SCAN SSCAN HSCAN ZSCAN', function(w)
   for at = 1, #matches, shownWidth do
     if positions[matches[at]] >= from and positions[matches[at]] <= last then chosen[#chosen + 1] = at end
   end
-  table.sort(chosen, function(one, other) return real.sha1hex(matches[one]) < real.sha1hex(matches[other]) end)
+  table.sort(chosen, function(one, other) return positions[matches[one]] < positions[matches[other]] end)
   for _, at in ipairs(chosen) do
     for offset = 0, shownWidth - 1 do page[#page + 1] = matches[at + offset] end
   end

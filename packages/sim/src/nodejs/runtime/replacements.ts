@@ -72,8 +72,8 @@ function hrtime({ context }: Invocation, [seconds, nanos]: readonly [number, num
 }
 
 /** A process counts from its own start, and other code from the start of its clock. */
-function uptime({ context }: Invocation): number {
-  return (readClock(context, "nowMs") - (context instanceof Runtime ? context.startMs : 0)) / 1_000;
+export function uptimeMs(context: Invocation["context"]): number {
+  return readClock(context, "nowMs") - (context instanceof Runtime ? context.startMs : 0);
 }
 
 /** Fills `buffer` with random bytes. As in `crypto.randomFill`, `offset` and `size` count elements. */
@@ -150,7 +150,7 @@ export function timeAndChance(): Replacements {
       processes.map((each) => each.hrtime),
       { bigint: ({ context }) => BigInt(readClock(context, "nowMs") * 1e6) },
     ],
-    [processes, { exit, hrtime, uptime }],
+    [processes, { exit, hrtime, uptime: ({ context }) => uptimeMs(context) / 1_000 }],
     [[Math], { random: fraction }],
     [[crypto, crypto.webcrypto], { randomUUID }],
     [[crypto.webcrypto], { getRandomValues: seeded(fill) }],

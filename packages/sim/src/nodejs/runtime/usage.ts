@@ -1,30 +1,29 @@
 /** The CPU and memory figures of a simulated process. They are those of a machine with little to do. */
 import { realProcess } from "../real.ts";
-import { inProcess, type Replacement, type Replacements, readClock } from "./replacements.ts";
+import { inProcess, type Replacement, type Replacements, uptimeMs } from "./replacements.ts";
 import type { Runtime } from "./runtime.ts";
 
 const os = realProcess.getBuiltinModule("node:os");
 const v8 = realProcess.getBuiltinModule("node:v8");
 const perfHooks = realProcess.getBuiltinModule("node:perf_hooks");
 
-const mebibyte = 2 ** 20;
+const MiB = 2 ** 20;
 const cores = 4;
-const totalBytes = 8_192 * mebibyte;
-const freeBytes = 6_144 * mebibyte;
+const totalBytes = 8_192 * MiB;
+const freeBytes = 6_144 * MiB;
 const memory: NodeJS.MemoryUsage = {
-  rss: 64 * mebibyte,
-  heapTotal: 32 * mebibyte,
-  heapUsed: 16 * mebibyte,
-  external: 2 * mebibyte,
-  arrayBuffers: mebibyte,
+  rss: 64 * MiB,
+  heapTotal: 32 * MiB,
+  heapUsed: 16 * MiB,
+  external: 2 * MiB,
+  arrayBuffers: MiB,
 };
 /** Libraries divide one difference of times by another, so the times must grow. */
 const busyShare = 0.125;
 
-const processMs = (runtime: Runtime): number => readClock(runtime, "nowMs") - runtime.startMs;
-const busyUs = (runtime: Runtime): number => Math.round(1_000 * busyShare * processMs(runtime));
+const busyUs = (runtime: Runtime): number => Math.round(1_000 * busyShare * uptimeMs(runtime));
 /** Each process has a machine of its own, which has started a minute earlier. */
-const machineMs = (runtime: Runtime): number => 60_000 + processMs(runtime);
+const machineMs = (runtime: Runtime): number => 60_000 + uptimeMs(runtime);
 const constant = (value: unknown): Replacement => inProcess(() => structuredClone(value));
 
 /** The fields of these results depend on the version of Node.js. */
@@ -46,7 +45,7 @@ const cpuUsage = inProcess((runtime, _call, previous) => ({
 
 const eventLoopUtilization = inProcess((runtime, _call, one, other) => {
   const msOf = (reading?: { active: number; idle: number }) => (reading ? reading.active + reading.idle : 0);
-  const ms = other ? msOf(one) - msOf(other) : processMs(runtime) - msOf(one);
+  const ms = other ? msOf(one) - msOf(other) : uptimeMs(runtime) - msOf(one);
   return { idle: (1 - busyShare) * ms, active: busyShare * ms, utilization: busyShare };
 });
 
