@@ -8,20 +8,19 @@ import {
   AbortScope,
   type Clock,
   type Network,
-  onAbort,
   sleep,
   whenAborted,
   within,
   withTimeout,
 } from "@quorate/base";
-import type { Cluster, StopOptions } from "@quorate/client";
+import type { Cluster } from "@quorate/client";
 import {
   abandonAfterMs,
   type ClientCluster,
   type ClusterOptions,
   type ClusterPorts,
   createCluster,
-  defaultCloseTimeoutMs,
+  CloseLimit,
   nextBatchMs,
   signalSkewMs,
 } from "@quorate/client/internal";
@@ -58,8 +57,8 @@ export class EmbeddedClient {
   readonly #clock: Clock;
   readonly #node: OwnNode;
   #fetching: Promise<OtherMembers> | undefined;
-  /** Exists from the first `close()`. Ends when the `timeoutMs` of a `close()` has passed, or its signal aborts. */
-  #limit: AbortScope | undefined;
+  /** The limit is that of this replica's own drain. */
+  readonly #limit: CloseLimit;
   #leaves = false;
   #closing: Promise<void> | undefined;
   /** The last step of `#closing`. */
@@ -68,6 +67,7 @@ export class EmbeddedClient {
   constructor(ports: ClusterPorts, options: ClusterOptions, node: OwnNode) {
     this.#clock = ports.clock;
     this.#node = node;
+    this.#limit = new CloseLimit(ports.clock);
     const embedded = {
       onJobState: node.setJobState,
       isQuorumAtRisk: () => this.#isQuorumAtRisk(),
@@ -96,24 +96,11 @@ export class EmbeddedClient {
       "cluster.close",
       typeof given === "string" ? {} : (given ?? {}),
     );
-    const limit = this.#applyLimit(options);
+    this.#limit.apply(options);
     const draining = this.cluster.drain(options);
     this.#leaves ||= options.leave === true;
-    this.#closing ??= this.#stopNode(draining, limit);
+    this.#closing ??= this.#stopNode(draining, this.#limit.scope);
     await this.#closing;
-  }
-
-  /** The limit is that of this replica's own drain. The default must not shorten the limit of an earlier call. */
-  #applyLimit({
-    signal,
-    timeoutMs = this.#limit ? Infinity : defaultCloseTimeoutMs,
-  }: StopOptions): AbortScope {
-    this.#limit ??= new AbortScope();
-    const limit = this.#limit;
-    if (timeoutMs < Infinity) limit.onEnd(this.#clock.after(timeoutMs, () => limit.abort()));
-    limit.onEnd(onAbort(signal, () => limit.abort()));
-    if (signal?.aborted) limit.abort();
-    return limit;
   }
 
   async #stopNode(draining: Promise<unknown> | undefined, limit: AbortScope): Promise<void> {

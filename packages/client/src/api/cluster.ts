@@ -416,10 +416,10 @@ export interface Cluster extends Namespace, AsyncDisposable {
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
   /**
-   * Drains all jobs, and then closes the sessions and all connections. Runs and messages may finish, while leaders and
-   * shards are asked to stop at once. The lease of work that does not stop expires instead of being released. Then
-   * `lead()` and `shards.run()` resolve, watches end, and other pending calls reject with `CLOSED`. Idempotent.
-   * Rejects only with `INVALID_ARGUMENT`.
+   * Drains all work, and then closes the sessions and all connections. Runs, messages, and the work of `once()` and of
+   * a lock's `run()` may finish, while leaders and shards are asked to stop at once. The lease of work that does not
+   * stop expires instead of being released. Then `lead()` and `shards.run()` resolve, watches end, and other pending
+   * calls reject with `CLOSED`. Idempotent. Rejects only with `INVALID_ARGUMENT`.
    */
   close(options?: StopOptions): Promise<void>;
 }

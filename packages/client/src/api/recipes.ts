@@ -29,11 +29,11 @@ export interface JobOptions {
 /** Bounds the `close()` of a client, or of a recipe that runs work. */
 export interface StopOptions {
   /**
-   * How long running attempts may continue before their signals abort. `close()` then waits at most 2 s more. Pass
-   * `Infinity` to let them finish. Default: 5,000.
+   * How long running work may continue before its signals abort. `close()` then waits at most 2 s more. Pass
+   * `Infinity` to let it finish. Default: 5,000.
    */
   readonly timeoutMs?: number;
-  /** Aborts the signals of running attempts before `timeoutMs` has passed. */
+  /** Aborts the signals of running work before `timeoutMs` has passed. */
   readonly signal?: AbortSignal;
 }
 

@@ -117,13 +117,30 @@ async function runLocked<Result>(
 ): Promise<Result> {
   requireFunction(work, "The work");
   rejectNested(ports, target);
-  const lease = await metered(
-    target.meter,
-    ports.lease.acquire(target.name, { ...options, ...target.sharing }),
-  );
-  const outcome = await runWithLease(ports, lease, () => runEnclosed(ports.lease, lease, work), {
-    exitOnLossMs,
-  });
+  const acquire = () => metered(target.meter, ports.lease.acquire(target.name, { ...options, ...target.sharing }));
+  return runDrained(ports, acquire, (lease) => runEnclosed(ports.lease, lease, work), { exitOnLossMs });
+}
+
+/** Acquires a lease, and runs `work` under it. A closing client waits for the work, and does not start new work. */
+export async function runDrained<Result>(
+  ports: RecipePorts,
+  acquire: () => Promise<Lease>,
+  work: Work<Result>,
+  options: WorkOptions,
+): Promise<Result> {
+  const { supervisor, lease: store } = ports;
+  const isNested = enclosing.getStore()?.some((held) => held.store === store && isHeld(held.lease)) ?? false;
+  supervisor.admitCall(isNested);
+  const lease = await acquire();
+  let call: Disposable;
+  try {
+    call = supervisor.trackCall(isNested);
+  } catch (error) {
+    await lease[Symbol.asyncDispose]();
+    throw error;
+  }
+  using _call = call;
+  const outcome = await runWithLease(ports, lease, work, options);
   if (outcome.kind === "done") return outcome.result;
   throw outcome.error;
 }

@@ -11,7 +11,7 @@ import { isTraced, traced, workChannel } from "../tracing.ts";
 
 const closedDuringWork =
   "The client was closed while work was running under one of its leases. The work may have overlapped with " +
-  "another holder. Stop the work before closing the client.";
+  "another holder. Give close() a longer timeoutMs, or stop the work first.";
 
 export interface WorkPorts {
   readonly clock: Clock;

@@ -19,6 +19,7 @@ import {
 import type { JobState } from "@quorate/protocol";
 import type { RecipeProblem } from "../api/metrics.ts";
 import type { StopOptions } from "../api/recipes.ts";
+import { CloseLimit } from "./closeLimit.ts";
 import type { SupervisorPorts } from "./ports.ts";
 import {
   type Crash,
@@ -70,10 +71,15 @@ export class Supervisor implements TaskOwner {
   #isCloseRequested = false;
   /** The tasks that are not passive, and those of them that are stopping. */
   readonly #counts = { active: 0, stopping: 0 };
+  /** The calls of `once()` and `lock.run()` that have their lease. */
+  #calls = 0;
+  /** Ends when a closing client stops waiting for these calls. */
+  readonly #callsLimit: CloseLimit;
   #jobState: JobState = "none";
 
   constructor(ports: SupervisorPorts) {
     this.ports = ports;
+    this.#callsLimit = new CloseLimit(ports.clock);
   }
 
   get lastCrash(): Crash | undefined {
@@ -160,20 +166,43 @@ export class Supervisor implements TaskOwner {
     }
   }
 
-  /** Drains all tasks, or interrupts them if the client `hasFailed`. Returns undefined if there are none. */
-  drain(
-    reason: string,
-    { timeoutMs, signal }: StopOptions,
-    hasFailed: boolean = false,
-  ): Promise<unknown> | undefined {
+  /**
+   * Throws `CLOSED` if a closing client must not start the work of `once()` or `lock.run()`. A steady flow of new calls
+   * would keep the drain busy until its limit, which would then cut some of them off. Work that is draining may need
+   * such a call, however. `isNested` tells that for another call, but any call may belong to a job.
+   */
+  admitCall(isNested: boolean): void {
+    const mayBeNeeded = isNested || this.#counts.active > 0;
+    if (!mayBeNeeded || this.#callsLimit.scope.ended) this.requireOpen();
+  }
+
+  /** Makes a drain wait for a call whose work starts. Throws like `admitCall`. */
+  trackCall(isNested: boolean): Disposable {
+    this.admitCall(isNested);
+    this.#calls += 1;
+    this.#count(0, 0);
+    return {
+      [Symbol.dispose]: () => {
+        this.#calls -= 1;
+        this.#count(0, 0);
+      },
+    };
+  }
+
+  /** Drains all tasks and calls, or interrupts the tasks if the client `hasFailed`. Returns undefined if it is idle. */
+  drain(reason: string, options: StopOptions, hasFailed: boolean = false): Promise<unknown> | undefined {
+    const { timeoutMs, signal } = options;
     if (this.#closeReason === undefined) this.#isCloseRequested = !hasFailed;
     this.#closeReason = reason;
+    this.#callsLimit.apply(options);
     this.#count(0, 0);
     this.#stopWatching();
     const active = [...this.#tasks].filter(({ options }) => !options.isPassive);
-    if (active.length === 0) return undefined;
+    const { scope } = this.#callsLimit;
+    if (active.length === 0 && scope.ended) return undefined;
     if (hasFailed) for (const task of active) task.reportStop(new QuorateError("CLOSED", reason));
-    return Promise.all(active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal)));
+    const closing = active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal));
+    return Promise.all([...closing, whenAborted(scope).finally(this.ports.hold())]);
   }
 
   /** Warns about the first task that has only just started. See `SupervisedTask.warnIfNew`. */
@@ -225,7 +254,9 @@ export class Supervisor implements TaskOwner {
   #count(active: number, stopping: number): void {
     this.#counts.active += active;
     this.#counts.stopping += stopping;
-    const state = jobStateOf(this.#counts, this.#closeReason !== undefined);
+    const running = this.#counts.active + this.#calls;
+    const state = jobStateOf(running, this.#counts.stopping, this.#closeReason !== undefined);
+    if (state === "closed") this.#callsLimit.scope.abort();
     if (state !== this.#jobState) this.ports.node?.onJobState(state);
     this.#jobState = state;
   }
@@ -275,10 +306,7 @@ export class Supervisor implements TaskOwner {
   }
 }
 
-function jobStateOf(
-  { active, stopping }: Record<"active" | "stopping", number>,
-  isClosing: boolean,
-): JobState {
-  if (active === 0) return isClosing ? "closed" : "none";
+function jobStateOf(running: number, stopping: number, isClosing: boolean): JobState {
+  if (running === 0) return isClosing ? "closed" : "none";
   return isClosing || stopping > 0 ? "draining" : "running";
 }
