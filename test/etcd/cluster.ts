@@ -23,7 +23,7 @@ export async function startQuorate(
   };
   const nodes = await Promise.all(Object.keys(peers).map((id) => join({ id, ...options })));
   await Promise.all(nodes.map(({ kv }) => kv.get("ready")));
-  if (isCompared) await nodes[0]?.kv.limit({ historyBytes: 2 ** 26 });
+  if (isCompared) await nodes[0]?.setLimits({ historyBytes: 2 ** 26 });
   return {
     nodes,
     urls: nodes.map(({ node }) => node.etcdUrl as string),

@@ -1,5 +1,6 @@
 import fs from "node:fs";
 import { join } from "@quorate/node";
+import { raftStatusOf } from "@quorate/node/internal";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { toMessage } from "../harness/notices.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
@@ -23,7 +24,7 @@ it("a low disk refuses puts, lists an alarm and shows in the metrics, but allows
   const call = (method: Parameters<RawClient["call"]>[0], body: object) => client.call(method, body, "json");
   const setFree = (bytes: number, level: string): Promise<void> => {
     freeBytes = bytes;
-    return vi.waitFor(() => expect(node.node.status().disk?.level).toBe(level), { timeout: 30_000 });
+    return vi.waitFor(() => expect(raftStatusOf(node.node).disk?.level).toBe(level), { timeout: 30_000 });
   };
   const key = base64("k");
   const other = base64("other");

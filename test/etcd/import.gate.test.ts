@@ -13,7 +13,7 @@ async function start(keys: number) {
     join(options),
   ]);
   onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));
-  await from.kv.raiseRevision(5_000);
+  await from.raiseRevision(5_000);
   await Promise.all(Array.from({ length: keys }, (_, n) => from.kv.put(`p/${100 + n}`, "old")));
   const run = async (
     given: ImportOptions & { afterPage?: () => Promise<unknown>; abortAt?: string } = {},
@@ -37,21 +37,22 @@ async function start(keys: number) {
     };
     const progress = (step: string): void =>
       void (step.split(" ")[0] === given.abortAt && controller.abort());
-    return await importKeys({ source, kv: to.kv, prefix: "p/", signal, progress }, given);
+    return await importKeys({ source, cluster: to, prefix: "p/", signal, progress }, given);
   };
   const textAt = async (key: string | Uint8Array) =>
     Buffer.from((await to.kv.get(key))?.bytes ?? []).toString();
-  return { from: from.kv, to: to.kv, run, textAt, state: () => to.kv.count({ prefix: "" }) };
+  const state = () => to.kv.list({ prefix: "" });
+  return { from: from.kv, to: to.kv, source: from, target: to, run, textAt, state };
 }
 
 it("copies a prefix at one revision, without leased keys, and above the source's revision", async () => {
-  const { from, to, run, textAt } = await start(30);
+  const { from, to, source, run, textAt } = await start(30);
   const binary = Buffer.from("p/\0".padEnd(maxKeyBytes, "\xff"), "latin1");
   await from.put(binary, "x".repeat(maxValueBytes));
   await from.put("p/large", "x".repeat(maxValueBytes));
   await from.put("p/lock", "", { attached: true });
   const { revision } = await from.put("p0", "outside");
-  const afterPage = () => from.put("p/129", "new").then(() => from.raiseRevision(9_000));
+  const afterPage = () => from.put("p/129", "new").then(() => source.raiseRevision(9_000));
   expect(await run({ afterPage })).toMatchObject({
     plan: { sourceRevision: revision, leased: { keys: ["p/lock"] } },
     written: 32,
@@ -62,13 +63,13 @@ it("copies a prefix at one revision, without leased keys, and above the source's
 });
 
 it("starts again if the source compacts the revision", async () => {
-  const { from, run, textAt } = await start(30);
-  const afterPage = async () => from.compact((await from.put("p/100", "new")).revision);
+  const { from, source, run, textAt } = await start(30);
+  const afterPage = async () => source.compact((await from.put("p/100", "new")).revision);
   expect([(await run({ afterPage })).written, await textAt("p/100")]).toEqual([30, "new"]);
 });
 
 it("changes nothing in a dry run, after a conflict or above the quota", async () => {
-  const { from, to, run, state, textAt } = await start(30);
+  const { from, to, target, run, state, textAt } = await start(30);
   await from.put("p/large", "x".repeat(40_000));
   await to.put("other", "x".repeat(40_000));
   await to.put("p/128", "old", { attached: true });
@@ -79,10 +80,10 @@ it("changes nothing in a dry run, after a conflict or above the quota", async ()
     plan: { conflicts: { keys: ["p/128", "p/129"] }, extra: { keys: ["p/0", "p/z"] } },
   });
   const { plan, refusal } = await run({ overwrite: true, dryRun: true });
-  await to.limit({ quotaBytes: plan.neededBytes - 1 });
+  await target.setLimits({ quotaBytes: plan.neededBytes - 1 });
   expect((await run({ overwrite: true })).refusal?.code).toBe("QUOTA_EXCEEDED");
   expect([refusal, await state()]).toEqual([undefined, before]);
-  await to.limit({ quotaBytes: plan.neededBytes });
+  await target.setLimits({ quotaBytes: plan.neededBytes });
   expect(await run({ overwrite: true, minRevision: 1e6 })).toMatchObject({ written: 31, revision: 1e6 + 1 });
   expect([await textAt("p/129"), await textAt("p/z")]).toEqual(["old", "mine"]);
 });
@@ -98,7 +99,7 @@ it("continues after an interruption", async () => {
   await expect(run({ abortAt: "Reading" })).rejects.toMatchObject({ code: "ABORTED", outcome: "none" });
   await expect(run({ abortAt: "Writing" })).rejects.toMatchObject({ code: "ABORTED", outcome: "unknown" });
   expect(await run()).toMatchObject({ written: 72, plan: { identical: 128 } });
-  expect((await state()).count).toBe(200);
+  expect((await state()).entries).toHaveLength(200);
 });
 
 it("writes identical keys only if told to overwrite, which removes their TTL", async () => {

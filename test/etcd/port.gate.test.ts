@@ -1,4 +1,5 @@
 /** Credentials, limits and malformed input on a real etcd port. */
+
 import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
 import { request } from "node:https";
@@ -13,6 +14,7 @@ import type { AssembledNode } from "@quorate/node/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { issueAuthority, issueCertificate } from "../../packages/cli/src/commands/cert/issue.ts";
 import { PacedSocket, Pacer } from "../../packages/etcd/src/server/pacing.ts";
+import { joinInline } from "../harness/internals.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { base64, RawClient, type Reply } from "./client.ts";
 
@@ -22,7 +24,7 @@ const eventually = (check: () => unknown): Promise<unknown> =>
   vi.waitFor(check, { interval: 5, timeout: 30_000 });
 
 async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerLimits> = {}) {
-  const node = (await join({ id: "a", etcd, requestTimeoutMs: 30_000, ...options })) as AssembledNode;
+  const node = await joinInline({ id: "a", etcd, requestTimeoutMs: 30_000, ...options });
   Object.defineProperties(node.server.limits, Object.getOwnPropertyDescriptors(limits));
   const client = new RawClient(node.node.etcdUrl as string);
   onTestFinished(() => node.close().then(() => client[Symbol.dispose]()));
@@ -193,7 +195,7 @@ it("a client certificate identifies its user, and a plaintext port does not bypa
 
 it("a full store refuses writes and lists an alarm, and an oversized range fails instead of being cut", async () => {
   const { node, client } = await start({}, { maxUnsentBytes: 1_500_000 });
-  await node.kv.limit({ quotaBytes: 2_100_000 });
+  await node.setLimits({ quotaBytes: 2_100_000 });
   for (const name of ["a", "b"]) await node.kv.put(name, new Uint8Array(1_000_000));
   expect(await client.call("Put", { key, value: "A".repeat(400_000) })).toEqual({
     code: 8,
@@ -626,7 +628,7 @@ it("a node that restarts without the port removes its URL from the member list",
   const { node, url } = await start({ dataDir });
   await eventually(() => expect(node.host.store.etcdUrls.get("a")).toBe(url));
   await node.close();
-  await using restarted = (await join({ id: "a", dataDir, requestTimeoutMs: 30_000 })) as AssembledNode;
+  await using restarted = await joinInline({ id: "a", dataDir, requestTimeoutMs: 30_000 });
   await restarted.kv.get("caught up");
   await eventually(() => expect(restarted.host.store.etcdUrls.size).toBe(0));
 });

@@ -24,7 +24,7 @@ export async function startNodes(quotaBytes?: number): Promise<Nodes> {
     return cluster.healthy();
   };
   await startAll();
-  if (quotaBytes !== undefined) await (await cluster.client()).kv.limit({ quotaBytes });
+  if (quotaBytes !== undefined) await (await cluster.client()).setLimits({ quotaBytes });
   return {
     urls,
     async kill(index = -1) {

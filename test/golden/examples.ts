@@ -156,7 +156,10 @@ export const commandExamples = examples<Command>({
   releaseLease: [{ lease }],
   loseLease: [{ lease }],
   updateLease: [{ lease, format: "bytes", data: value }],
-  breakLease: [{ name, afterMs: 5, force: true }],
+  breakLease: [
+    { name, afterMs: 5, force: true },
+    { name, afterMs: 0, force: false, ifTerm: 7 },
+  ],
   requestHandover: [{ name }],
   recordTimers: [{ leaderTerm: 2, timers: [{ what: "finish", ...lease, remainingMs: 9 }] }],
   recordGrace: [{ leaderTerm: 2, remainingMs: 9 }],
@@ -164,7 +167,7 @@ export const commandExamples = examples<Command>({
   skipGracePeriod: [{}],
   machineCommand: [
     { name, version: 2, maxResultBytes: 300, data: Uint8Array.of(49) },
-    { name, version: 2, maxResultBytes: 300, data: Uint8Array.of(49), minVersion: 2 },
+    { name, version: 2, maxResultBytes: 300, data: Uint8Array.of(49), minVersion: 2, fence: lease },
   ],
   machineImage: [{ leaderTerm: 3, name, offset: 257, bytes: 2, pieceOffset: 1, data: Uint8Array.of(49) }],
   setLimits: [{ limits }, { limits: {} }],
@@ -188,7 +191,9 @@ export const commandExamples = examples<Command>({
       deduplication: { id: "d", windowMs: 5 },
       delayMs: 6,
       atMs: 7,
+      maxAttempts: 3,
       replace: true,
+      fence: lease,
     },
   ],
   receiveMessages: [
@@ -197,6 +202,7 @@ export const commandExamples = examples<Command>({
       max: 2,
       visibilityTimeoutMs: 100,
       maxAttempts: 3,
+      isDefault: true,
       maxCrashes: 6,
       crashDelaysMs: [0, 9],
       retentionMs: 4,
@@ -208,11 +214,11 @@ export const commandExamples = examples<Command>({
   settleMessage: [{ ...lease, id: 3, answer: "nack", delayMs: 5, reason: "r", isUnseen: true }],
   cancelMessage: [
     { name, message: { kind: "id", id: 3 } },
-    { name, message: { kind: "deduplicationId", id: "d" } },
+    { name, message: { kind: "deduplicationId", id: "d" }, fence: lease },
   ],
-  pauseQueue: [{ name, isPaused: true }],
-  redriveMessages: [{ name, from: 1, to: 2 }],
-  purgeMessages: [{ name, from: 1, to: 2, state: "dead" }],
+  pauseQueue: [{ name, isPaused: true, fence: lease }],
+  redriveMessages: [{ name, from: 1, to: 2, fence: lease }],
+  purgeMessages: [{ name, from: 1, to: 2, state: "dead", fence: lease }],
 });
 
 export const requestExamples = examples<RequestBody>({
@@ -397,7 +403,7 @@ export const responseExamples = examples<ResponseBody>({
           delayed: 2,
           inFlight: 3,
           dead: 4,
-          waiting: 5,
+          idleWorkers: 5,
           isPaused: true,
           oldestReadyAgeMs: 6,
           workers: 7,
@@ -415,6 +421,7 @@ export const responseExamples = examples<ResponseBody>({
           id: 3,
           ...body,
           attempts: 2,
+          crashes: 1,
           reason: "r",
           atMs: 4,
           holder,

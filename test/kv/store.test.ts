@@ -6,6 +6,7 @@ import { join, type NodeCluster } from "@quorate/node";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";
+import { withPorts } from "../harness/internals.ts";
 import { toMessage } from "../harness/notices.ts";
 import { until } from "../transport/harness.ts";
 
@@ -26,7 +27,7 @@ async function three(): Promise<NodeCluster[]> {
   const network = memoryNetwork();
   const clusters = await Promise.all(
     Object.keys(peers).map((id) =>
-      join({ id, peers, memory: true, network, insecure: true, smallRevisions: true }),
+      join({ id, peers, memory: true, ...withPorts({ network }), insecure: true, smallRevisions: true }),
     ),
   );
   started.push(...clusters);
@@ -128,25 +129,26 @@ describe("a transaction", () => {
 
 describe("the store", () => {
   it("reads past revisions page by page, and rejects compacted and future ones", async () => {
-    const { kv } = await singleNode();
+    const client = await singleNode();
+    const { kv } = client;
     for (let n = 1; n <= 5; n += 1) await kv.put(`k${n}`, n);
-    const { revision } = await kv.deleteRange({ prefix: "k" });
+    const { revision } = await kv.txn({ then: [{ delete: { prefix: "k" } }] });
     await kv.put("k9", 9);
     const first = await kv.list({ prefix: "k" }, { revision: revision - 1, limit: 3 });
-    const { count } = await kv.count({ prefix: "k" }, { revision: first.revision });
+    const count = await kv.count({ prefix: "k" }, { revision: first.revision });
     expect([first.entries.map(({ key }) => key), count, first.revision]).toEqual([["k1", "k2", "k3"], 5, 5]);
     const second = await kv.list(
       { prefix: "k" },
       { revision: first.revision, cursor: first.cursor as string },
     );
     expect(second.entries.map(({ key }) => key)).toEqual(["k4", "k5"]);
-    expect(await kv.count({ prefix: "k" }, { revision })).toEqual({ count: 0, revision });
+    expect(await kv.count({ prefix: "k" }, { revision })).toBe(0);
     expect(await kv.get("k2", { revision: 1 })).toBeUndefined();
     expect(await errorFrom(kv.get("k2", { revision: 99 }))).toMatchObject({
       code: "FUTURE_REVISION",
       retryable: false,
     });
-    expect(await kv.limit({ historyRevisions: 2 })).toMatchObject({ historyRevisions: 2 });
+    expect(await client.setLimits({ historyRevisions: 2 })).toMatchObject({ historyRevisions: 2 });
     const error = await errorFrom(kv.get("k2", { revision: 4 }));
     expect(error).toBeInstanceOf(CompactedError);
     expect(error).toMatchObject({ code: "COMPACTED", oldestRevision: 5, outcome: "none", retryable: false });
@@ -156,13 +158,13 @@ describe("the store", () => {
   it("rejects growth above its quota and still accepts deletes", async () => {
     const cluster = await singleNode();
     const { kv } = cluster;
-    await kv.limit({ quotaBytes: 65_536 });
+    await cluster.setLimits({ quotaBytes: 65_536 });
     await kv.put("a", new Uint8Array(60_000));
     const error = await errorFrom(kv.put("b", new Uint8Array(6_000)));
     expect(error).toMatchObject({ code: "QUOTA_EXCEEDED", outcome: "none", retryable: false });
     const [node] = (await cluster.status()).nodes;
     expect(node?.warnings.map(toMessage).join()).toContain("of its quota of 65536");
-    expect(await kv.deleteRange({ key: "a" })).toMatchObject({ deleted: 1 });
+    expect(await kv.deleteRange({ key: "a" })).toBe(1);
     await kv.put("b", new Uint8Array(6_000));
     expect((await cluster.status()).nodes[0]?.warnings).toEqual([]);
   });
@@ -183,7 +185,8 @@ describe("a watch", () => {
   });
 
   it("starts at a retained or future revision, and fails for a compacted one", async () => {
-    const { kv } = await singleNode();
+    const client = await singleNode();
+    const { kv } = client;
     for (let n = 1; n <= 4; n += 1) await kv.put("k", n);
     const ahead = kv.watch({ key: "k" }, { from: 6 });
     expect(await take(kv.watch({ key: "k" }, { from: 2 }), 3)).toEqual([
@@ -194,7 +197,7 @@ describe("a watch", () => {
     await kv.put("k", 5);
     await kv.put("k", 6);
     expect(await take(ahead, 1)).toEqual(["put k=6@6"]);
-    await kv.limit({ historyRevisions: 1 });
+    await client.setLimits({ historyRevisions: 1 });
     const late = kv.watch({ key: "k" }, { from: 2 });
     const error = await errorFrom(late.next());
     expect(error).toBeInstanceOf(CompactedError);
@@ -273,14 +276,15 @@ it("a list filters, sorts and then limits", async () => {
 });
 
 it("a watch can start at the compaction revision, and continues when the revision is raised", async () => {
-  const { kv } = await singleNode();
+  const client = await singleNode();
+  const { kv } = client;
   for (const value of [1, 2]) await kv.put("k", value);
-  await kv.compact(2);
+  await client.compact(2);
   await expect(kv.get("k", { revision: 1 })).rejects.toBeInstanceOf(CompactedError);
-  await expect(kv.compact(3)).rejects.toMatchObject({ code: "FUTURE_REVISION" });
+  await expect(client.compact(3)).rejects.toMatchObject({ code: "FUTURE_REVISION" });
   const watch = kv.watch({ key: "k" }, { from: 2 });
   await watch.started();
-  for (const revision of [1e9, 5]) expect(await kv.raiseRevision(revision)).toEqual({ revision: 1e9 });
+  for (const revision of [1e9, 5]) expect(await client.raiseRevision(revision)).toEqual({ revision: 1e9 });
   await kv.put("k", 3);
   expect(await take(watch, 2)).toEqual(["put k=2@2", "put k=3@1000000001"]);
 });

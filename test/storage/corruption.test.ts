@@ -366,7 +366,7 @@ describe("Opening a data directory", () => {
   });
 
   it.each([
-    [21, "UNSUPPORTED_VERSION", /format 21; this version reads up to format 20/],
+    [22, "UNSUPPORTED_VERSION", /format 22; this version reads up to format 21/],
     [1, "WRONG_DIRECTORY", /written by a pre-release build/],
     [13, "WRONG_DIRECTORY", /written by a pre-release build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, code, message) => {
@@ -376,7 +376,7 @@ describe("Opening a data directory", () => {
     for (const copy of [0, 2_048, 4_096, 6_144]) {
       const length = superblock.readUInt32BE(copy + 4);
       const json = superblock.subarray(copy + 8, copy + 8 + length);
-      const changed = json.toString("utf8").replace('"format":20', `"format":${format}`);
+      const changed = json.toString("utf8").replace('"format":21', `"format":${format}`);
       superblock.set(encodeChecked([Buffer.from(changed)]), copy);
     }
     writeFileSync(path, superblock);

@@ -231,8 +231,8 @@ describe("Compaction", () => {
       Buffer.from((await batches.get(Buffer.from("m/record")))!).toString();
     await snapshotOf(store, at(2), "older");
     await snapshotOf(store, at(3), "newer");
-    expect(await record()).toContain('{"format":20,');
+    expect(await record()).toContain('{"format":21,');
     await store.compact(asIndex(2));
-    expect(await record()).toContain('{"format":20,');
+    expect(await record()).toContain('{"format":21,');
   });
 });

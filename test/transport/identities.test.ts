@@ -1,4 +1,5 @@
 /** Peer and client credentials and their rotation, on real sockets with the files of `quorate cert`. */
+
 import { once } from "node:events";
 import {
   copyFileSync,
@@ -22,6 +23,7 @@ import { clientHello, onBehalfOf } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { runCert } from "../../packages/cli/src/commands/cert/command.ts";
 import { CertificateDirectory } from "../../packages/cli/src/commands/cert/directory.ts";
+import { withPorts } from "../harness/internals.ts";
 import { authority, certificate, key } from "./certificates.ts";
 import { until } from "./harness.ts";
 import { closeAll, dialled, dialOptions, failure, listen, open, secret, side } from "./tcp.ts";
@@ -244,7 +246,7 @@ describe("a node with mutual TLS", () => {
     ] as const)
       await failure(websocketNetwork(options).dial(address, hello, dialOptions));
     const network = onBehalfOf(websocketNetwork({ tls, secret }), { kind: "peer", address: "10.0.0.8" });
-    await using relayed = connect({ endpoints: [address], network });
+    await using relayed = connect({ endpoints: [address], ...withPorts({ network }) });
     await relayed.users.add("ann");
     expect(records).toMatchObject([
       ...["anonymous", "anonymous", "certificate", "token"].map((via) => ({

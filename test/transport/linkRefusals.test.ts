@@ -103,7 +103,7 @@ describe("a refusal", () => {
     "an unknown protocol version": [
       { protocol: "98-99" },
       "VERSION",
-      /versions 98-99, but this node supports versions 10-10/,
+      /versions 98-99, but this node supports versions 11-11/,
     ],
     "a malformed version": [{ protocol: "one" }, "VERSION", /an invalid version range/],
     "a reversed version range": [{ protocol: "9-1" }, "VERSION", /an invalid version range/],

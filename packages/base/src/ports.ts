@@ -32,7 +32,7 @@ export function randomHex(random: Random, digits: number): string {
 }
 
 /** pino or the `quorate` command adds these keys to each line. An error goes under `err`, which pino serializes. */
-type ReservedLogKey = "error" | "hostname" | "level" | "msg" | "name" | "node" | "pid" | "time";
+export type ReservedLogKey = "error" | "hostname" | "level" | "msg" | "name" | "node" | "pid" | "time";
 
 export type LogFields = Readonly<Record<string, unknown> & Partial<Record<ReservedLogKey, never>>>;
 

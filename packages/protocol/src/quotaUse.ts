@@ -75,5 +75,5 @@ export function describeQuotaUses(uses: readonly QuotaUse[]): string {
     return `${bytes} bytes for ${subject} (${remedy})`;
   });
   const largest = items.length === 0 ? "" : `The largest uses are: ${items.join("; ")}. `;
-  return `${largest}Free space, or raise the quota with kv.limit() or quorate limits.`;
+  return `${largest}Free space, or raise the quota with cluster.setLimits() or quorate limits.`;
 }

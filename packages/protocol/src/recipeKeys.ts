@@ -1,8 +1,20 @@
+import { prefixRange } from "./bytes.ts";
+import type { KeyRange } from "./types.ts";
+
 /**
  * The prefix of the keys and lease names that recipes generate. Each has the form `quorate/KIND/NAME` or
  * `quorate/KIND/NAME#PART`. Access rules and namespaces apply to the text after `quorate/KIND/`.
  */
 export const recipeRoot = "quorate/";
+
+export const recipeRange: KeyRange = prefixRange(recipeRoot);
+
+/** Returns true if the range has room for both the records of recipes and other keys. It must then not be deleted. */
+export function spansRecipes({ from, to }: KeyRange): boolean {
+  const endsAfter = to === "" || to > recipeRange.to;
+  if (from < recipeRange.from) return endsAfter || to > recipeRange.from;
+  return from < recipeRange.to && endsAfter;
+}
 
 /** Separates NAME from PART. If a recipe uses parts, NAME must not contain this character. */
 export const recipeSeparator = "#";

@@ -13,10 +13,11 @@ export interface RunProgress {
   readonly id: string;
   readonly scheduledMs: number;
   readonly startedMs: number;
+  /** The number of attempts so far. One that crashed or was handed over does not count. */
   readonly attempts: number;
   /** The number of attempts in which the job threw or timed out. */
   readonly failures: number;
-  /** The number of attempts that ended with their process or its lease. The sixth fails the run. */
+  /** How often the job ended with its process or its lease. The sixth time fails the run. */
   readonly crashes: number;
 }
 
@@ -25,7 +26,7 @@ export interface ActiveRun extends RunProgress {
   /** True from the start of an attempt until its end is recorded. */
   readonly isRunning: boolean;
   /** When the next attempt is due, if the run waits for a retry. */
-  readonly retryMs: number | null;
+  readonly retryAtMs: number | null;
 }
 
 export interface StoredRun extends ActiveRun {
@@ -53,7 +54,7 @@ export interface RunRecord extends RunProgress {
 
 export interface ScheduleInfo {
   readonly name: string;
-  /** The cron expression of the latest call of `cluster.schedule` on any replica. */
+  /** The cron expression or interval of the latest call of `cluster.schedule` on any replica. */
   readonly cron: string;
   /** The time zone of that call. */
   readonly timeZone: string;
@@ -181,7 +182,7 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     state.crashesInRow,
     ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
     ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
-    ...active.flatMap((run) => [run?.crashesIfHit, run?.retryMs ?? 0]),
+    ...active.flatMap((run) => [run?.crashesIfHit, run?.retryAtMs ?? 0]),
     ...runStatuses.map((status) => totals?.[status]),
   ];
   return (

@@ -15,6 +15,7 @@ export type {
   RaftRequests,
   RaftStatus,
   ReadPoint,
+  SnapshotEvent,
   SnapshotStatus,
   TransferOptions,
   TransferResult,

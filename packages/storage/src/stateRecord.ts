@@ -19,7 +19,7 @@ import {
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked } from "./bytes.ts";
 
-export const recordFormat = 20;
+export const recordFormat = 21;
 
 /**
  * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 to 3, with or

@@ -137,7 +137,7 @@ function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {
 export const clientRole = "client";
 
 /** The client protocol versions that this release supports. */
-export const clientVersions: VersionRange = { min: 6, max: 6 };
+export const clientVersions: VersionRange = { min: 7, max: 7 };
 
 export function clientHello(versions: VersionRange = clientVersions): Hello {
   return {

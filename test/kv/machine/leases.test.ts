@@ -147,12 +147,13 @@ describe("the queue", () => {
     expect(holderOf("x")).toBe(c.id);
   });
 
-  it("lets a waiter of higher priority request a handover", () => {
+  it("lets a waiter request a handover from a lower priority, and outside an election from an equal one", () => {
     a.acquire("x", { priority: 1 });
-    b.acquire("x", { priority: 1, requestHandover: true });
+    b.acquire("x", { priority: 0, requestHandover: true });
+    b.acquire("x", { priority: 1, requestHandover: true, isElection: true });
     c.acquire("x", { priority: 2 });
     expect(getLease(log.state, "x").handover).toBe(false);
-    c.acquire("x", { priority: 2, requestHandover: true });
+    c.acquire("x", { priority: 1, requestHandover: true });
     expect(getLease(log.state, "x").handover).toBe(true);
     expect(leaseSetOf(log.state, a.id)?.leases[0]).toMatchObject({ handover: true, ending: "none" });
   });

@@ -156,7 +156,8 @@ class Model {
       item !== undefined && taken.length < max && !this.isPaused;
       item = this.first(session, workers)
     ) {
-      if (item.attempts > 0 && rankOf(item, session) > 0) item.newest = Math.max(session, ...workers);
+      if (item.attempts + item.crashes > 0 && rankOf(item, session) > 0)
+        item.newest = Math.max(session, ...workers);
       Object.assign(item, { term, session, attempts: item.attempts + 1, isInnocent: false });
       this.move(item, "inFlight", visibilityTimeoutMs);
       taken.push(item);
@@ -171,7 +172,7 @@ class Model {
       item.attempts -= 1;
       if (delayMs > 0) this.retry(item, delayMs);
       else this.move(item, "ready");
-    } else if (answer === "fail" || item.attempts - item.crashes >= maxAttempts) this.move(item, "dead");
+    } else if (answer === "fail" || item.attempts >= maxAttempts) this.move(item, "dead");
     else {
       countFailure(item);
       this.retry(item, delayMs);
@@ -182,7 +183,10 @@ class Model {
     this.nowMs += ms;
     this.items = this.items.filter(({ state, dueMs }) => state !== "dead" || dueMs >= this.nowMs);
     for (const item of this.items.filter(({ dueMs }) => dueMs < this.nowMs)) {
-      if (item.state === "inFlight") countFailure(item);
+      if (item.state === "inFlight") {
+        countFailure(item);
+        item.attempts -= 1;
+      }
       if (item.state === "delayed") this.retry(item, 0);
       else if (++item.crashes === maxCrashes) this.move(item, "dead");
       else {
@@ -308,7 +312,22 @@ const operatorStep: Step = (fixture, model, random) => {
   }
 };
 
+/** No lease is held, so the model must not change. */
+const staleStep: Step = (fixture, model, random) => {
+  const all = { name, from: 0, to: 0 };
+  const command = random.pick<Command>([
+    send,
+    { kind: "cancelMessage", name, message: { kind: "id", id: model.items[0]?.id ?? 1 } },
+    { kind: "pauseQueue", name, isPaused: !model.isPaused },
+    { kind: "redriveMessages", ...all },
+    { kind: "purgeMessages", ...all, state: random.pick(messageStates) },
+  ]);
+  const fence = { name: "lock", term: 1 };
+  expect(fixture.run({ ...command, fence } as Command)).toEqual({ kind: "staleFence", term: 0 });
+};
+
 const steps = [
+  staleStep,
   sendStep,
   sendStep,
   receiveStep,
@@ -335,12 +354,12 @@ itWithSeeds("behaves like the model, also after a restore", { count: 4, sizes: [
     );
     const expected = messageStates.map((each) => model.items.filter((item) => model.stateOf(item) === each));
     const text = (lists: (readonly { id: number; attempts: number }[])[]) =>
-      JSON.stringify(lists, ["id", "attempts"]);
+      JSON.stringify(lists, ["id", "attempts", "crashes"]);
     expect(text(stored), `step ${model.step}`).toBe(text(expected));
     for (const id of ownIds)
       expect(selectMessage(state, name, { kind: "deduplicationId", id })?.id).toBe(model.ownerOf(id)?.id);
     expect(state.bytes === 0).toBe(model.items.length + model.acked.size === 0 && !model.isPaused);
-    expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThan(maxAttempts + maxCrashes);
+    expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThanOrEqual(maxAttempts);
     if (view === undefined) continue;
     const copy = restoredCopy(state);
     expect([hashState(view), hashState(copy)]).toEqual([hash, hashState(state)]);

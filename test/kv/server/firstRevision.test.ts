@@ -3,6 +3,7 @@ import { createMachineHost } from "@quorate/kv";
 import { type JoinOptions, join } from "@quorate/node";
 import { encodeProposal } from "@quorate/protocol";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { withPorts } from "../../harness/internals.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { ClientWire, connect, serverOf } from "../harness/clientWire.ts";
 import { FakeRaftNode } from "../harness/fakeRaftNode.ts";
@@ -12,7 +13,12 @@ const first = 3_277_440_000_000;
 const clockAt = (timeMs: number) => ({ ...systemClock(), wallMs: () => timeMs });
 
 async function termOf(options: Partial<JoinOptions>, timeMs = wallMs): Promise<number> {
-  await using cluster = await join({ id: "a", clock: clockAt(timeMs), requestTimeoutMs: 30_000, ...options });
+  await using cluster = await join({
+    id: "a",
+    ...withPorts({ clock: clockAt(timeMs) }),
+    requestTimeoutMs: 30_000,
+    ...options,
+  });
   await using lease = await cluster.lease.acquire("job");
   return lease.term;
 }
@@ -46,7 +52,7 @@ describe("a new cluster", () => {
   });
 
   it("continues a watch and a read of the empty store", async () => {
-    await using cluster = await join({ id: "a", clock: clockAt(wallMs) });
+    await using cluster = await join({ id: "a", ...withPorts({ clock: clockAt(wallMs) }) });
     const { revision } = await cluster.kv.list({ prefix: "" });
     await cluster.kv.put("k", 1);
     const events = cluster.kv.watch({ key: "k" }, { from: revision + 1 })[Symbol.asyncIterator]();

@@ -1,4 +1,5 @@
 /** Clients behind a real round-robin TCP proxy, and the memory bounds of relayed connections. */
+
 import { connect as connectTcp } from "node:net";
 import { type Channel, type ChannelHandlers, type Hello, type Network, Scheduler } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
@@ -11,6 +12,7 @@ import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Accounts } from "../../../packages/kv/src/server/access/accounts.ts";
 import { Relays } from "../../../packages/kv/src/server/connections/relays.ts";
+import { withPorts } from "../../harness/internals.ts";
 import { until } from "../../harness/real/waiting.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 import { closeAll, dialOptions, secret, server } from "../../transport/tcp.ts";
@@ -55,7 +57,7 @@ describe("a client behind a load balancer", () => {
           ? real.dial(to, { ...hello, ...forged }, options)
           : Promise.reject(new Error("No route.")),
     };
-    return connect({ endpoints: [balancer], network, requestTimeoutMs });
+    return connect({ endpoints: [balancer], ...withPorts({ network }), requestTimeoutMs });
   }
 
   it("keeps the permissions of its user", async () => {

@@ -74,9 +74,9 @@ it.each([1, 20_000])(
 
 describe("a hello", () => {
   it("with an unsupported version is rejected with both version ranges", () => {
-    const answer = server.accept(clientHello({ min: 7, max: 9 }), { kind: "open" });
+    const answer = server.accept(clientHello({ min: 8, max: 9 }), { kind: "open" });
     expect(answer).toMatchObject({ kind: "refuse", code: "VERSION" });
-    expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*6-6/);
+    expect(answer.kind === "refuse" && answer.reason).toMatch(/8-9.*7-7/);
   });
 
   it("with an unknown role is rejected", () => {

@@ -2,10 +2,12 @@
  * Random input on real sockets, in both directions. The runner fails on any uncaught exception or unhandled rejection.
  * An exception that the transport contained shows as an error in the log, which these tests also reject.
  */
+
 import { connect as connectTcp } from "node:net";
 import { type Channel, type Logger, type Network, QuorateError, silentLogger } from "@quorate/base";
 import { connect } from "@quorate/client";
 import { join } from "@quorate/node";
+import { raftStatusOf } from "@quorate/node/internal";
 import { encodeProposal, type Request } from "@quorate/protocol";
 import { websocketNetwork } from "@quorate/transport";
 import { clientHello, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
@@ -13,6 +15,7 @@ import fc from "fast-check";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it } from "vitest";
 import { encodeFrame } from "../../../packages/transport/src/codec/frame.ts";
+import { withPorts } from "../../harness/internals.ts";
 import { hasFixedSeeds } from "../../harness/settings.ts";
 import { proposals, requests, responses } from "../../protocol/arbitraries.ts";
 import { authority, certificate, key } from "../../transport/certificates.ts";
@@ -157,14 +160,17 @@ describe("random messages from a member", () => {
         if (hello.role === "peer") link = result.channel;
         return result;
       };
-      await using a = await join({ ...options, id: "a", network: real });
-      await using _b = await join({ ...options, id: "b", network: { ...real, dial } });
+      await using a = await join({ ...options, id: "a", ...withPorts({ network: real }) });
+      await using _b = await join({ ...options, id: "b", ...withPorts({ network: { ...real, dial } }) });
       await until(() => a.node.status().leader !== undefined, "a leader");
-      const { term } = a.node.status();
+      const { term } = raftStatusOf(a.node);
       // A node ignores messages from older terms.
       batch.sort((x, y) => ("term" in x ? x.term : 0) - ("term" in y ? y.term : 0));
       for (const message of batch) link?.send(encodeFrame(0, [message]));
-      await until(() => a.node.status().term > term || a.node.status().standing === "closed", "an effect");
+      await until(
+        () => raftStatusOf(a.node).term > term || a.node.status().standing === "closed",
+        "an effect",
+      );
     }
   });
 });
@@ -213,7 +219,7 @@ describe("a client", () => {
       while (replacements.length > 0) {
         await using client = connect({
           endpoints: [cluster.node.address],
-          network: { ...real, dial },
+          ...withPorts({ network: { ...real, dial } }),
           logger,
         });
         const options = { signal: AbortSignal.timeout(200) };

@@ -9,7 +9,7 @@ const patient = { timeoutMs: 20_000 };
 async function slowLeader(world: VirtualWorld) {
   const app = world.connect("app");
   await app.kv.put("key", 0);
-  const { leader, term } = await app.status();
+  const { leader, raftTerm: term } = await app.status();
   const name = leader as string;
   await world.node(name).kv.put("key", 1);
   world.inject({ kind: "slowLink", node: name, bytesPerSecond: 625_000 });
@@ -21,7 +21,7 @@ it("writes and reads a large value without an election or a retry", () =>
     const { app, term } = await slowLeader(world);
     await app.kv.put("key", large);
     expect((await app.kv.get("key"))?.bytes.length).toBe(large.length);
-    expect((await app.status()).term).toBe(term);
+    expect((await app.status()).raftTerm).toBe(term);
   }));
 
 it("writes a large value through a relay", () =>

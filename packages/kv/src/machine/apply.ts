@@ -33,6 +33,7 @@ import { grantToWaiters } from "./leaseWaiters.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
 import { queueHandlers } from "./queue/handlers.ts";
+import { currentTermOf, holdsLease } from "./reads.ts";
 import { endDeadSessions, sessionHandlers } from "./sessions.ts";
 import {
   type AppliedEntry,
@@ -131,6 +132,9 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Steps<App
 }
 
 function* runCommand(context: ApplyContext, command: Command): Steps<CommandResult> {
+  // The fence comes first, because any other condition is irrelevant to a client that has lost its lease.
+  if ("fence" in command && command.fence !== undefined && !holdsLease(context.state, command.fence))
+    return { kind: "staleFence", term: currentTermOf(context.state, command.fence.name) };
   const { bytes, access } = context.state;
   const keyBytes = sharedKeyBytes(context.state);
   let result: CommandResult | undefined;

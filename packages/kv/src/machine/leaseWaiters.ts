@@ -191,6 +191,7 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
     term: entryRevision(context),
     claimed: isClaimed || isSame(context.sender, first),
     fromMs: context.timeMs,
+    handover: first.handover || leases.some(({ queue }) => queue.some((waiter) => asksFor(waiter, first))),
   };
   for (const lease of leases) {
     invariant(hasRoom(lease, grant.capacity), "a lease is granted only if it has room");
@@ -203,6 +204,12 @@ export function grantTo(context: ApplyContext, first: Acquisition, isClaimed = f
     });
   }
   addToSession(context, grant);
+}
+
+/** Candidates of equal priority all request handovers, so they would pass the leadership around forever. */
+export function asksFor(waiter: Acquisition, holder: Acquisition): boolean {
+  if (!waiter.requestHandover || isSame(waiter, holder)) return false;
+  return waiter.isElection ? waiter.priority > holder.priority : waiter.priority >= holder.priority;
 }
 
 function slotOf({ grants }: LeaseState, { term }: Acquisition): number {

@@ -35,8 +35,10 @@ export interface Message {
   readonly keyRevision: number;
   /** Orders the deliveries of the queue: the revision at which the message became due. */
   readonly dueRevision: number;
+  /** The limit that the sender has chosen, if any. */
+  readonly maxAttempts: number | undefined;
   readonly attempts: number;
-  /** How many of the attempts ended without an answer. */
+  /** How many deliveries ended without an answer. They do not count as attempts. */
   readonly crashes: number;
   /** The crashes since the application last answered the message, or since an innocent delivery. */
   readonly crashesInRow: number;
@@ -170,6 +172,7 @@ function hashOfMessage(message: Message): number {
   const counts = [id, keyRevision, dueRevision, attempts, crashes, message.atMs, timer?.dueMs ?? 0];
   const others = [hashOfKey(state), hashOfKey(reason), delivery?.term ?? 0];
   others.push(message.crashesInRow, message.crashedMs, Number(message.isLastChance));
+  others.push(message.maxAttempts ?? 0);
   if (delivery?.isReplaced) others.push(1);
   const hash = message.failedBy.reduce(mixNumber, mixNumber(message.hash, message.newSessionsFrom));
   return others.reduce(mixNumber, counts.reduce(mixNumber, hash));

@@ -28,9 +28,11 @@ import {
   maxTransactionVisits,
   maxValueBytes,
   type OpOf,
+  recipeRoot,
   resultBytes,
   type StoredKeyValue,
   sequenceSuffix,
+  spansRecipes,
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
@@ -111,6 +113,12 @@ const sequenceKeyInUse: CommandResult = {
 const sequenceKeyDeleted: CommandResult = {
   kind: "malformed",
   reason: "The transaction deletes a sequence key that it creates.",
+};
+
+/** Quorate's client never sends such a range. etcd's clients may, and are refused only if a record would be lost. */
+const recipesDeleted: CommandResult = {
+  kind: "malformed",
+  reason: `The range includes the records of Quorate's recipes, under "${recipeRoot}". Delete a narrower range.`,
 };
 
 /**
@@ -408,12 +416,14 @@ function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Steps<Tran
   const [created] = plan.sequenceKeys.getPairOrNextHigher(isRange ? op.range.from : op.key) ?? [];
   if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key))
     plan.refusal = sequenceKeyDeleted;
+  const sparesRecipes = isRange && spansRecipes(op.range);
   const deleted: PairRecord[] = [];
   for (const before of isRange ? plan.state.pairs.records(op.range) : [plan.state.pairs.record(op.key)]) {
     if (before === undefined || refusalOf(plan) !== undefined) break;
     if (isRange) plan.deletes += keyWeight(before.key);
     else plan.visits += visitsFor(before.key.length);
     if (plan.pending.has(before.key)) continue;
+    if (sparesRecipes && before.key.startsWith(recipeRoot)) plan.refusal = recipesDeleted;
     addWrite(plan, { key: before.key, before, put: undefined });
     if (op.previous && deleted.length === maxListLimit) plan.refusal = previousTooLarge;
     if (deleted.push(before) % plan.state.thresholds.keysPerStep === 0) yield;

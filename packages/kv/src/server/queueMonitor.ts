@@ -83,12 +83,12 @@ export class QueueMonitor {
   }
 
   /** Returns for how long a worker could have received the oldest ready message, which excludes a pause. */
-  backlogMs({ name, isPaused, oldestReadyAgeMs }: Omit<QueueReport, "waiting">, nowMs: number): number {
+  backlogMs({ name, isPaused, oldestReadyAgeMs }: Omit<QueueReport, "idleWorkers">, nowMs: number): number {
     return isPaused ? 0 : Math.min(oldestReadyAgeMs, nowMs - (this.#byName.get(name)?.resumedMs ?? 0));
   }
 
   /** An unknown name is reported as an empty queue. Only the leader knows who waits. */
-  report(name: ByteString, nowMs: number): Omit<QueueReport, "waiting"> {
+  report(name: ByteString, nowMs: number): Omit<QueueReport, "idleWorkers"> {
     const { messages, readyByAge, isPaused = false } = this.#store.queues.byName.get(name) ?? {};
     const activity = this.#byName.get(name);
     const oldest = readyByAge?.minKey();

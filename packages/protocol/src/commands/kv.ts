@@ -28,11 +28,13 @@ export const expiryField = struct({ ttlMs: keyTtlField });
 /** Specifies when a key expires. */
 export type KeyExpiry = ValueOf<typeof expiryField>;
 
+/** The command takes effect only if this lease grant is still in force. Otherwise its result is `staleFence`. */
+export const fenceField = optional(leaseRef);
+
 const keyWrite = {
   condition: conditionField,
   key: keyField,
-  /** The write takes effect only if this lease grant is still in force. */
-  fence: optional(leaseRef),
+  fence: fenceField,
 };
 
 const put = {

@@ -67,8 +67,10 @@ export const grantFields = {
   data: leaseData,
   /** How long the lease stays unavailable if it is lost instead of released. */
   lockDelayMs: integer(0, maxLockDelayMs),
-  /** Only affects the metrics, which always include an election. */
+  /** The metrics always include an election, and its candidates do not ask their equals for a handover. */
   isElection: flag,
+  /** While this request waits, each holder whose priority is not higher is asked to hand the lease over. */
+  requestHandover: boolean,
 };
 
 export type GrantFields = Shape<typeof grantFields>;
@@ -77,8 +79,6 @@ const acquire = struct({
   ...grantFields,
   /** Joins the queue if the lease cannot be granted now. */
   wait: boolean,
-  /** Asks a lower-ranked holder to hand the lease over. */
-  requestHandover: boolean,
   /** Revokes the lease of a lower-ranked holder. */
   preempt: flag,
   /** Requests a shared grant, and sets the maximum number of holders. Shared and exclusive grants never overlap. */
@@ -130,13 +130,18 @@ export const leaseCommands = {
   }),
   /**
    * Revokes a lease. With `force`, the next waiter gets the lease immediately, possibly before the holder learns of the
-   * revocation.
+   * revocation. With `ifTerm`, only the grant with that term is affected.
    */
   breakLease: command({
     opcode: 16,
     since: 1,
     access: "admin",
-    fields: { force: boolean, afterMs: integer(0, maxBreakAfterMs), name: leaseNameField },
+    fields: {
+      force: boolean,
+      afterMs: integer(0, maxBreakAfterMs),
+      name: leaseNameField,
+      ifTerm: optional(positive),
+    },
   }),
   /** Asks the holder to finish its work and release the lease. */
   requestHandover: command({

@@ -1,7 +1,8 @@
 /** Wraps a command of an application-defined state machine for the Raft log. */
 import { byteArray, byteString, integer, nonNegative, optional, positive } from "@quorate/base/pure";
 import { maxIdChars, maxValueBytes } from "../limits.ts";
-import { mayRead, mayWrite } from "../requirements.ts";
+import { mayFence, mayRead, mayWrite } from "../requirements.ts";
+import { fenceField } from "./kv.ts";
 import { command, proposalTerm } from "./row.ts";
 
 const name = byteString(1, maxIdChars);
@@ -16,7 +17,7 @@ export const machineCommands = {
   machineCommand: command({
     opcode: 65,
     since: 1,
-    access: ({ name }) => [mayRead(name), mayWrite(name)],
+    access: ({ name, fence }) => [mayRead(name), mayWrite(name), ...mayFence(fence)],
     fields: {
       name,
       version: positive,
@@ -27,6 +28,7 @@ export const machineCommands = {
        * the command is rejected if its version is lower. Default there: the highest version of the earlier commands.
        */
       minVersion: optional(positive),
+      fence: fenceField,
     },
   }),
   /**

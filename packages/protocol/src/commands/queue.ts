@@ -28,9 +28,9 @@ import {
   pairOverheadBytes,
 } from "../limits.ts";
 import { recipeKey, recipeSeparator } from "../recipeKeys.ts";
-import { mayWrite, type Requirement } from "../requirements.ts";
-import { type ByteString, holderField, type KeyRange, valueFormat } from "../types.ts";
-import { keyTtlField } from "./kv.ts";
+import { mayFence, mayWrite, type Requirement } from "../requirements.ts";
+import { type ByteString, holderField, type KeyRange, type LeaseRef, valueFormat } from "../types.ts";
+import { fenceField, keyTtlField } from "./kv.ts";
 import { command } from "./row.ts";
 
 /** Each state is stored and sent as its index in this list. */
@@ -78,15 +78,22 @@ export function queueRange(name: ByteString): KeyRange {
   return prefixRange(recipeKey("queue", name, ""));
 }
 
-function access({ name }: { readonly name: ByteString }): readonly Requirement[] {
-  return [mayWrite(queueRange(name))];
+function access({
+  name,
+  fence,
+}: {
+  readonly name: ByteString;
+  readonly fence?: LeaseRef | undefined;
+}): readonly Requirement[] {
+  return [mayWrite(queueRange(name)), ...mayFence(fence)];
 }
 
 const name = queueNameField;
+const fence = fenceField;
 /** A command for a delivery has no effect unless the message is in flight with this term. */
 const delivery = { name, id: positive, term: positive };
 /** The messages with `from` ≤ id ≤ `to`. If `to` is 0, the range ends at the current revision. */
-const idRange = { name, from: nonNegative, to: nonNegative };
+const idRange = { name, from: nonNegative, to: nonNegative, fence };
 
 export const queueCommands = {
   sendMessage: command({
@@ -97,6 +104,8 @@ export const queueCommands = {
       name,
       ...bodyFields,
       maxMessages: positive,
+      /** Applies unless the receiver has chosen a limit too. */
+      maxAttempts: optional(positive),
       orderingKey: optional(messageKeyField),
       deduplication: optional(deduplicationField),
       delayMs: optional(keyTtlField),
@@ -104,6 +113,7 @@ export const queueCommands = {
       atMs: optional(nonNegative),
       /** The message takes the deduplication id, and the message that had it is not delivered again. */
       replace: flag,
+      fence,
     },
   }),
   /** Takes up to `max` messages and never waits. Requires a session. */
@@ -116,6 +126,8 @@ export const queueCommands = {
       max: integer(1, maxReceiveMessages),
       visibilityTimeoutMs: keyTtlField,
       maxAttempts: positive,
+      /** The application has not chosen `maxAttempts`, so the limit of a message comes first. */
+      isDefault: flag,
       /** A message becomes a dead letter when this many of its deliveries have ended without an answer. */
       maxCrashes: positive,
       /** The limits of the random delay after the first crash in a row, the second, and so on. The last one repeats. */
@@ -153,8 +165,13 @@ export const queueCommands = {
     },
   }),
   /** Deletes a message, unless it is in flight. Also frees a deduplication id that has outlived its message. */
-  cancelMessage: command({ opcode: 104, since: 1, access, fields: { name, message: messageSelectorField } }),
-  pauseQueue: command({ opcode: 105, since: 1, access, fields: { name, isPaused: boolean } }),
+  cancelMessage: command({
+    opcode: 104,
+    since: 1,
+    access,
+    fields: { name, message: messageSelectorField, fence },
+  }),
+  pauseQueue: command({ opcode: 105, since: 1, access, fields: { name, isPaused: boolean, fence } }),
   redriveMessages: command({ opcode: 106, since: 1, access, fields: idRange }),
   purgeMessages: command({ opcode: 107, since: 1, access, fields: { ...idRange, state: messageStateField } }),
 };

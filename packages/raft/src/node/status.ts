@@ -299,7 +299,7 @@ const refusalWarningMs = 20_000;
 const otherClusterRemedy =
   "If there should be only one, back up both, stop the nodes of the cluster that lacks your data, and start them with " +
   "empty data directories. After a restore or rebuild, those are usually the old nodes. If the cluster that you keep has " +
-  "the lower revision, call kv.raiseRevision() with the higher one, so that new fencing tokens exceed those of both. " +
+  "the lower revision, call cluster.raiseRevision() with the higher one, so that new fencing tokens exceed those of both. " +
   "If there should be two, give each its own addresses and node ids. " +
   `This warning ends ${refusalWarningMs / 1_000} s after the last contact.`;
 

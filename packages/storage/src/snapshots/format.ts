@@ -32,7 +32,7 @@ import {
   parseJson,
 } from "../stateRecord.ts";
 
-export const snapshotFormat = 20;
+export const snapshotFormat = 21;
 
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");

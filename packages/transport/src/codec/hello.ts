@@ -10,7 +10,7 @@ export interface VersionRange {
 }
 
 /** The peer protocol versions that this release supports. */
-export const peerVersions: VersionRange = { min: 10, max: 10 };
+export const peerVersions: VersionRange = { min: 11, max: 11 };
 
 /** Formats a range for a hello, for example `1-3`. */
 export function formatVersions(range: VersionRange): string {

@@ -1,7 +1,7 @@
 /**
  * The hello that members exchange when they connect:
  *
- *     role=peer  protocol=10-10  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
+ *     role=peer  protocol=11-11  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
  *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  cluster-version=1  to=b
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.

@@ -22,7 +22,7 @@ export interface History {
 }
 
 // Revisions are near those that the store reaches.
-const key = fc.constantFrom("a", "b", "a\0", "\u00ff");
+const key = fc.constantFrom("a", "b", "a\0", "quorate/a", "\u00ff");
 const condition = fc.oneof(
   fc.constantFrom({ kind: "none" } as const, { kind: "absent" } as const),
   fc.record({ kind: fc.constant("revision" as const), revision: fc.nat(12) }),
@@ -33,7 +33,12 @@ const number = fc
   .constantFrom("0", "-0", "9", "10", "010", "9.5", "1e1", "-2", "-10")
   .map((text) => bytesOf(text));
 const value = fc.oneof(number, fc.uint8Array({ maxLength: 3 }));
-const range = fc.constantFrom({ from: "a", to: "b" }, { from: "", to: "" }, { from: "a\0", to: "a" });
+const range = fc.constantFrom(
+  { from: "a", to: "b" },
+  { from: "", to: "" },
+  { from: "a\0", to: "a" },
+  { from: "quorate/", to: "quorate0" },
+);
 const operator = fc.constantFrom(...compareOperators);
 const compare: fc.Arbitrary<Compare> = fc.oneof(
   fc.record({

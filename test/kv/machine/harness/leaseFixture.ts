@@ -6,6 +6,7 @@ interface AcquireOptions {
   readonly wait?: boolean;
   readonly priority?: number;
   readonly requestHandover?: boolean;
+  readonly isElection?: true;
   readonly lockDelayMs?: number;
   readonly preempt?: true;
   readonly capacity?: number;

@@ -13,6 +13,8 @@ interface ModelAcquire {
   readonly priority: number;
   readonly at: number;
   readonly lockDelayMs: number;
+  /** The highest priority of a holder that this acquire asks for a handover while it waits. */
+  readonly asksUpTo: number;
   term: number;
   claimed: boolean;
   ending: "" | "revoked" | "preempted";
@@ -89,11 +91,9 @@ export class LeaseModel {
     if (command.kind !== "acquireLease" || result.kind !== "nothing") return result;
     const acquire = this.acquires.find(({ at }) => at === this.#serial) as ModelAcquire;
     if (acquire.term > 0) return { kind: "leaseGranted", term: acquire.term };
-    if (command.requestHandover) {
-      for (const name of acquire.names) {
-        const holder = this.holder(name);
-        if (holder !== undefined && byRank(acquire, holder) < 0) holder.handover = true;
-      }
+    for (const name of acquire.names) {
+      const holder = this.holder(name);
+      if (holder !== undefined && holder.priority <= acquire.asksUpTo) holder.handover = true;
     }
     const lines = acquire.names.map((name) =>
       [this.holder(name) ?? [], this.waiting(name).slice(0, this.waiting(name).indexOf(acquire))].flat(),
@@ -242,6 +242,7 @@ export class LeaseModel {
       priority: command.priority,
       at,
       lockDelayMs: command.lockDelayMs,
+      asksUpTo: command.requestHandover ? command.priority - Number(command.isElection ?? false) : -Infinity,
       term: 0,
       claimed: false,
       ending: "",
@@ -262,8 +263,10 @@ export class LeaseModel {
     this.#remove((one) => holders.includes(one) && !one.claimed, "unclaimed");
   }
 
-  #break({ name, afterMs, force }: Extract<Command, { kind: "breakLease" }>): CommandResult {
+  #break({ name, afterMs, force, ifTerm }: Extract<Command, { kind: "breakLease" }>): CommandResult {
     const holder = this.holder(name);
+    if (ifTerm !== undefined && ifTerm !== this.lastTerms.get(name))
+      return { kind: "leaseNotHeld", term: holder?.term ?? 0 };
     if (holder === undefined) {
       if (!this.delayed.delete(name)) return { kind: "leaseNotHeld", term: 0 };
       return { kind: "leaseDone", term: this.lastTerms.get(name) as number };
@@ -350,6 +353,8 @@ export class LeaseModel {
       this.#raise();
       acquire.term = this.revision;
       acquire.claimed = acquire.at === serial;
+      const behind = acquire.names.flatMap((name) => this.waiting(name));
+      acquire.handover = behind.some(({ asksUpTo }) => acquire.priority <= asksUpTo);
       for (const name of acquire.names) this.lastTerms.set(name, acquire.term);
     }
   }

@@ -165,6 +165,11 @@ export class StoreModel {
           pairs,
           op.kind === "delete" ? { from: op.key, to: `${op.key}\0` } : op.range,
         );
+        const isInside =
+          op.kind === "delete" ||
+          (op.range.from >= "quorate/" && op.range.to <= "quorate0" && op.range.to !== "");
+        if (!isInside && previous.some(({ key }) => key.startsWith("quorate/")))
+          this.#refusal ??= `The range includes the records of Quorate's recipes, under "quorate/". Delete a narrower range.`;
         for (const { key } of previous) writes.set(key, undefined);
         return { kind: "deleted", count: previous.length, ...(op.previous && { previous }) };
       }

@@ -12,6 +12,7 @@ import {
   type Proposal,
   prefixRange,
   type Requirement,
+  recipeRange,
   recipeRoot,
   textOfByteString,
   type User,
@@ -19,7 +20,6 @@ import {
 import { type AccessState, type Acquisition, grantOf, type SessionState, type StoreState } from "../state.ts";
 import { candidateFor, overlaps, prefixesOf } from "./prefixes.ts";
 
-const recipeRange = prefixRange(recipeRoot);
 /**
  * The maximum nesting depth of recipe keys. The key of one recipe can contain the key or lease name of another recipe.
  * For example, the key of a checkpoint contains the name of a shard's lease.

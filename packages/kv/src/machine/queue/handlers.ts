@@ -166,7 +166,7 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
 }
 
 function newMessage(context: ApplyContext, name: ByteString, command: CommandOf<"sendMessage">): Message {
-  const { value, format, orderingKey, deduplication, atMs = 0 } = command;
+  const { value, format, orderingKey, deduplication, maxAttempts, atMs = 0 } = command;
   const id = context.state.revision + 1;
   return {
     name,
@@ -179,6 +179,7 @@ function newMessage(context: ApplyContext, name: ByteString, command: CommandOf<
     deduplication,
     keyRevision: id,
     dueRevision: id,
+    maxAttempts,
     attempts: 0,
     crashes: 0,
     crashesInRow: 0,
@@ -220,12 +221,12 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     const isFull = messages.length >= command.max || (messages.length > 0 && bytes > maxMessageBytes);
     if (message === undefined || received === undefined || isFull || refusal !== undefined)
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
-    const { attempts, crashesInRow } = message;
+    const { attempts, crashes, crashesInRow } = message;
     const delivery = {
       term: entryRevision(context),
       session,
       holder,
-      maxAttempts,
+      maxAttempts: (command.isDefault && message.maxAttempts) ?? maxAttempts,
       retentionMs,
       maxCrashes,
       maxCrashDelayMs: crashDelayLimitMs(command.crashDelaysMs, crashesInRow + 1),
@@ -235,7 +236,7 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     };
     const timer = timerOf(context, message, visibilityTimeoutMs);
     // If no unsuspected worker was left for a retry, the present workers are the best ones to try.
-    const isNewRound = attempts > 0 && suspicionOf(session, message) > 0;
+    const isNewRound = attempts + crashes > 0 && suspicionOf(session, message) > 0;
     const newSessionsFrom = isNewRound ? Math.max(session, ...receiver.workers) + 1 : message.newSessionsFrom;
     const delivered = { attempts: attempts + 1, newSessionsFrom, delivery, timer };
     change(context, message, { ...message, state: "inFlight", ...delivered });
@@ -277,7 +278,7 @@ function settleMessage(context: ApplyContext, command: CommandOf<"settleMessage"
   else if (answer === "release") {
     const released = { ...ready(message), attempts: Math.max(0, message.attempts - 1), crashesInRow };
     change(context, message, delayMs === 0 ? released : due(context, released, delayMs));
-  } else if (answer === "fail" || message.attempts - message.crashes >= message.delivery.maxAttempts) {
+  } else if (answer === "fail" || message.attempts >= message.delivery.maxAttempts) {
     change(context, message, dead(context, { ...message, reason }, message.delivery));
     if (!message.delivery.isReplaced) return { kind: "messageChanged", outcome: "dead" };
   } else {
@@ -361,6 +362,7 @@ function countCrash(context: ApplyContext, message: Message, reason: ByteString)
   const crashesInRow = delivery.isInnocent ? 0 : message.crashesInRow + 1;
   const crashed = {
     ...message,
+    attempts: Math.max(0, message.attempts - 1),
     crashes,
     crashesInRow,
     crashedMs: context.timeMs,

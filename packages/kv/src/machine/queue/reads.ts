@@ -42,9 +42,9 @@ export function selectMessage(
 }
 
 export function reportOf(message: Message): MessageReport {
-  const { id, value, format, attempts, reason, atMs, state, delivery } = message;
+  const { id, value, format, attempts, crashes, reason, atMs, state, delivery } = message;
   const holder = delivery?.holder ?? "";
-  return { id, value, format, attempts, reason, atMs, holder, state, ...keysOf(message) };
+  return { id, value, format, attempts, crashes, reason, atMs, holder, state, ...keysOf(message) };
 }
 
 export function keysOf(message: Message): Pick<MessageReport, "orderingKey" | "deduplicationId"> {

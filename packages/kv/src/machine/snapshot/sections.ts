@@ -523,6 +523,7 @@ const messages = section({
     deduplication: orUndefined(deduplicationField),
     keyRevision: positive,
     dueRevision: positive,
+    maxAttempts: orUndefined(positive),
     attempts: integer(0, maxStartRevision),
     crashes: integer(0, maxStartRevision),
     crashesInRow: integer(0, maxStartRevision),

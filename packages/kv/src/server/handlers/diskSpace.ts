@@ -17,7 +17,7 @@ const maxFinishingAttempts = 8;
 const finishingAttempts = new WeakMap<object, number>();
 
 const remedy =
-  "Free space or enlarge the volume, or delete keys and then call kv.compact() or lower historyBytes.";
+  "Free space or enlarge the volume, or delete keys and then call cluster.compact() or lower historyBytes.";
 const lastRemedy = "Free space or enlarge the volume.";
 
 /** Returns the error for a proposal of `bytes` that the disks have no room for. */

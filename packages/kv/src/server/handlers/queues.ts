@@ -48,7 +48,7 @@ function readQueues(
     const message = selectMessage(store, name, select);
     return { kind: "messages", messages: message === undefined ? [] : [reportOf(message)], more: false };
   }
-  const report = (name: ByteString) => ({ ...queues.report(name, nowMs), waiting: lines.waiting(name) });
+  const report = (name: ByteString) => ({ ...queues.report(name, nowMs), idleWorkers: lines.waiting(name) });
   if (body.kind === "getQueue") return { kind: "queues", queues: [report(body.name)], more: false };
   const { prefix, from, limit }: { prefix: string; from: string; limit: number } = body;
   const names: ByteString[] = [];
