@@ -68,7 +68,7 @@ export class AgedCluster {
     const count = (work: string): void => {
       this.#counts[work] = (this.#counts[work] ?? 0) + 1;
     };
-    await this.#run("limit", this.#nodes[0]!.kv.limit({ historyRevisions: scaled.historyRevisions }));
+    await this.#run("limit", this.#nodes[0]!.setLimits({ historyRevisions: scaled.historyRevisions }));
     for (const replica of this.#replicas) await this.#run("start", startService(replica, count));
   }
 

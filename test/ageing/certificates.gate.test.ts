@@ -6,6 +6,7 @@ import { join } from "@quorate/node";
 import { expect, it } from "vitest";
 import { issueAuthority, issueCertificate } from "../../packages/cli/src/commands/cert/issue.ts";
 import { CredentialStore } from "../../packages/transport/src/websocket/credentials.ts";
+import { withPorts } from "../harness/internals.ts";
 import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
@@ -55,8 +56,15 @@ it("a node and a client report their certificates, until these are renewed", asy
   const logged: unknown[] = [];
   const logger = { ...silentLogger, warn: ({ code }: { code?: unknown }) => void logged.push(code) };
   const listen = "wss://127.0.0.1:0";
-  await using node = await join({ id: "a", memory: true, listen, tls: files, clock, logger });
-  await using client = connect({ endpoints: [node.node.address], tls: files, clock });
+  await using node = await join({
+    id: "a",
+    memory: true,
+    listen,
+    tls: files,
+    ...withPorts({ clock }),
+    logger,
+  });
+  await using client = connect({ endpoints: [node.node.address], tls: files, ...withPorts({ clock }) });
   const codes = async () => (await client.health()).warnings.map(({ code }) => code).join();
   expect(await codes()).toBe("CERTIFICATE_EXPIRING,CERTIFICATE_EXPIRING");
   await until("the warning is logged", () => logged.includes("CERTIFICATE_EXPIRING"));

@@ -15,7 +15,7 @@ describe("a schedule", () => {
       const schedule = cluster.schedule("job", "* * * * * *", () => ++runs);
       await world.until(() => runs === 15);
       await world.sleep(200);
-      expect((await cluster.kv.deleteRange({ prefix: "quorate/run/" })).deleted).toBe(10);
+      expect(await cluster.kv.deleteRange({ prefix: "quorate/run/" })).toBe(10);
       await world.sleep(3_000);
       expect((await schedule.history()).map(({ result }) => result)).toEqual([18, 17, 16]);
       await schedule.remove();
@@ -157,7 +157,7 @@ it.each<[string, (cluster: Cluster, n: number) => Promise<unknown>]>([
 ])("the error and the warning of a full store name %s first", async (subject, add) => {
   await virtualCluster({ nodes: 1 }, async (world) => {
     const cluster = world.connect("a");
-    await cluster.kv.limit({ quotaBytes: 65_536 });
+    await cluster.setLimits({ quotaBytes: 65_536 });
     await cluster.kv.put("other", text);
     await cluster.queue("small").send("");
     const fill = async (): Promise<never> => {

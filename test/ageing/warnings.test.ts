@@ -23,8 +23,9 @@ async function shownCodes(world: VirtualWorld): Promise<string[][]> {
 
 it("a store warns at 80% of its quota in every place, and again when it is full", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
-    const { kv } = world.connect("a");
-    await kv.limit({ quotaBytes: 100_000 });
+    const client = world.connect("a");
+    const { kv } = client;
+    await client.setLimits({ quotaBytes: 100_000 });
     for (const [bytes, codes] of [
       [79_000, []],
       [80_000, ["QUOTA_LOW"]],

@@ -64,6 +64,7 @@ function covers<T extends object>(
 const recipes: Calls<Q.Namespace> = {
   namespace: ["a/"],
   schedule: { each: [["a"], ["a", "@daily", work, { healthCheck }]] },
+  listSchedules: [{ prefix: "a", limit: 1 }],
   group: ["a"],
   barrier: ["a"],
   doubleBarrier: ["a", { parties: 1 }],
@@ -86,10 +87,19 @@ const cluster: Calls<Q.Cluster> = {
   transferLeadership: [o],
   upgrade: [o],
   snapshot: [o],
+  compact: [1, o],
+  raiseRevision: [1, o],
+  setLimits: [{ historyRevisions: 10_000, historyBytes: 1e8, quotaBytes: 1e9 }, o],
+  skipGracePeriod: [o],
   close: [{}],
 };
 
-covers<Q.Cluster>("a client", (client) => client, cluster, ["stop", "drain", "noteDisposal"]);
+covers<Q.Cluster>("a client", (client) => client, cluster, [
+  "stop",
+  "drain",
+  "noteDisposal",
+  "exportedMetrics",
+]);
 covers("a namespace", (client, name) => client.namespace(`${name}/`), recipes);
 covers("a node", (_, __, world) => world.node("n1").node, {
   status: [],
@@ -150,9 +160,6 @@ const kv: Calls<Q.KeyValueStore> = {
     ],
   },
   watch: withKeySets,
-  compact: [1, o],
-  raiseRevision: [1, o],
-  limit: [{ historyRevisions: 10_000, historyBytes: 1e8, quotaBytes: 1e9 }, o],
 };
 
 const leases: Calls<Q.LeaseStore> = {
@@ -164,8 +171,7 @@ const leases: Calls<Q.LeaseStore> = {
   verify: ["a:exclusive:1", o],
   history: ["a", o],
   watch: [{ prefix: "a" }, o],
-  break: ["a", o],
-  skipGracePeriod: [o],
+  break: ["a", { ifTerm: 1 }],
   requestHandover: ["a", o],
 };
 

@@ -82,8 +82,6 @@ const operation = { resource: "a", term: 1 };
 const update = { table: "a", key: { id: anything(1) }, set: { a: anything(1) }, term: 1, fence: "f" };
 for (const dialect of ["postgresql", "mysql"] as const) {
   covers(`a fence for ${dialect}`, () => sql.sqlFence(dialect), {
-    guardStatements: [operation],
-    rowStatements: [update],
     guard: [connection, operation],
     transaction: [connection, operation, optional(work)],
     updateRow: [connection, update],

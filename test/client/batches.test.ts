@@ -51,12 +51,7 @@ it("gives each call its own result, in call order", async () => {
     cluster.kv.delete("a"),
   ]);
   expect(requestSizes()).toEqual([4]);
-  expect(results).toMatchObject([
-    { revision: 2 },
-    { code: "CONFLICT" },
-    { revision: 3 },
-    { revision: 4, deleted: true },
-  ]);
+  expect(results).toMatchObject([{ revision: 2 }, { code: "CONFLICT" }, { revision: 3 }, true]);
   expect(cluster.metrics().requests.write).toMatchObject({ completed: 6, inFlight: 0 });
 });
 
@@ -93,7 +88,7 @@ it("fails every call if the response has another number of results", async () =>
 it("runs each command once if the response is lost", async () => {
   onNextWrite((respond) => respond() && "hang up");
   const calls = Promise.all([cluster.kv.increment("n"), cluster.kv.increment("n")]);
-  expect(await advance(nodes.clock, 1_000, calls)).toMatchObject([{ value: 1 }, { value: 2 }]);
+  expect(await advance(nodes.clock, 1_000, calls)).toEqual([1, 2]);
   expect(requestSizes()).toEqual([2, 2]);
 });
 

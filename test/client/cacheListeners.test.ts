@@ -23,7 +23,8 @@ it("calls an async listener again only after it has finished, with the latest ch
     });
     for (const value of [1, 2, 3]) await kv.put("a", value);
     await kv.put("b", 1);
-    await cache.waitFor((await kv.delete("b")).revision);
+    await kv.delete("b");
+    await cache.waitFor();
     expect(cache.getValue("a")).toBe(3);
     await world.sleep(1_500);
     expect(calls).toEqual(["a undefined>1", "end", "a 1>3", "end"]);

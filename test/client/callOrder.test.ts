@@ -12,7 +12,7 @@ async function stream(
   const options = { timeoutMs: 60_000 };
   const writes = [
     () => cluster.kv.put("key", 1, { ...options, ...(fence && { fence }) }),
-    () => cluster.namespace("other/").kv.increment("count", options),
+    () => cluster.namespace("other/").kv.putSequential("item/", 1, options),
     () => cluster.kv.txn({ then: [{ put: "key", value: 2 }, { get: "key" }] }, options),
     () => cluster.kv.put("key", 3, options),
   ];

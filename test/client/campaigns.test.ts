@@ -124,7 +124,8 @@ describe("an acquire that times out", () => {
       outcome: "unknown",
     });
     await nodes.clock.pass(100);
-    expect(await cluster.lease.get("x")).toMatchObject({ state: "free", transitions: 1 });
+    expect(await cluster.lease.get("x")).toBeUndefined();
+    expect(await cluster.lease.history("x")).toHaveLength(1);
   });
 });
 

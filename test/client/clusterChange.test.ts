@@ -100,7 +100,7 @@ describe("a client whose cluster is replaced", () => {
     const second = await replace();
     expect((await second.lease.acquire("job")).term).toBe(lease.term);
     await client.kv.put("k", 0);
-    expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "cluster-changed" });
+    expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "clusterChanged" });
     for (const { kv } of [client, second]) {
       await expect(kv.put("k", 1, { fence: lease })).rejects.toMatchObject(changed);
       await expect(kv.txn({ if: [{ holds: lease }], then: [{ delete: "k" }] })).rejects.toMatchObject(

@@ -42,7 +42,7 @@ describe.each([
     [{ if: { key: "k", version: 0 }, then: [put] }, "`if` of a transaction must be an array"],
     [{ then: put }, "`then` of a transaction must be an array"],
     [{ then: [], else: [put] }, "requires `if`"],
-    [{ fence: { name: "l", term: 1 }, then: [put] }, "conditions in `if`"],
+    [{ fence: { name: "l", term: 1 }, then: [put] }, "second argument of kv.txn()"],
     [{ compare: [], then: [put] }, "Unknown option compare"],
     [{ if: [], put: "k", value: 1 }, "Unknown option put"],
   ])("rejects the transaction %j, also if it is nested", async (transaction, message) => {
@@ -55,7 +55,7 @@ describe.each([
     const reserve = (seat: string) => ({ if: [{ key: seat, version: 0 }], then: [{ put: seat, value: "" }] });
     for (const count of [1, 2, 2]) {
       await kv.txn({ ...reserve("seats/1"), else: [reserve("seats/2")] });
-      expect(await kv.count({ prefix: "seats/" })).toMatchObject({ count });
+      expect(await kv.count({ prefix: "seats/" })).toBe(count);
     }
   });
 

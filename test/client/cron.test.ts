@@ -77,7 +77,7 @@ describe("a cron expression", () => {
       const ticks = times.map((timeMs) => [timeMs, wallClock(timeMs)] as const);
       const changeMs = times.find((timeMs) => offsetAt(timeMs) !== offsetAt(day)) as number;
       for (const one of casesNear(changeMs + offsetAt(day))) {
-        const nextAfter = parseCron(one[0], zone);
+        const nextAfter = parseCron(one[0], zone, 0);
         const expected = simulate(one, ticks);
         const probes = [-dayMs, -1, 0, 1, 2 * stepMs, 4 * stepMs, 8 * stepMs].map((ms) => changeMs + ms);
         // A monthly expression must also be found from weeks away.
@@ -104,7 +104,7 @@ describe("a cron expression", () => {
     ["0 8-18/5 1 1 *", 3],
     ["@weekly", 52],
   ])("%s has %d occurrences in 2027", (cron, expected) => {
-    const nextAfter = parseCron(cron, "UTC");
+    const nextAfter = parseCron(cron, "UTC", 0);
     let count = 0;
     for (
       let ms = nextAfter(Date.UTC(2027, 0) - 1);
@@ -118,6 +118,6 @@ describe("a cron expression", () => {
 
 it("keeps less than 10 KB for each expression", () => {
   const before = liveHeapBytes();
-  const parsed = Array.from({ length: 500 }, (_, at) => parseCron(`${at % 60} ${at % 23} * * *`, "UTC"));
+  const parsed = Array.from({ length: 500 }, (_, at) => parseCron(`${at % 60} ${at % 23} * * *`, "UTC", 0));
   expect((liveHeapBytes() - before) / parsed.length).toBeLessThan(10_000);
 });

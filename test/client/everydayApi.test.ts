@@ -41,8 +41,8 @@ describe("a call that takes a set of keys", () => {
     for (const call of calls) await expect((async () => call())()).rejects.toMatchObject(error);
     await expect(kv.deleteRange({ key: "a", prefix: "" } as never)).rejects.toMatchObject(error);
     await expect(kv.deleteRange({ key: "" })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
-    expect(await kv.count({ prefix: "jobs/" })).toMatchObject({ count: 2 });
-    expect(await kv.deleteRange({ key: "jobs/" })).toMatchObject({ deleted: 1 });
+    expect(await kv.count({ prefix: "jobs/" })).toBe(2);
+    expect(await kv.deleteRange({ key: "jobs/" })).toBe(1);
     expectTypeOf<string>().not.toExtend<KeySet>();
   });
 });
@@ -73,7 +73,7 @@ describe("kv.pages", () => {
     const pages: string[] = [];
     for await (const { entries } of kv.pages({ prefix: "" }, { limit: 2 })) {
       pages.push(entries.map(({ key }) => key).join(""));
-      await kv.deleteRange({ prefix: "" });
+      await kv.deleteRange({ to: "f" });
     }
     expect(pages).toEqual(["ab", "cd", "e"]);
   });
@@ -110,8 +110,9 @@ describe("kv.cache", () => {
   it("reports a transaction as one change, and the differences after a compaction", async () => {
     expectWarnings(/The cache "c\/" cannot work: Timed out/);
     await virtualCluster({}, async (world) => {
-      const { kv } = world.connect("writer");
-      await kv.limit({ historyRevisions: 2 });
+      const client = world.connect("writer");
+      const { kv } = client;
+      await client.setLimits({ historyRevisions: 2 });
       await kv.put("c/same", 0);
       const cache = await world.connect("reader").kv.cache("c/");
       const seen: string[] = [];
@@ -146,15 +147,18 @@ describe("kv.cache", () => {
     await expect(cluster.kv.cache("", { maxBytes: 10 })).rejects.toMatchObject({ code: "TOO_LARGE" });
   });
 
-  it("ends with its signal or its client", async () => {
+  it("ends with its client, and not with the signal of its first load", async () => {
     const cluster = await join({ id: "a" });
     const controller = new AbortController();
-    const aborted = await cluster.kv.cache("", { signal: controller.signal });
-    const closed = await cluster.kv.cache("");
-    const waiting = aborted.waitFor(100);
+    const { signal } = controller;
+    const closed = await cluster.kv.cache("", { signal });
+    const loading = cluster.kv.cache("", { signal });
     controller.abort();
-    await expect(waiting).rejects.toMatchObject({ code: "ABORTED" });
+    await expect(loading).rejects.toMatchObject({ code: "ABORTED" });
+    await closed.waitFor((await cluster.kv.put("k", 1)).revision);
+    const waiting = Promise.allSettled([closed.waitFor(Number.MAX_SAFE_INTEGER)]);
     await cluster.close();
+    expect(await waiting).toMatchObject([{ reason: { code: "CLOSED" } }]);
     await closed.closed;
     for (const read of [() => closed.list(), () => closed.size, () => new Map(closed)])
       expect(read).toThrow(expect.objectContaining({ code: "CLOSED" }));

@@ -8,7 +8,15 @@ let cluster: NodeCluster;
 beforeAll(async () => {
   cluster = await join({ id: "a" });
 });
-afterEach(() => cluster.kv.deleteRange({ prefix: "" }));
+afterEach(() =>
+  cluster.kv.txn({
+    then: [
+      { delete: { to: "quorate/" } },
+      { delete: { prefix: "quorate/" } },
+      { delete: { from: "quorate0" } },
+    ],
+  }),
+);
 afterAll(() => cluster.close());
 
 const invalid = (text: string) => ({
@@ -92,15 +100,15 @@ describe.each([
     expect(await update((list) => list.length)).toMatchObject({ value: 2 });
   });
 
-  it("a result cannot be mistaken for its value", async () => {
-    const counted = await store().increment("k");
+  it("an entry cannot be mistaken for its value", async () => {
+    await store().increment("k");
     await using cache = await store().cache("k");
-    const results = [counted, await store().get("k"), cache.getEntry("k"), await store().count({ key: "k" })];
+    const results = [await store().get("k"), cache.getEntry("k")];
     for (const result of results as unknown as number[]) {
-      expect(() => result > 100).toThrow("is an object");
-      expect(() => Number.parseInt(String(result), 10)).toThrow("is an object");
+      expect(() => result > 100).toThrow("is an entry");
+      expect(() => Number.parseInt(String(result), 10)).toThrow("is an entry");
     }
-    expect(structuredClone(counted)).toStrictEqual({ value: 1, revision: counted.revision });
+    expect(structuredClone(results[0])).toMatchObject({ value: 1 });
   });
 
   it("a cache refuses a key without its prefix", async () => {

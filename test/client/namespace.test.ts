@@ -25,6 +25,8 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
     await kv.get("t"),
     await kv.list({ from: "", to: "s" }, { order: "descending" }),
     await kv.count(all),
+    await kv.count({ from: "s" }),
+    await kv.txn({ if: [{ key: { from: "t" }, version: 1 }], then: [{ list: { to: "s" } }] }),
     (await kv.cache("")).list(),
     await kv.put("", 1).catch(String),
     await kv.deleteRange({ from: "", to: "" }).catch(String),
@@ -34,7 +36,7 @@ async function transcript({ kv }: Namespace, sleep: (ms: number) => Promise<void
     await watch.next(),
   ];
   for await (const page of kv.pages(all, { limit: 2 })) results.push(page.entries);
-  results.push(await kv.delete("n"), await kv.deleteRange(all));
+  results.push(await kv.delete("n"), await kv.deleteRange({ to: "b" }), await kv.deleteRange({ from: "r" }));
   return JSON.stringify(results);
 }
 

@@ -432,13 +432,13 @@ describe("a client", () => {
     nodes = await FakeCluster.start(1);
     nodes.node("a").onHello = () => ({
       kind: "accept",
-      hello: { role: "node", node: "a", protocol: "7-9" },
+      hello: { role: "node", node: "a", protocol: "8-9" },
       opened: (channel) => channel.open({ frame: () => {}, closed: () => {} }),
     });
     await using cluster = nodes.connect();
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.get("n")));
-    expect(error.message).toMatch(/7-9/);
-    expect(error.message).toMatch(/6-6/);
+    expect(error.message).toMatch(/8-9/);
+    expect(error.message).toMatch(/7-7/);
   });
 
   it("fails only the call whose response it cannot read", async () => {
@@ -556,7 +556,7 @@ describe("status", () => {
     await cluster.kv.put("n", 1);
     await nodes.node("c").stop();
     const status = await advance(nodes.clock, 1_200, cluster.status());
-    expect(status).toMatchObject({ leader: "a", term: 1, revision: 1 });
+    expect(status).toMatchObject({ leader: "a", raftTerm: 1, revision: 1 });
     expect(status.nodes.map(({ id, role }) => [id, role])).toEqual([
       ["a", "leader"],
       ["b", "follower"],
@@ -571,7 +571,7 @@ describe("status", () => {
     for (const node of nodes.nodes) node.handler = () => "silence";
     await using cluster = nodes.connect();
     const status = await advance(nodes.clock, 1_100, cluster.status());
-    expect(status).toMatchObject({ clusterId: null, leader: null, term: 0, revision: 0 });
+    expect(status).toMatchObject({ clusterId: null, leader: null, raftTerm: 0, revision: 0 });
     expect(status.nodes.map((node) => node.role)).toEqual(["unreachable", "unreachable"]);
   });
 });

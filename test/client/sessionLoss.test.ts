@@ -3,6 +3,7 @@
 import { silentLogger, successorId } from "@quorate/base";
 import { type Cluster, connect, type SessionLostEvent } from "@quorate/client";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { withPorts } from "../harness/internals.ts";
 import { toMessage } from "../harness/notices.ts";
 import { advance, FakeCluster } from "./fakeCluster.ts";
 
@@ -17,8 +18,8 @@ beforeEach(async () => {
   warn.mockClear();
   cluster = connect({
     endpoints: [nodes.node("a").endpoint],
-    network,
-    clock,
+    ...withPorts({ network, clock }),
+
     logger: { ...silentLogger, warn },
   });
   events = [];
@@ -65,7 +66,7 @@ describe("a lost session", () => {
     node.clusterId = successorId("f".repeat(32), node.clusterId);
     await node.start();
     await nodes.clock.pass(10_000);
-    expect(events).toEqual([{ session: 1, reason: "cluster-changed", keys: ["service"] }]);
+    expect(events).toEqual([{ session: 1, reason: "clusterChanged", keys: ["service"] }]);
     const [current] = cluster.metrics().sessions.open;
     expect(await cluster.kv.get("service")).toMatchObject({ value: 2, session: current?.id });
   });

@@ -105,9 +105,7 @@ function withLoad(script: (world: VirtualWorld, load: Load) => Promise<void>): P
     expect(after.extra).toEqual({});
     expect(after.writes, "the rate is back").toBeGreaterThanOrEqual(2 * clientCount);
     expect(load.lostSessions).toBe(0);
-    expect(await world.node(world.leader!).kv.count({ prefix: "alive/" })).toMatchObject({
-      count: clientCount,
-    });
+    expect(await world.node(world.leader!).kv.count({ prefix: "alive/" })).toBe(clientCount);
   });
 }
 
@@ -128,14 +126,14 @@ const slowdowns: Record<string, (world: VirtualWorld) => Promise<void>> = {
 describe("256 clients", () => {
   it.each(Object.entries(slowdowns))("send nothing extra to a leader that %s", (_, slowDown) =>
     withLoad(async (world, load) => {
-      const { term } = await world.node(world.leader!).status();
+      const { raftTerm: term } = await world.node(world.leader!).status();
       const slow = await load.during(async () => {
         await slowDown(world);
         await world.sleep(2 * writeGapMs);
       });
       expect(slow.extra).toEqual({});
       expect(slow.writes, "the leader was slow").toBeLessThan(0.8 * 12 * clientCount);
-      expect(await world.node(world.leader!).status()).toMatchObject({ term });
+      expect(await world.node(world.leader!).status()).toMatchObject({ raftTerm: term });
     }),
   );
 

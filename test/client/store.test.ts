@@ -48,8 +48,8 @@ describe("values", () => {
 describe("deletes", () => {
   it("report whether the key existed", async () => {
     await cluster.kv.put("key", 1);
-    expect(await cluster.kv.delete("key")).toEqual({ revision: 2, deleted: true });
-    expect(await cluster.kv.delete("key")).toEqual({ revision: 2, deleted: false });
+    expect(await cluster.kv.delete("key")).toBe(true);
+    expect(await cluster.kv.delete("key")).toBe(false);
     expect(await cluster.kv.get("key")).toBeUndefined();
   });
 });
@@ -159,7 +159,7 @@ describe("an invalid argument", () => {
       [kv.get("k", { timeoutMs: 0 }), "INVALID_ARGUMENT", /timeoutMs is 0/],
       [kv.list({ prefix: "a" }, { limit: 10_001 }), "INVALID_ARGUMENT", /limit is 10001/],
       [kv.list({ from: "b", to: "a" }), "INVALID_ARGUMENT", /sorts after `to`/],
-      [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /Select keys with/],
+      [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /cannot be combined/],
       [kv.list({ prefix: "a" }, { order: "random" as never }), "INVALID_ARGUMENT", /random/],
     ];
     for (const [call, code, message] of calls) {

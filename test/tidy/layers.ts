@@ -138,6 +138,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/errors.ts",
       "packages/client/src/healthCheck.ts",
       "packages/client/src/iterators.ts",
+      "packages/client/src/json.ts",
       "packages/client/src/options.ts",
       "packages/client/src/encoding.ts",
       "packages/client/src/fencing/term.ts",

@@ -15,6 +15,7 @@ import {
 import { hashSecret } from "@quorate/transport/client";
 import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
 import type { RequestOptions } from "./api/types.ts";
+import { refusePattern } from "./encoding.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { unexpected, type Writer } from "./session/writer.ts";
@@ -137,6 +138,7 @@ function permissionsOf(given: Permissions): Permission[] {
 }
 
 function prefixOf(prefix: string): ByteString {
+  refusePattern(prefix);
   const bytes = typeof prefix === "string" ? utf8ByteString(prefix) : undefined;
   if (bytes === undefined) throw invalidArgument("A prefix must be a string of valid Unicode.");
   return bytes;

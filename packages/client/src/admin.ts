@@ -1,18 +1,24 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
-import { invalidArgument, propertiesOf, QuorateError, showValue } from "@quorate/base";
+import { invalidArgument, propertiesOf, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
 import { listOf, parseValue, satisfying } from "@quorate/base/options";
 import {
+  type Command,
+  type CommandResult,
   encodeProposal,
   type MembershipChange,
   type MembershipReport,
   maxListLimit,
+  maxStartRevision,
   membershipChange,
   type RequestBody,
   type SessionReport,
+  storeLimitBounds,
+  storeLimitProblem,
   textOfByteString,
 } from "@quorate/protocol";
 import type {
+  Cluster,
   ClusterMembers,
   ClusterSessions,
   MemberChangeOptions,
@@ -25,7 +31,9 @@ import type {
   TransferResult,
 } from "./api/cluster.ts";
 import type { RequestOptions } from "./api/types.ts";
+import { requireRevision } from "./encoding.ts";
 import { checkOptions } from "./options.ts";
+import type { BoundOptions } from "./rpc/context.ts";
 import {
   type CallPolicy,
   type CallResult,
@@ -35,7 +43,7 @@ import {
   type SuccessBody,
   unexpectedResponse,
 } from "./rpc/retry.ts";
-import { executedOf, unexpected } from "./session/writer.ts";
+import { executedOf, unexpected, type Writer } from "./session/writer.ts";
 
 const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
@@ -179,7 +187,7 @@ export function transferLeadership(ports: RequestPorts, options: TransferOptions
     // leader.
     const policy = { target: "leader", resend: "ifNone", hasEffect: true } as const;
     const { body } = await ports.retrier.call({ kind: "transfer", target }, policy, context);
-    if (body.kind === "transferred") return { leader: body.leader, term: body.term };
+    if (body.kind === "transferred") return { leader: body.leader, raftTerm: body.term };
     throw unexpectedResponse("a leadership transfer", body, "unknown");
   });
 }
@@ -224,7 +232,7 @@ export async function takeSnapshot(ports: RequestPorts, options: RequestOptions)
   }
   return {
     index,
-    term,
+    raftTerm: term,
     revision,
     members: memberList(membership),
     content() {
@@ -246,4 +254,49 @@ async function requestSnapshot(
       ports.retrier.call(body, { ...snapshotPolicy, clusterId }, context),
     )
   ).body;
+}
+
+type Maintenance = Pick<Cluster, "compact" | "raiseRevision" | "setLimits" | "skipGracePeriod">;
+
+/** The calls that act on the whole store, and that a namespace therefore lacks. */
+export function maintenanceMethods(ports: RequestPorts & { readonly writer: Writer }): Maintenance {
+  async function execute<Kind extends CommandResult["kind"]>(
+    command: Command,
+    expected: Kind,
+    options: BoundOptions,
+  ): Promise<Extract<CommandResult, { kind: Kind }>> {
+    const { result, earlierUnanswered } = await runCall(ports, options, (call) =>
+      ports.writer.execute(command, call),
+    );
+    if (result.kind === expected) return result as never;
+    throw unexpected(result, earlierUnanswered);
+  }
+  return {
+    async compact(revision, given = {}) {
+      // A revision is valid only in the cluster that issued it.
+      const options = { ...checkOptions("cluster.compact", given), clusterId: ports.retrier.clusterId };
+      requireRevision("revision", revision);
+      return { revision: (await execute({ kind: "compact", revision }, "done", options)).revision };
+    },
+    async raiseRevision(revision, given = {}) {
+      const options = checkOptions("cluster.raiseRevision", given);
+      if (requireRevision("revision", revision) > maxStartRevision)
+        throw invalidArgument(`revision is ${revision}; it must be at most ${maxStartRevision}.`);
+      return { revision: (await execute({ kind: "raiseRevision", revision }, "done", options)).revision };
+    },
+    async setLimits(limits, given = {}) {
+      const options = checkOptions("cluster.setLimits", given);
+      rejectUnknownOptions(limits ?? null, {
+        call: "the limits of cluster.setLimits()",
+        names: storeLimitBounds,
+      });
+      const problem = storeLimitProblem(limits);
+      if (problem !== undefined) throw invalidArgument(`Invalid store limits: ${problem}.`);
+      return (await execute({ kind: "setLimits", limits: { ...limits } }, "limitsSet", options)).limits;
+    },
+    async skipGracePeriod(given = {}) {
+      const options = checkOptions("cluster.skipGracePeriod", given);
+      return (await execute({ kind: "skipGracePeriod" }, "gracePeriod", options)).forMs > 0;
+    },
+  };
 }

@@ -1,10 +1,10 @@
 import { guardLogger, invalidArgument, type Network, systemClock, systemRandom } from "@quorate/base";
 import { type WebSocketNetwork, websocketNetwork } from "@quorate/transport/websocket";
 import type { Cluster, ConnectEnvironmentOptions, ConnectOptions } from "./api/cluster.ts";
-import { createCluster } from "./client.ts";
+import { type ClientCluster, createCluster, publicClient } from "./client.ts";
 import { withClientVariables } from "./environment.ts";
 import { processHolder } from "./lease/options.ts";
-import { checkOptions, resolveClientOptions } from "./options.ts";
+import { checkOptions, type PortOptions, resolveClientOptions } from "./options.ts";
 import { holdProcess } from "./rpc/context.ts";
 import { processLifeline } from "./session/lifeline.ts";
 
@@ -22,13 +22,18 @@ import { processLifeline } from "./session/lifeline.ts";
  * // To start these nodes, run `npx quorate cluster`.
  * const endpoints = ["ws://127.0.0.1:7101", "ws://127.0.0.1:7102", "ws://127.0.0.1:7103"];
  * const cluster = connect({ endpoints });
- * const { value } = await cluster.kv.increment("visits");
- * console.log(`This is visit ${value}.`);
+ * const visit = await cluster.kv.increment("visits");
+ * console.log(`This is visit ${visit}.`);
  * await cluster.close();
  * ```
  */
 export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Cluster {
-  const options = withEnvironment(given);
+  return publicClient(openClient(given));
+}
+
+/** Like `connect`, for the packages of Quorate, which need the whole client. */
+export function openClient(given: ConnectOptions | ConnectEnvironmentOptions): ClientCluster {
+  const options: ConnectOptions & PortOptions = withEnvironment(given);
   const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);

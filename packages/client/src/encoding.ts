@@ -109,18 +109,15 @@ export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
 }
 
 /**
- * Makes a result throw if it is used as a number or a string. Redis clients return bare values, and in JavaScript
- * `(await kv.increment(key)) > limit` would otherwise always be false.
+ * Makes an entry throw if it is used as a number or a string. Redis clients return bare values, and in JavaScript
+ * `(await kv.get(key)) > limit` would otherwise always be false.
  */
-export function refusingConversion<Result extends object | undefined>(result: Result): Result {
-  return result && Object.defineProperty(result, Symbol.toPrimitive, { value: refuseConversion });
+export function refusingConversion<Entry extends KeyValue | undefined>(entry: Entry): Entry {
+  return entry && Object.defineProperty(entry, Symbol.toPrimitive, { value: refuseConversion });
 }
 
-function refuseConversion(this: object): never {
-  const field = "count" in this ? "count" : "value";
-  throw invalidArgument(
-    `This result is an object, not a number or a string. Read its \`${field}\` property.`,
-  );
+function refuseConversion(): never {
+  throw invalidArgument("This result is an entry, not a number or a string. Read its `value` property.");
 }
 
 /** Makes each entry throw if it is used as a pair. Otherwise `Object.fromEntries(page.entries)` loses every key. */
@@ -134,6 +131,31 @@ function refusePair(): never {
     "An entry is an object, not a [key, value] pair. Convert it with entries.map(({ key, value }) => [key, value]).",
   );
 }
+
+/**
+ * Returns a function that makes an object throw if one of the `habits` is read. These are names that other libraries
+ * use, and that would otherwise be undefined without an error. Each maps to the name that `subject` has instead.
+ */
+export function refusingNames(
+  subject: string,
+  habits: Readonly<Record<string, string>>,
+): <T extends object>(target: T) => T {
+  const descriptors = Object.entries(habits).map(([habit, name]) => {
+    const get = (): never => {
+      throw invalidArgument(`${subject} has no \`${habit}\`. Read \`${name}\` instead.`);
+    };
+    return { habit, descriptor: { get } };
+  });
+  return (target) => {
+    for (const { habit, descriptor } of descriptors) Object.defineProperty(target, habit, descriptor);
+    return target;
+  };
+}
+
+export const refusingEventNames: <T extends object>(event: T) => T = refusingNames("A watch event", {
+  type: "kind",
+  value: "entry.value",
+});
 
 function bytesOfKey(key: unknown, label: string): ByteString {
   if (types.isUint8Array(key)) return byteStringOf(key);
@@ -174,9 +196,15 @@ const keySetNames = { key: true, prefix: true, from: true, to: true };
 
 export function rangeOf(keys: KeySet): KeyRange {
   const fields = Object.keys(keySetNames).filter((name) => name in propertiesOf(keys));
-  if (!["key", "prefix", "from,to"].includes(fields.join())) {
+  if (["prefix,from", "prefix,to", "prefix,from,to"].includes(fields.join())) {
     throw invalidArgument(
-      "Select keys with { prefix }, with { key } for a single key, or with { from, to }." +
+      "A prefix cannot be combined with from or to. To stay within a prefix, select { from } or { to } in " +
+        "cluster.namespace(prefix), or pass both bounds.",
+    );
+  }
+  if (!["key", "prefix", "from", "to", "from,to"].includes(fields.join())) {
+    throw invalidArgument(
+      "Select keys with { prefix }, with { key } for a single key, or with { from, to }, of which one may be omitted." +
         (typeof keys === "string"
           ? " A string is not accepted, because it could mean a prefix or a key."
           : ""),
@@ -184,7 +212,20 @@ export function rangeOf(keys: KeySet): KeyRange {
   }
   rejectUnknownOptions(keys, { call: "a key set", names: keySetNames });
   if ("key" in keys) return singleKeyRange(keyBytes(keys.key, "key"));
-  return "prefix" in keys ? prefixRange(keyBytes(keys.prefix, "prefix", 0)) : between(keys.from, keys.to);
+  return "prefix" in keys ? prefixRange(prefixBytes(keys.prefix)) : between(keys);
+}
+
+export function prefixBytes(prefix: Key): ByteString {
+  refusePattern(prefix);
+  return keyBytes(prefix, "prefix", 0);
+}
+
+/** Users of Redis expect `jobs/*` to match the keys that start with `jobs/`. Bytes can end in an asterisk. */
+export function refusePattern(prefix: Key): void {
+  if (typeof prefix !== "string" || !prefix.endsWith("*")) return;
+  throw invalidArgument(
+    `The prefix ${showValue(prefix)} ends in "*", which is not a wildcard here. Remove it: a prefix already matches everything that starts with it.`,
+  );
 }
 
 /** Validates list options, so that a typo does not silently select the opposite behaviour. */
@@ -235,16 +276,10 @@ export function rangeFrom(
   return { range: rest, clusterId };
 }
 
-function between(from: Key, to: Key): KeyRange {
-  const range = { from: keyBytes(from, "`from` key", 0), to: keyBytes(to, "`to` key") };
-  if (range.from <= range.to) return range;
+/** A bound that is present but undefined is refused, because a delete would reach further than it was meant to. */
+function between(bounds: { readonly from?: Key; readonly to?: Key }): KeyRange {
+  const from = "from" in bounds ? keyBytes(bounds.from, "`from` key", 0) : "";
+  const to = "to" in bounds ? keyBytes(bounds.to, "`to` key") : "";
+  if (to === "" || from <= to) return { from, to };
   throw invalidArgument("Invalid range: `from` sorts after `to`.");
-}
-
-/** Converts the `at` option to Unix milliseconds. */
-export function timeOf(at: Date): number {
-  // Avoid `instanceof`, which misses dates from another realm.
-  const ms = typeof at?.getTime === "function" ? at.getTime() : Number.NaN;
-  if (Number.isSafeInteger(ms)) return Math.max(0, ms);
-  throw invalidArgument(`at is ${types.isDate(at) ? String(at) : showValue(at)}; it must be a valid Date.`);
 }

@@ -79,13 +79,13 @@ export type LossReason =
   /** The session was not renewed within its TTL. */
   | "expired"
   /** The cluster that granted the lease was replaced, for example by a restore. */
-  | "cluster-changed"
+  | "clusterChanged"
   /** The holder released the lease. */
   | "released"
   /** The client was closed, which releases all its leases. */
   | "closed"
   /** The embedded node failed or was removed, which also closes its client. */
-  | "node-stopped"
+  | "nodeStopped"
   /** An administrator broke the lease. */
   | "revoked"
   /** A higher-ranked waiter took the lease. */
@@ -99,7 +99,7 @@ export type LossReason =
   /** The lease's health check failed. */
   | "unhealthy"
   /** The work function did not call `progress()` in time, or renewal is manual and `renew()` was not called in time. */
-  | "no-progress";
+  | "noProgress";
 
 /**
  * Thrown if a lease is no longer held. Code `LEASE_LOST`. The loss is final: stop the work, and acquire the lease again
@@ -147,15 +147,15 @@ export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLost
 
 const lossMessages: Readonly<Record<LossReason, string>> = {
   expired: "its session expired",
-  "cluster-changed": "the cluster that granted it was replaced",
+  clusterChanged: "the cluster that granted it was replaced",
   released: "this client released it",
   closed: "the client was closed",
-  "node-stopped": "the embedded node stopped",
+  nodeStopped: "the embedded node stopped",
   revoked: "it was broken by an administrator",
   preempted: "a higher-ranked waiter preempted it",
   unreachable: "no renewal was confirmed in time",
   suspended: "this machine was suspended past the deadline",
   stalled: "this process stalled past the deadline",
   unhealthy: "its health check failed",
-  "no-progress": "the work did not report progress or renew in time",
+  noProgress: "the work did not report progress or renew in time",
 };

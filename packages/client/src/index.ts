@@ -1,13 +1,11 @@
 /**
  * @quorate/client connects to a Quorate cluster over the network. It needs no native module.
- *
- * The list has the type of every value that the API returns, because a user's declaration files must be able to name
- * it. It has only those argument types that applications commonly pass around.
  */
 
 export type { Clock, Notice, ProblemCode, Standing, WarningCode } from "@quorate/base";
 export type {
   CompareOperator,
+  Consistency,
   Format,
   GrantEnd,
   Latency,
@@ -16,10 +14,26 @@ export type {
   RequestMetrics,
   StoreLimits,
 } from "@quorate/protocol";
-export type { ClusterRoles, ClusterUsers, RoleInfo, UserInfo } from "./api/access.ts";
-export type { Barrier, BarrierSetting, DoubleBarrier, Participant } from "./api/barrier.ts";
-export type { CacheChange, KeyValueCache } from "./api/cache.ts";
+export type { CredentialOptions, TlsOptions, TokenOptions } from "@quorate/transport";
 export type {
+  AddUserOptions,
+  ClusterRoles,
+  ClusterUsers,
+  Permissions,
+  RoleInfo,
+  UserInfo,
+} from "./api/access.ts";
+export type {
+  Barrier,
+  BarrierSetOptions,
+  BarrierSetting,
+  DoubleBarrier,
+  DoubleBarrierOptions,
+  Participant,
+} from "./api/barrier.ts";
+export type { CacheChange, CacheOptions, KeyValueCache } from "./api/cache.ts";
+export type {
+  ClientOptions,
   Cluster,
   ClusterMember,
   ClusterMembers,
@@ -27,39 +41,60 @@ export type {
   ClusterStatus,
   ConnectEnvironmentOptions,
   ConnectOptions,
+  Environment,
   MemberChangeOptions,
   MemberList,
   Namespace,
   NodeReport,
+  SessionCloseOptions,
   SessionInfo,
+  SessionListOptions,
   SessionLostEvent,
   StoreSnapshot,
+  TransferOptions,
   TransferResult,
 } from "./api/cluster.ts";
 export type { Group, GroupJoinOptions, GroupMember, GroupWatchOptions, Registration } from "./api/group.ts";
 export type {
+  IncrementOptions,
   KeyValueStore,
   ListOptions,
+  ListSelection,
   Page,
+  PagesOptions,
   PutOptions,
   ReadOptions,
   Txn,
   TxnCompare,
+  TxnDelete,
+  TxnGet,
+  TxnHolds,
+  TxnIncrement,
+  TxnKeyCompare,
+  TxnList,
   TxnNestedResult,
   TxnOp,
   TxnOpResult,
+  TxnPut,
   TxnResult,
+  TxnSequentialPut,
+  TxnTouch,
+  UnconditionalPutOptions,
   Updated,
+  Updater,
   WriteOptions,
 } from "./api/kv.ts";
 export type {
   AcquireOptions,
+  BreakOptions,
   HealthCheck,
   Lease,
   LeaseCandidate,
   LeaseCheck,
   LeaseGrant,
+  LeaseHistoryOptions,
   LeaseInfo,
+  LeaseListOptions,
   LeaseMode,
   LeaseOptions,
   LeaseStatus,
@@ -71,6 +106,7 @@ export type {
   CommandContext,
   MachineDefinition,
   MachineQueries,
+  QueryOptions,
   ReplicatedMachine,
 } from "./api/machine.ts";
 export type {
@@ -85,6 +121,7 @@ export type {
   WorkTrace,
 } from "./api/metrics.ts";
 export type {
+  DelayOptions,
   MessageInfo,
   MessageSelector,
   MessageState,
@@ -96,34 +133,54 @@ export type {
   QueueOptions,
   QueueStats,
   QueueWorker,
+  ReceiveOptions,
+  RedriveOptions,
   SendOptions,
   SentMessage,
 } from "./api/queue.ts";
 export type {
   Election,
   ElectionOptions,
+  JobOptions,
   Leader,
   LeadOptions,
   Lock,
+  OnceOptions,
   OnceResult,
   OnceValue,
   ReadWriteLock,
   Semaphore,
+  SemaphoreOptions,
   StopOptions,
+  Work,
+  WorkOptions,
 } from "./api/recipes.ts";
 export type {
   ActiveRun,
+  RunProgress,
   RunRecord,
   RunStatus,
   Schedule,
   ScheduleControl,
   ScheduleInfo,
+  ScheduleJob,
+  ScheduleListOptions,
   ScheduleOptions,
   ScheduleRun,
   TriggerOptions,
 } from "./api/schedule.ts";
 export type { Shard, ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "./api/shards.ts";
-export type { Json, Key, KeySet, KeyValue, RequestOptions, Value } from "./api/types.ts";
+export type {
+  Fence,
+  FencedOptions,
+  Json,
+  Key,
+  KeySet,
+  KeyValue,
+  LimitOptions,
+  RequestOptions,
+  Value,
+} from "./api/types.ts";
 export type {
   ChangeEvent,
   DeleteEvent,

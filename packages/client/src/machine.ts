@@ -28,9 +28,10 @@ import type {
 } from "./api/machine.ts";
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "./iterators.ts";
 import { losslessJson, requireShallowJson } from "./json.ts";
+import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
 import { checkOptions } from "./options.ts";
-import { awaitingChanges, type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
-import { unexpected, type Writer } from "./session/writer.ts";
+import { awaitingChanges, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { unexpected } from "./session/writer.ts";
 
 /** Makes a definition a type error if `apply` can only return values that are not JSON. */
 type JsonResult<Result> = [Result] extends [never]
@@ -116,8 +117,7 @@ export function decodeMachineValue(bytes: Uint8Array): unknown {
   return bytes.length === 0 ? undefined : JSON.parse(text);
 }
 
-interface MachinePorts extends RequestPorts {
-  readonly writer: Writer;
+interface MachinePorts extends WritePorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -143,8 +143,10 @@ export function machineClient<State, Command, Result, Queries>(
     async propose(command, given = {}) {
       const options = checkOptions("machine.propose", given);
       const data = encodeMachineValue(command, "command");
-      const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
-        ports.writer.execute({ kind: "machineCommand", name, ...versions, maxResultBytes, data }, context),
+      const { result, earlierUnanswered } = await executeFenced(
+        ports,
+        { kind: "machineCommand", name, ...versions, maxResultBytes, data },
+        options,
       );
       return decodeMachineValue(dataOf(name, result, "unknown", earlierUnanswered)) as Result;
     },

@@ -12,11 +12,11 @@ type Names = string | readonly string[];
 type Recipe = (names: Names, ...rest: unknown[]) => unknown;
 
 /**
- * Adds the `namespace` method. Every member of `scoped` except `kv` and `lease` must be a function whose first argument
- * is a name.
+ * Adds the `namespace` method. Every member of `scoped` except `kv`, `lease` and `listSchedules` must be a function
+ * whose first argument is a name.
  */
 export function withNamespaces(ports: NamespacePorts, scoped: Scoped): Namespace {
-  const { kv, lease, ...recipes } = scoped;
+  const { kv, lease, listSchedules, ...recipes } = scoped;
   const namespace = (text: string): Namespace => {
     if (typeof text !== "string")
       throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
@@ -35,6 +35,11 @@ export function withNamespaces(ports: NamespacePorts, scoped: Scoped): Namespace
       ...Object.fromEntries(prefixed),
       kv: prefixedStore(ports, kv, prefix),
       lease: prefixedLeases(lease, prefix),
+      async listSchedules(options = {}) {
+        const { prefix: below = "", ...rest } = checkOptions("cluster.listSchedules", options);
+        const found = await listSchedules({ ...rest, prefix: prefix.addToBound(below) });
+        return found.map((info) => ({ ...info, name: prefix.removeFromName(info.name) }));
+      },
     });
   };
   return { ...scoped, namespace };
@@ -49,7 +54,10 @@ function prefixedLeases(root: LeaseStore, prefix: KeyPrefix): LeaseStore {
   return {
     acquire: (names, options) => root.acquire(addToNames(prefix, names), options),
     tryAcquire: (names, options) => root.tryAcquire(addToNames(prefix, names), options),
-    get: async (name, options) => infoOf(await root.get(prefix.add(name), options)),
+    async get(name, options) {
+      const info = await root.get(prefix.add(name), options);
+      return info && infoOf(info);
+    },
     async list(options = {}) {
       const { prefix: below = "", ...rest } = checkOptions("cluster.lease.list", options);
       return (await root.list({ ...rest, prefix: prefix.addToBound(below) })).map(infoOf);
@@ -60,6 +68,5 @@ function prefixedLeases(root: LeaseStore, prefix: KeyPrefix): LeaseStore {
     break: (name, options) => root.break(prefix.add(name), options),
     requestHandover: (name, options) => root.requestHandover(prefix.add(name), options),
     verify: root.verify,
-    skipGracePeriod: root.skipGracePeriod,
   };
 }

@@ -2,19 +2,16 @@
 
 import { invalidArgument, QuorateError } from "@quorate/base";
 import { type Command, type CommandResult, textOfByteString } from "@quorate/protocol";
+import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
 import type { QueueRequests } from "./recipes/queue/context.ts";
 import { type CallContext, callOptions } from "./rpc/context.ts";
-import { type RequestPorts, runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { runCall, unexpectedResponse } from "./rpc/retry.ts";
 import type { SessionWriter } from "./session/sessionWriter.ts";
-import { unexpected, type Writer } from "./session/writer.ts";
+import { unexpected } from "./session/writer.ts";
 
 const reading = { target: "leader", resend: "always", hasEffect: false } as const;
 
-export function queueRequests(
-  ports: RequestPorts,
-  writer: Writer,
-  sessions: SessionWriter | undefined,
-): QueueRequests {
+export function queueRequests(ports: WritePorts, sessions: SessionWriter | undefined): QueueRequests {
   const { calls, retrier, requestTimeoutMs } = ports;
   const requireSession = (): SessionWriter => {
     if (sessions !== undefined) return sessions;
@@ -26,9 +23,7 @@ export function queueRequests(
   return {
     requireSession,
     async execute(command, expected, options) {
-      const { result, earlierUnanswered, clusterId } = await runCall(ports, options, (context) =>
-        writer.execute(command, context),
-      );
+      const { result, earlierUnanswered, clusterId } = await executeFenced(ports, command, options);
       if (result.kind === expected) return { clusterId, ...result } as never;
       throw fullError(command, result) ?? unexpected(result, earlierUnanswered);
     },

@@ -8,7 +8,7 @@ import {
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
-import { keyBytes } from "./encoding.ts";
+import { prefixBytes } from "./encoding.ts";
 import { type RequestPorts, runCall, type SuccessBody, unexpectedResponse } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
 import type { Writer } from "./session/writer.ts";
@@ -38,7 +38,7 @@ export function rawMethods(ports: RequestPorts, router: Router, writer: Writer):
 
 /** Returns the names of the queues that have messages or workers or are paused. */
 export async function listQueues(raw: RawMethods, prefix: string, limit: number): Promise<string[]> {
-  const query = { prefix: keyBytes(prefix, "prefix", 0), from: "", limit: Math.min(limit, maxListLimit) };
+  const query = { prefix: prefixBytes(prefix), from: "", limit: Math.min(limit, maxListLimit) };
   const body = await raw.request({ kind: "listQueues", ...query });
   if (body.kind !== "queues") throw unexpectedResponse("a read", body, "none");
   return body.queues.map(({ name }) => textOfByteString(name));

@@ -6,7 +6,7 @@
 
 // Phase 1: drain.
 
-/** By default, `close()` lets running work finish for this long before it aborts their signals. */
+/** By default, `close()` lets running work finish for this long before it aborts its signal. */
 export const defaultCloseTimeoutMs = 5_000;
 /**
  * How long closing waits for work whose signal has aborted. An embedded node adds the same time to the limit of

@@ -1,6 +1,7 @@
 import { type SqlConnection, type SqlDialect, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { guardStatements, rowStatements } from "../../../packages/client/src/fencing/sql/statements.ts";
 
 const dialects: readonly SqlDialect[] = ["postgresql", "mysql", "sqlite"];
 const operation = { resource: "billing", term: 7 };
@@ -41,42 +42,39 @@ describe("validation rejects", () => {
     const connection = scripted({});
     const wrong = { resource: "billing", term: term as number };
     const fence = sqlFence("postgresql");
-    expect(() => fence.guardStatements(wrong)).toThrow(/term/);
+    await expect(fence.guard(connection, wrong)).rejects.toThrow(/term/);
     await expect(fence.transaction(connection, wrong)).rejects.toThrow(/term/);
     const row = { table: "invoice", key: { id: 1 }, set: {}, term: term as number };
-    expect(() => fence.rowStatements(row)).toThrow(/term/);
+    await expect(fence.updateRow(connection, row)).rejects.toThrow(/term/);
     expect(connection.queries).toEqual([]);
   });
 
-  it.each(["", "x".repeat(256), "Straße", "a\nb", 7])("the resource %s", (resource) => {
+  it.each(["", "x".repeat(256), "Straße", "a\nb", 7])("the resource %s", async (resource) => {
     const named = { resource: resource as string, term: 7 };
     for (const dialect of dialects)
-      expect(() => sqlFence(dialect).guardStatements(named)).toThrow(/resource/);
+      await expect(sqlFence(dialect).guard(scripted({}), named)).rejects.toThrow(/resource/);
   });
 
   it("a null key, an empty key, and a write to the fence column", () => {
-    const fence = sqlFence("sqlite");
+    const dialect = "sqlite";
     const row = { table: "invoice", set: {}, term: 7 };
-    expect(() => fence.rowStatements({ ...row, key: { id: null } })).toThrow(/"id"/);
-    expect(() => fence.rowStatements({ ...row, key: {} })).toThrow(/key/);
-    expect(() => fence.rowStatements({ ...row, key: { id: 1 }, set: { fence: 3 } })).toThrow(/fence/);
-    expect(() => fence.rowStatements({ ...row, key: { 'i"d': 1 } })).toThrow(/column/);
+    expect(() => rowStatements(dialect, { ...row, key: { id: null } })).toThrow(/"id"/);
+    expect(() => rowStatements(dialect, { ...row, key: {} })).toThrow(/key/);
+    expect(() => rowStatements(dialect, { ...row, key: { id: 1 }, set: { fence: 3 } })).toThrow(/fence/);
+    expect(() => rowStatements(dialect, { ...row, key: { 'i"d': 1 } })).toThrow(/column/);
   });
 
   it("a value that MySQL drivers would expand into SQL", () => {
-    const mysql = sqlFence("mysql");
     const row = { table: "invoice", key: { id: 42 }, set: { paid: true }, term: 7 };
     for (const value of [{ id: 1 }, [1, 2], new Map()]) {
-      expect(() => mysql.rowStatements({ ...row, key: { id: value } })).toThrow(
+      expect(() => rowStatements("mysql", { ...row, key: { id: value } })).toThrow(
         /"id" is an object or an array/,
       );
-      expect(() => mysql.rowStatements({ ...row, set: { paid: value } })).toThrow(/"paid" is an object/);
+      expect(() => rowStatements("mysql", { ...row, set: { paid: value } })).toThrow(/"paid" is an object/);
     }
     const plain = { at: new Date(0), raw: new Uint8Array(1), none: null, text: "{}", big: 1n };
-    expect(mysql.rowStatements({ ...row, set: plain }).write.params).toContain(plain.at);
-    expect(sqlFence("postgresql").rowStatements({ ...row, set: { tags: [1] } }).write.params).toContainEqual([
-      1,
-    ]);
+    expect(rowStatements("mysql", { ...row, set: plain }).write.params).toContain(plain.at);
+    expect(rowStatements("postgresql", { ...row, set: { tags: [1] } }).write.params).toContainEqual([1]);
   });
 });
 
@@ -85,8 +83,8 @@ describe("statements", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[\x20-\x7e]{1,255}$/), fc.integer({ min: 1 }), (resource, term) => {
         for (const dialect of dialects) {
-          const { claim, lookup } = sqlFence(dialect).guardStatements({ resource, term });
-          expect(claim.text).toBe(sqlFence(dialect).guardStatements(operation).claim.text);
+          const { claim, lookup } = guardStatements(dialect, "t", { resource, term });
+          expect(claim.text).toBe(guardStatements(dialect, "t", operation).claim.text);
           expect(claim.params.slice(0, 2)).toEqual([resource, term]);
           expect(lookup.params).toEqual([resource]);
         }
@@ -96,7 +94,7 @@ describe("statements", () => {
 
   it("number the row fence parameters in text order", () => {
     const row = { table: "billing.invoice", key: { id: 42, year: 2026 }, set: { paid: true }, term: 7 };
-    expect(sqlFence("postgresql").rowStatements(row)).toEqual({
+    expect(rowStatements("postgresql", row)).toEqual({
       write: {
         text:
           'UPDATE "billing"."invoice" SET "paid" = $1, "fence" = $2 WHERE "id" = $3 AND "year" = $4 AND "fence" <= $5' +
@@ -171,5 +169,5 @@ describe("driver results", () => {
 
 it("a row update refuses a condition that it would not apply", () => {
   const update = { table: "invoice", key: { id: 1 }, set: { paid: true }, term: 7, where: { paid: false } };
-  expect(() => sqlFence("postgresql").rowStatements(update)).toThrow("Unknown option where");
+  expect(() => rowStatements("postgresql", update)).toThrow("Unknown option where");
 });

@@ -1,5 +1,6 @@
 import type { Cluster, ConnectOptions } from "@quorate/client";
 import { resolveClientOptions } from "@quorate/client/internal";
+import { raftStatusOf } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { connectClient } from "../../../packages/sim-cluster/src/cluster/client.ts";
@@ -57,13 +58,14 @@ describe("a witness", () => {
       await other.lease.acquire("e");
       const { commitIndex } = world.node("n1").node.status();
       const isCovered = () =>
-        world.nodes.every((name) => Number(world.node(name).node.status().snapshot?.index) > commitIndex);
+        world.nodes.every(
+          (name) => Number(raftStatusOf(world.node(name).node).snapshot?.index) > commitIndex,
+        );
       while (!isCovered()) await other.kv.put("filler", 1);
       for (const name of [...world.nodes, "dead"]) world.crash(name);
       for (const name of world.nodes) world.start(name);
       await world.sleep(2_000);
       expect((await other.lease.list()).map(({ state }) => state)).toEqual([
-        "free",
         "delayed",
         "held",
         "held",
@@ -111,9 +113,9 @@ describe("a witness", () => {
       const kept = await queue.receive();
       // Otherwise the retries would wait for this busy worker, because it has not failed the message.
       await (await queue.receive()).nack();
-      for (let attempt = 2; attempt <= 7; attempt += 1) {
+      for (let crashes = 0; crashes < 6; crashes += 1) {
         const message = await world.connect("worker").queue("jobs", { visibilityTimeoutMs: 500 }).receive();
-        expect(message).toMatchObject({ body: "poison", attempt });
+        expect(message).toMatchObject({ body: "poison", attempt: 2 });
         await world.sleep(50);
         world.crash("worker");
       }

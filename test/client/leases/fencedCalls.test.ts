@@ -84,7 +84,7 @@ describe("a fenced write", () => {
       await cluster.kv.put("a/1", 1, { fence, attached: true });
       await cluster.kv.txn({ if: [{ holds: fence }], then: [{ put: "a/2", value: 1, attached: true }] });
       await fence.release();
-      expect(await cluster.kv.count({ prefix: "a/" })).toMatchObject({ count: 2 });
+      expect(await cluster.kv.count({ prefix: "a/" })).toBe(2);
     }));
 });
 

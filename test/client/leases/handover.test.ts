@@ -1,5 +1,7 @@
 /** Counts the round trips, frames and log entries of a lease handover. */
+
 import type { LeaseInfo } from "@quorate/client";
+import { raftStatusOf } from "@quorate/node/internal";
 import { healthyProfile } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { connectClient } from "../../../packages/sim-cluster/src/cluster/client.ts";
@@ -77,12 +79,12 @@ describe("a handover with 1,000 waiters", () => {
       );
       const granted = vi.fn();
       for (const each of next) void each.then(granted);
-      const info = (): Promise<LeaseInfo> => holder.lease.get("x");
+      const info = async () => (await holder.lease.get("x")) as LeaseInfo;
       while ((await info()).waiting < 1_000) await world.sleep(500);
       await world.sleep(5_000);
 
       const spent = [holder, ...waiters].map(({ frames }) => Object.assign(frames, { count: 0, bytes: 0 }));
-      const lastIndex = (): number => world.node(world.leader!).node.status().lastIndex;
+      const lastIndex = (): number => raftStatusOf(world.node(world.leader!).node).lastIndex;
       const indexBefore = lastIndex();
       using nodeFrames = vi.spyOn(stage.world.paths, "delaysMs");
       const atMs = world.nowMs;

@@ -7,7 +7,7 @@ describe("the lease history", () => {
       const { lease } = world.connect("b");
       const clock = world.clockOf("b");
       const holdersAt = async (atMs: number) =>
-        (await lease.history("x", { at: new Date(atMs) })).map(({ holder }) => holder);
+        (await lease.history("x", { atMs })).map(({ holder }) => holder);
       const startMs = clock.wallMs();
       await world.connect("a").lease.acquire("x", { holder: "a", ttlMs: 2_000 });
       world.crash("a", { silent: true });

@@ -167,7 +167,7 @@ describe("a lease", () => {
       expect(held.status).toBe("held");
       await world.sleep(3 * ttlMs);
       expect(held.status).toBe("lost");
-      expect(held.signal.reason).toMatchObject({ reason: "no-progress" });
+      expect(held.signal.reason).toMatchObject({ reason: "noProgress" });
       await next;
     }));
 

@@ -28,7 +28,7 @@ describe("an acquire", () => {
         outcome: "none",
         message: expect.stringMatching(pattern),
       });
-      expect(await a.lease.get("x")).toMatchObject({ state: "free", transitions: 0 });
+      expect(await a.lease.history("x")).toEqual([]);
     }),
   );
 });
@@ -43,7 +43,7 @@ describe("work under a lease", () => {
       for (const work of works) {
         await expect(work()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
       }
-      expect(await a.lease.get("x")).toMatchObject({ transitions: 0 });
+      expect(await a.lease.history("x")).toEqual([]);
     }),
   );
 });

@@ -82,7 +82,7 @@ async function pair(name: string, failureDetector?: string): Promise<readonly [H
   const first = start(name, failureDetector);
   await first.waitFor("held");
   const second = start(name);
-  await until("the second process is queued", async () => (await client.lease.get(name)).waiting === 1);
+  await until("the second process is queued", async () => (await client.lease.get(name))?.waiting === 1);
   return [first, second];
 }
 

@@ -51,7 +51,7 @@ describe("an election", () => {
       expect(runs).toHaveLength(1);
       await held.release();
       expect(await done).toBe("finished");
-      expect(await b.lease.get("x")).toMatchObject({ state: "free" });
+      expect(await b.lease.get("x")).toBeUndefined();
     }));
 
   it("rejects with the loss if rejoin is false, and with the work's error if the work fails", () =>
@@ -67,7 +67,7 @@ describe("an election", () => {
         .election("y", fast)
         .lead(() => Promise.reject(new Error("no money")), { rejoin: false });
       await expect(failed).rejects.toThrow("no money");
-      expect(await b.lease.get("y")).toMatchObject({ state: "free" });
+      expect(await b.lease.get("y")).toBeUndefined();
     }));
 
   it("releases only when the work has settled", () =>

@@ -62,7 +62,7 @@ describe("a manually renewed lease", () => {
       }
       const next = b.lease.acquire("x");
       await world.sleep(ttlMs);
-      expect(held.signal.reason).toMatchObject({ reason: "no-progress" });
+      expect(held.signal.reason).toMatchObject({ reason: "noProgress" });
       await next;
     }));
 });
@@ -99,7 +99,7 @@ describe("a sequencer", () => {
       await world.sleep(200);
       world.pause("b");
       await held.release();
-      const { state, term } = await c.lease.get("x");
+      const { state, term } = (await c.lease.get("x"))!;
       expect(state).toBe("granted");
       await expect(c.lease.verify(`x:exclusive:${term}`)).rejects.toMatchObject({
         code: "STALE_TERM",

@@ -168,7 +168,7 @@ describe("random concurrent lease operations", () => {
       expect([[...stress.pending], stress.unexpectedErrors]).toEqual([[], []]);
       await world.sleep(200);
       for (const name of names) {
-        expect(await keeper.lease.get(name)).toMatchObject({ waiting: 0 });
+        expect((await keeper.lease.get(name))?.waiting ?? 0).toBe(0);
       }
       const sessions = stress.clients.map((client) => client.metrics().sessions.open.length);
       expect(Math.max(...sessions), "only the write session remains").toBeLessThanOrEqual(1);
@@ -178,7 +178,7 @@ describe("random concurrent lease operations", () => {
       await world.sleep(2 * sessionTtlMs);
       const cluster = connect("observer", 60_000);
       for (const name of names) {
-        expect(await cluster.lease.get(name)).toMatchObject({ session: null });
+        expect((await cluster.lease.get(name))?.session ?? null).toBeNull();
       }
       await Promise.all(stress.clients.map((client) => client.close()));
       expect(await cluster.sessions.list()).toEqual([]);

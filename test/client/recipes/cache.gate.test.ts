@@ -4,7 +4,7 @@ import { itUnderFaults } from "../../harness/simulated/recipes.ts";
 itUnderFaults(
   "a cache shows only whole transactions, and catches up",
   async ({ observer, progress, world, random }) => {
-    await observer.kv.limit({ historyRevisions: 3 });
+    await observer.setLimits({ historyRevisions: 3 });
     let isWhole = true;
     world.always("a cache shows exactly one token", () => isWhole);
     await observer.kv.put("token/0", 0);

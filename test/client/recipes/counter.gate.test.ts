@@ -12,9 +12,9 @@ itUnderFaults(
         const floor = Math.max(0, ...numbers);
         await sleep(random.below(600));
         attempts += 1;
-        const { value: number = 0 } = await (random.happens(0.5)
+        const number = await (random.happens(0.5)
           ? kv.increment("n")
-          : kv.update<number>("n", (value = 0) => value + 1));
+          : kv.update<number>("n", (value = 0) => value + 1).then(({ value }) => value));
         expect(number).toBeGreaterThan(floor);
         expect(number).toBeLessThanOrEqual(attempts);
         expect(numbers).not.toContain(number);
@@ -32,7 +32,7 @@ it("an increment rejects an unsafe sum, a fraction and a stale fence", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
     const { kv } = world.connect("app");
     await kv.put("n", Number.MIN_SAFE_INTEGER + 1);
-    expect((await kv.increment("n", { by: -1 })).value).toBe(Number.MIN_SAFE_INTEGER);
+    expect(await kv.increment("n", { by: -1 })).toBe(Number.MIN_SAFE_INTEGER);
     await expect(kv.increment("n", { by: -1 })).rejects.toThrow("is not a safe integer");
     await expect(kv.increment("n", { by: 0.5 })).rejects.toThrow("integer");
     await expect(kv.increment("n", { fence: { name: "l", term: 1 } })).rejects.toMatchObject({

@@ -25,7 +25,7 @@ it.each<(space: Namespace) => unknown>([
   await expect(async () => call(cluster.namespace("n/"))).rejects.toMatchObject({
     code: expect.stringMatching(/^INVALID_/),
   });
-  expect(await cluster.kv.count({ prefix: "" })).toEqual({ count: 0, revision: 0 });
+  expect(await cluster.kv.list({ prefix: "" })).toMatchObject({ entries: [], revision: 0 });
 });
 
 it("ends a delivery when its client is closed", async () => {

@@ -164,7 +164,8 @@ describe("a lease with a health check", () => {
       await expect(a.lease.acquire("x", { healthCheck, timeoutMs: 500 })).rejects.toThrow(
         /Timed out .* health check/,
       );
-      expect(await a.lease.get("x")).toMatchObject({ state: "free", transitions: 1 });
+      expect(await a.lease.get("x")).toBeUndefined();
+      expect(await a.lease.history("x")).toHaveLength(1);
       check.mockReset();
       await leading;
     });
@@ -181,6 +182,6 @@ describe("a lease with a health check", () => {
       await world.sleep(500);
       await first.release();
       await expect(waiting).rejects.toMatchObject({ code: "TIMED_OUT" });
-      expect(await lease.get("x")).toMatchObject({ state: "free" });
+      expect(await lease.get("x")).toBeUndefined();
     }));
 });

@@ -23,7 +23,7 @@ itUnderFaults(
       },
       async check() {
         await world.sleep(2_500);
-        expect((await observer.kv.count({ prefix: "t/" })).count).toBe(0);
+        expect(await observer.kv.count({ prefix: "t/" })).toBe(0);
         await watch.return();
         await watching;
         expect(expired).toBeGreaterThan(0);
@@ -127,7 +127,7 @@ it("runs once() again after its retention, and leaves no key behind", async () =
     await world.sleep(900);
     expect((await run()).ran).toBe(false);
     await world.sleep(300);
-    expect((await cluster.kv.count({ prefix: "" })).count).toBe(0);
+    expect(await cluster.kv.count({ prefix: "" })).toBe(0);
     expect((await run()).ran).toBe(true);
   });
 });

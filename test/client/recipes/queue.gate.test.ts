@@ -51,7 +51,7 @@ scenario("extends, redelivers, delays, dead-letters and redrives a message", asy
     delayed: 1,
     inFlight: 0,
     dead: 0,
-    waiting: 0,
+    idleWorkers: 0,
     isPaused: false,
   });
   await (await queue.receive()).nack({ reason: "again" });
@@ -59,7 +59,7 @@ scenario("extends, redelivers, delays, dead-letters and redrives a message", asy
   expect(Math.floor((world.nowMs - startMs) / 1_000)).toBe(3);
   await world.sleep(700);
   expect(await queue.peek("dead")).toEqual([
-    { id, body: "job", state: "dead", attempts: 3, atMs, reason: "again" },
+    { id, body: "job", state: "dead", attempts: 2, crashes: 1, atMs, reason: "again" },
   ]);
   expect([await queue.redrive({ id: "99".padStart(16, "0") }), await queue.redrive({ id })]).toEqual([0, 1]);
   const again = await queue.receive();
@@ -122,7 +122,7 @@ scenario(
         .receive({ timeoutMs })
         .catch(({ code }) => void expect(code).toBe("TIMED_OUT"));
       await world.sleep(100);
-      expect(await queue.stats()).toMatchObject({ inFlight: message ? 1 : 0, waiting: 0 });
+      expect(await queue.stats()).toMatchObject({ inFlight: message ? 1 : 0, idleWorkers: 0 });
       if (message === undefined) continue;
       expect(message.attempt).toBe(1);
       break;
@@ -140,7 +140,7 @@ scenario(
 scenario("can be drained after it has filled the store", async (cluster, world) => {
   const queue = cluster.queue("q", { maxAttempts: 2, visibilityTimeoutMs: 200 });
   await Promise.all(Array.from({ length: 200 }, () => queue.send("x".repeat(500))));
-  await cluster.kv.limit({ quotaBytes: 65_536, historyRevisions: 1 });
+  await cluster.setLimits({ quotaBytes: 65_536, historyRevisions: 1 });
   await failsWith(queue.send(""), "QUOTA_EXCEEDED");
   await queue.pause();
   await queue.resume();
@@ -171,7 +171,7 @@ scenario("fails, releases and pauses, and shows reasons and holders", async (clu
   const receiving = queue.receiveMany(5);
   const [{ id }] = await Promise.all([queue.send("a"), queue.send("b")]);
   await world.sleep(2_000);
-  expect(await queue.stats()).toMatchObject({ ready: 2, waiting: 1, isPaused: true });
+  expect(await queue.stats()).toMatchObject({ ready: 2, idleWorkers: 1, isPaused: true });
   await queue.resume();
   const [a, b] = await receiving;
   expect(await queue.cancel(id)).toBe(false);
@@ -202,7 +202,7 @@ scenario("counts downtime towards a delay and a date", async (cluster, world) =>
   const queue = cluster.queue("q");
   const startMs = world.nowMs;
   await queue.send("delay", { delayMs: 20_000 });
-  await queue.send("date", { at: new Date(Date.now() + 25_000) });
+  await queue.send("date", { atMs: Date.now() + 25_000 });
   world.crash("n1");
   await world.sleep(12_000);
   world.start("n1");
@@ -248,7 +248,7 @@ scenario("passes over clients that stall or have stopped waiting", async (cluste
   await failsWith(cluster.queue("q").receive({ timeoutMs: 300 }), "TIMED_OUT");
   const receiving = world.connect("last").queue("q").receive({ timeoutMs: 3_500 });
   await world.sleep(100);
-  expect(await cluster.queue("q").stats()).toMatchObject({ waiting: 21 });
+  expect(await cluster.queue("q").stats()).toMatchObject({ idleWorkers: 21 });
   for (let at = 0; at < 20; at += 1) world.pause(`stalled${at}`, 10_000);
   await cluster.queue("q").send(1);
   expect((await receiving).attempt).toBe(1);
@@ -261,8 +261,9 @@ scenario("rejects invalid input and changes nothing", async (cluster, world) => 
   await failsWith(queue.send("x".repeat(262_145)), "TOO_LARGE");
   await failsWith(queue.send(1, { deduplicationId: "" }), "INVALID_ARGUMENT");
   await failsWith(queue.receive({ visibilityTimeoutMs: 1 }), "INVALID_ARGUMENT");
-  await failsWith(queue.send(1, { at: new Date(Number.NaN) }), "INVALID_ARGUMENT");
-  await failsWith(queue.send(1, { at: new Date(0), delayMs: 1 }), "INVALID_ARGUMENT");
+  await failsWith(queue.send(1, { atMs: Number.NaN }), "INVALID_ARGUMENT");
+  await failsWith(queue.send(1, { atMs: Date.now() / 1_000 }), "INVALID_ARGUMENT");
+  await failsWith(queue.send(1, { atMs: Date.now(), delayMs: 1 }), "INVALID_ARGUMENT");
   await failsWith(queue.receiveMany(0), "INVALID_ARGUMENT");
   await failsWith(queue.cancel("x"), "INVALID_ARGUMENT");
   await failsWith(queue.purge("waiting" as never), "INVALID_ARGUMENT");

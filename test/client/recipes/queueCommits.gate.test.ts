@@ -101,8 +101,8 @@ it("wakes no worker for a send that cannot be received yet", () =>
     const cluster = world.connect("app");
     const queue = cluster.queue("q");
     const paused = cluster.queue("paused");
-    const at = new Date(Date.UTC(2040, 0));
-    await queue.send(0, { orderingKey: "k", deduplicationId: "id", at });
+    const atMs = Date.UTC(2040, 0);
+    await queue.send(0, { orderingKey: "k", deduplicationId: "id", atMs });
     await paused.pause();
     for (const each of [queue, paused])
       world
@@ -113,7 +113,7 @@ it("wakes no worker for a send that cannot be received yet", () =>
     const before = await commitIndexOf(cluster);
     await queue.send(1, { orderingKey: "k" });
     await queue.send(2, { deduplicationId: "id" });
-    await queue.send(3, { at });
+    await queue.send(3, { atMs });
     await paused.send(4);
     await world.sleep(100);
     expect((await commitIndexOf(cluster)) - before).toBe(4);

@@ -1,5 +1,4 @@
 import type { QueueMessage } from "@quorate/client";
-import { maxCrashes } from "@quorate/client/internal";
 import { expect } from "vitest";
 import { itUnderFaults } from "../../harness/simulated/recipes.ts";
 
@@ -22,8 +21,8 @@ itUnderFaults(
       expect(previous?.remainingMs() ?? 0).toBe(0);
       expect(message.id).toBe(previous?.id ?? message.id);
       expect(message.term).toBeGreaterThan(previous?.term ?? 0);
-      expect(message.attempt).toBeGreaterThan(previous?.attempt ?? 0);
-      expect(message.attempt).toBeLessThan(options.maxAttempts + maxCrashes);
+      expect(message.attempt).toBeGreaterThanOrEqual(previous?.attempt ?? 1);
+      expect(message.attempt).toBeLessThanOrEqual(options.maxAttempts);
       latest.set(message.body, message);
     }
 

@@ -1,3 +1,4 @@
+import { raftStatusOf } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { createRandom } from "@quorate/sim-cluster/random";
 import { expect, it } from "vitest";
@@ -65,7 +66,7 @@ it.each([
       for (const queue = client.queue("q"); ; acked += 1) await (await queue.receive()).ack();
     });
     await world.sleep(500);
-    const lastIndex = () => world.node("n1").node.status().lastIndex;
+    const lastIndex = () => raftStatusOf(world.node("n1").node).lastIndex;
     const before = lastIndex();
     for (let sent = burst; sent <= messages; sent += burst) {
       await Promise.all(times(burst, (at) => producer.queue("q").send(at)));
@@ -89,7 +90,7 @@ it.each([1, 1_000])(
       const queue = world.connect("app").queue("q");
       const messages = Math.max(50, 2 * calls);
       await Promise.all(times(messages + calls, (at) => queue.send(at)));
-      const lastIndex = () => world.node("n1").node.status().lastIndex;
+      const lastIndex = () => raftStatusOf(world.node("n1").node).lastIndex;
       const before = lastIndex();
       const loop = async (): Promise<void> => {
         let message = await queue.receive();
@@ -111,9 +112,9 @@ it("stores only what its retention allows", long, async () => {
       deduplicationWindowMs: retentionMs,
       deadLetterRetentionMs: retentionMs,
     });
-    const keyCount = async () => (await cluster.kv.count({ prefix: "" })).count + (await queue.stats()).dead;
+    const keyCount = async () => (await cluster.kv.count({ prefix: "" })) + (await queue.stats()).dead;
     // A leak of one byte per message would exceed this quota in the long run.
-    await cluster.kv.limit({ quotaBytes: 65_536 });
+    await cluster.setLimits({ quotaBytes: 65_536 });
     let recentMs: number[] = [];
     let mostKeys = 0;
     for (let at = 0; at < retentionMessages; at += 10) {

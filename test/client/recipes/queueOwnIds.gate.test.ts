@@ -11,14 +11,14 @@ function scenario(title: string, main: (cluster: Cluster, world: VirtualWorld) =
 const own = { deduplicationId: "reminder/é" };
 const replace = { ...own, replace: true };
 const empty = { ready: 0, heldBack: 0, delayed: 0, inFlight: 0, dead: 0 };
-const inMs = (ms: number) => new Date(Date.now() + ms);
+const inMs = (ms: number) => Date.now() + ms;
 
 scenario("replaces a waiting message, a dead letter and a remembered id", async (cluster, world) => {
   const queue = cluster.namespace("app/").queue("q", { maxMessages: 1, deduplicationWindowMs: 2_000 });
   const first = await queue.send(1, { ...replace, delayMs: 1_000 });
-  const at = inMs(5_000);
-  const { id } = await queue.send(2, { ...replace, at, orderingKey: "k" });
-  const info = { id, body: 2, state: "delayed", ...own, orderingKey: "k", attempts: 0, atMs: at.getTime() };
+  const atMs = inMs(5_000);
+  const { id } = await queue.send(2, { ...replace, atMs, orderingKey: "k" });
+  const info = { id, body: 2, state: "delayed", ...own, orderingKey: "k", attempts: 0, crashes: 0, atMs };
   expect([await queue.get(own), await queue.get(id), await queue.get(first.id)]).toEqual([
     info,
     info,
@@ -110,9 +110,9 @@ describe("a dropped send", () => {
       });
 
   const moves = {
-    "another time": () => [{ at: inMs(60_000) }, { at: inMs(30_000) }],
+    "another time": () => [{ atMs: inMs(60_000) }, { atMs: inMs(30_000) }],
     "another delay": () => [{ delayMs: 60_000 }, { delayMs: 30_000 }],
-    "a later time than that of a ready message": () => [{}, { at: inMs(30_000) }],
+    "a later time than that of a ready message": () => [{}, { atMs: inMs(30_000) }],
   };
   for (const [name, times] of Object.entries(moves))
     scenario(`warns about ${name}`, async (cluster) => {
@@ -139,12 +139,12 @@ describe("a dropped send", () => {
     expectWarnings();
     const queue = cluster.queue("q");
     const worker = world.connect("worker").queue("q");
-    for (const time of [{ at: inMs(5_000) }, {}]) {
+    for (const time of [{ atMs: inMs(5_000) }, {}]) {
       const repeat = () => queue.send(1, { ...own, ...time });
       await repeat();
       await world.sleep(3_000);
       await repeat();
-      await queue.send(2, { ...own, at: inMs(60_000), replace: false });
+      await queue.send(2, { ...own, atMs: inMs(60_000), replace: false });
       await (await worker.receive()).release({ delayMs: 9_000 });
       await repeat();
       const message = await queue.receive();

@@ -264,7 +264,7 @@ scenario("rejects invalid arguments at the call", async ({ cluster }) => {
       expect.objectContaining({ code: "INVALID_ARGUMENT" }),
     );
   expect(() => queue.process({} as never)).toThrow("must be a function");
-  expect(await queue.stats()).toMatchObject({ ready: 1, waiting: 0 });
+  expect(await queue.stats()).toMatchObject({ ready: 1, idleWorkers: 0 });
 });
 
 itUnderFaults(

@@ -1,5 +1,4 @@
 import type { Cluster, RunRecord, ScheduleOptions, ScheduleRun } from "@quorate/client";
-import { listSchedules } from "@quorate/client/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { isNightly } from "../../harness/settings.ts";
@@ -181,9 +180,9 @@ describe("a schedule", () => {
 
   it.each([
     ["close", { holder: "a", attempts: 1, crashes: 0 }],
-    ["abort", { holder: "b", attempts: 2, crashes: 0 }],
-    ["crash", { holder: "b", attempts: 2, crashes: 1 }],
-    ["break", { holder: "b", attempts: 2, crashes: 1 }],
+    ["abort", { holder: "b", attempts: 1, crashes: 0 }],
+    ["crash", { holder: "b", attempts: 1, crashes: 1 }],
+    ["break", { holder: "b", attempts: 1, crashes: 1 }],
   ])("completes a run once after a %s of its runner", (how, expected) =>
     inWorld(async (world, a) => {
       const stop = new AbortController();
@@ -203,16 +202,16 @@ describe("a schedule", () => {
       // Another user can write a time that no command can format.
       const state = (await b.kv.get("quorate/schedule/job"))?.value as object;
       await b.kv.put("quorate/schedule/invalid", { ...state, nextMs: 1e300 });
-      expect(await listSchedules(b)).toMatchObject([{ name: "job", runner: "b", active: [] }]);
+      expect(await b.listSchedules()).toMatchObject([{ name: "job", runner: "b", active: [] }]);
     }),
   );
 
   it("does not repeat a finished job while the store is full", () =>
     inWorld(async (world, a) => {
-      const { quotaBytes } = await a.kv.limit({});
+      const { quotaBytes } = await a.setLimits({});
       await a.kv.put("filler", new Uint8Array(1_048_576));
       const job = vi.fn(async () => {
-        await a.kv.limit({ quotaBytes: 1_048_576 });
+        await a.setLimits({ quotaBytes: 1_048_576 });
         // Also use up the headroom for the records of recipes.
         for (let bytes = 1_048_576; bytes >= 1; bytes /= 2)
           for (const n of [1, 2])
@@ -223,7 +222,7 @@ describe("a schedule", () => {
       await world.sleep(5_000);
       expect(await schedule.history()).toEqual([]);
       expect(a.metrics().blockedRecipes).toMatchObject([{ message: expect.stringContaining("quota") }]);
-      await a.kv.limit({ quotaBytes });
+      await a.setLimits({ quotaBytes });
       await world.sleep(2_000);
       expect(await schedule.history()).toMatchObject([{ status: "completed" }]);
       expect(job).toHaveBeenCalledOnce();
@@ -266,7 +265,7 @@ describe("a schedule", () => {
       }
       expect(() => a.schedule("a#b", everySecond, nothing)).toThrow('must not contain "#"');
       await world.sleep(500);
-      expect(await a.kv.count({ prefix: "" })).toEqual({ count: 0, revision: 0 });
+      expect(await a.kv.list({ prefix: "" })).toMatchObject({ entries: [], revision: 0 });
     }));
 
   it("reports an invalid state, and starts once the state is gone", () =>
@@ -341,9 +340,9 @@ describe("a schedule", () => {
       expect((await schedule.info())?.totals.completed).toBe(occurrences);
       expect(entries).toHaveLength(13);
       expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(3_000);
-      expect(await a.lease.list()).toHaveLength(1);
+      expect(await a.lease.list()).toEqual([]);
       expect(await schedule.remove()).toBe(true);
-      expect((await a.kv.count({ prefix: "" })).count).toBe(0);
+      expect(await a.kv.count({ prefix: "" })).toBe(0);
     }),
   );
 });
@@ -365,7 +364,7 @@ describe("a job that misbehaves", () => {
       }
       await world.sleep(1_000);
       const record = await a.schedule("job").trigger({ wait: true });
-      expect(record).toMatchObject({ status: "failed", attempts: 6, crashes: 6, failures: 0 });
+      expect(record).toMatchObject({ status: "failed", attempts: 0, crashes: 6, failures: 0 });
       expect(record.error).toMatch(/crashed 6 times/);
       expect(victims).toHaveLength(6);
       expect(await a.schedule("job").info()).toMatchObject({ lastRun: record, consecutiveFailures: 1 });
@@ -403,7 +402,7 @@ describe("a job that misbehaves", () => {
       await world.sleep(500);
       await schedule.close();
       a.schedule("job", "@yearly", nothing);
-      expect(await record).toMatchObject({ status: "completed", attempts: 2, crashes: 0 });
+      expect(await record).toMatchObject({ status: "completed", attempts: 1, crashes: 0 });
     }));
 
   it("may finish however long it takes, if the limits are Infinity", () =>
@@ -430,7 +429,7 @@ describe("a job that misbehaves", () => {
       if (how === "handover") await a.lease.requestHandover("quorate/schedule/job");
       expect(world.nowMs - beforeMs).toBeLessThan(8_000);
       await world.sleep(11_000);
-      expect(await second.history()).toMatchObject([{ status: "completed", attempts: 2, crashes: 0 }]);
+      expect(await second.history()).toMatchObject([{ status: "completed", attempts: 1, crashes: 0 }]);
     }),
   );
 

@@ -34,7 +34,7 @@ async function withReplicas(test: (replicas: Replicas) => Promise<void>): Promis
   return warn.mock.calls.map(([, options]) => propertiesOf(options).code);
 }
 
-const countKeys = async ({ kv }: Cluster): Promise<number> => (await kv.count({ prefix: "" })).count;
+const countKeys = async ({ kv }: Cluster): Promise<number> => await kv.count({ prefix: "" });
 
 it("gives runs of different schedules and namespaces different ids", () =>
   withReplicas(async ({ world, a }) => {
@@ -191,7 +191,7 @@ describe("removing a schedule", () => {
       await world.sleep(15_000);
       expect(signals).toMatchObject([{ aborted: true }]);
       expect(await countKeys(c)).toBe(0);
-      expect(await c.lease.list()).toMatchObject([{ state: "free", waiting: 0 }]);
+      expect(await c.lease.list()).toEqual([]);
       expect(await c.schedule("job").remove()).toBe(false);
       for (const cluster of [a, b]) expect(await cluster.health()).toMatchObject({ problems: [] });
     });

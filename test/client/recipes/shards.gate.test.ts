@@ -131,7 +131,7 @@ describe("shards", () => {
       const { cluster, shards } = owners.start("a", { keys: keysOf(10) });
       await owners.reach(10);
       await cluster.kv.put("filler", new Uint8Array(1_048_576));
-      await cluster.kv.limit({ quotaBytes: 1_048_576 });
+      await cluster.setLimits({ quotaBytes: 1_048_576 });
       await shards[Symbol.asyncDispose]();
       owners.start("b");
       await owners.reach(10);

@@ -1,4 +1,5 @@
 import type { Cluster, Lease, Lock } from "@quorate/client";
+import { raftStatusOf } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { itUnderFaults } from "../../harness/simulated/recipes.ts";
@@ -27,7 +28,7 @@ describe("a semaphore", () => {
         },
         async check() {
           await world.sleep(3_000);
-          expect(await observer.lease.get("s")).toMatchObject({ holders: 0, waiting: 0 });
+          expect(await observer.lease.get("s")).toBeUndefined();
         },
       };
     },
@@ -41,7 +42,7 @@ describe("a semaphore", () => {
       await Promise.all(clients.map(({ kv }) => kv.put("opens the session", 1)));
       const permits: Lease[] = [];
       for (let at = 0; at < 3; at += 1) permits.push(await admin.semaphore("s", { capacity: 3 }).acquire());
-      const lastIndex = () => world.node(world.leader!).node.status().lastIndex;
+      const lastIndex = () => raftStatusOf(world.node(world.leader!).node).lastIndex;
       const before = lastIndex() + permits.length;
       const runs: Promise<number>[] = [];
       for (const client of clients) {

@@ -392,7 +392,10 @@ describe.each<
       void run(cluster, work).catch(errorCode);
       await world.until(() => isRunning);
       await cluster.close();
-      expect([isRunning, (await admin.lease.get(held!.name)).state]).toEqual([state === "held", state]);
+      expect([isRunning, (await admin.lease.get(held!.name))?.state ?? "free"]).toEqual([
+        state === "held",
+        state,
+      ]);
       await admin.lease.acquire(held!.name);
     });
   });
@@ -448,8 +451,8 @@ it("reports to every job that the embedded node has stopped", async () =>
 describe("a process that closes its client after an uncaught exception", () => {
   const job = () => never();
   it.each([
-    [true, { attempts: 1, crashes: 1, delivery: 2 }],
-    [false, { attempts: 0, crashes: 0, delivery: 1 }],
+    [true, { attempts: 1, crashes: 1, ofMessage: 1 }],
+    [false, { attempts: 0, crashes: 0, ofMessage: 0 }],
   ])("counts the interrupted attempts only then (crashed: %s)", (hasCrashed, expected) =>
     inWorld(async (world) => {
       const { cluster } = lead(world, "a", untilHandover);
@@ -465,11 +468,12 @@ describe("a process that closes its client after an uncaught exception", () => {
       await world.sleep(1);
       await cluster.close();
       admin.schedule("job", "@yearly", job, { onError() {} });
-      const { attempt: delivery } = await admin.queue("q").receive();
+      const { id } = await admin.queue("q").receive();
+      const ofMessage = (await admin.queue("q").get(id))?.crashes;
       await world.sleep(20_000);
       const crashes = (await admin.schedule("job").info())?.active[0]?.crashes;
       const counted = await stored(admin, "attempts");
-      expect({ attempts: counted.length, crashes, delivery }).toEqual(expected);
+      expect({ attempts: counted.length, crashes, ofMessage }).toEqual(expected);
       if (hasCrashed) expect(counted).toMatchObject([{ reason: "Error: A bug." }]);
     })(),
   );

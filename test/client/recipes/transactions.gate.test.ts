@@ -8,7 +8,8 @@ itUnderFaults(
     const options = { sortBy: "modRevision", order: "descending" } as const;
     let newest = 0;
     return {
-      async client({ cluster: { kv }, sleep }) {
+      async client({ cluster, sleep }) {
+        const { kv } = cluster;
         await sleep(random.below(600));
         const key = `t/${random.below(4)}`;
         const toggle = {
@@ -28,9 +29,9 @@ itUnderFaults(
         newest = Math.max(newest, revision);
         try {
           expect(await kv.list(all, { ...options, revision })).toMatchObject({ entries });
-          expect(await kv.count(all, { revision })).toMatchObject({ count });
+          expect(await kv.count(all, { revision })).toBe(count);
           progress();
-          if (random.happens(0.2)) await kv.compact(revision);
+          if (random.happens(0.2)) await cluster.compact(revision);
         } catch (error) {
           // Only a client that has written since can have compacted this revision.
           if ((error as { code?: string }).code !== "COMPACTED" || newest === revision) throw error;

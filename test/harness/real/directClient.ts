@@ -109,7 +109,7 @@ export class DirectClient {
     const open = this.#socket;
     if (open?.readyState === WebSocket.OPEN) return Promise.resolve(open);
     open?.terminate();
-    const headers = { "x-quorate-role": "client", "x-quorate-protocol": "6-6" };
+    const headers = { "x-quorate-role": "client", "x-quorate-protocol": "7-7" };
     const socket = new WebSocket(this.#address, {
       headers,
       perMessageDeflate: false,

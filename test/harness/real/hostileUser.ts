@@ -242,7 +242,7 @@ export class HostileUser implements Disposable {
     const { address, token } = this.#target;
     const headers = {
       "x-quorate-role": "client",
-      "x-quorate-protocol": "6-6",
+      "x-quorate-protocol": "7-7",
       authorization: `Bearer ${token}`,
       ...more,
     };

@@ -140,7 +140,7 @@ export class SharedNode implements AsyncDisposable {
 
   async check(limit: Limit): Promise<number> {
     // With the default quota, a user reaches its share of `leaseBytes` before that of `leases`.
-    await this.admin.kv.limit({ quotaBytes: (limit === "leases" ? 4 : 1) * defaultStoreLimits.quotaBytes });
+    await this.admin.setLimits({ quotaBytes: (limit === "leases" ? 4 : 1) * defaultStoreLimits.quotaBytes });
     using user = await this.addUser(limit);
     await this.fill(user, limit);
     await this.expectOthersToWork();

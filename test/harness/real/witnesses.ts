@@ -54,5 +54,5 @@ export async function settledState(
   const control = `control-${performance.now()}`;
   await (await startHolder(control, options, prefix)).kill();
   await endOf(cluster, control);
-  return (await cluster.lease.get(name)).state;
+  return (await cluster.lease.get(name))?.state ?? "free";
 }

@@ -1,7 +1,7 @@
 import type { Lease, LeaseCheck } from "./lease.ts";
-import type { RequestOptions } from "./types.ts";
+import type { FencedOptions, RequestOptions } from "./types.ts";
 
-export interface BarrierSetOptions extends RequestOptions {
+export interface BarrierSetOptions extends FencedOptions {
   /**
    * If true, the barrier is removed when this client's session ends. By default, the barrier stays set even if this
    * client crashes.
@@ -20,7 +20,7 @@ export interface Barrier {
   readonly name: string;
   set(options?: BarrierSetOptions): Promise<BarrierSetting>;
   /** Releases all waiters. Returns false if the barrier was not set. */
-  remove(options?: RequestOptions): Promise<boolean>;
+  remove(options?: FencedOptions): Promise<boolean>;
   isSet(options?: RequestOptions): Promise<boolean>;
   /**
    * Waits until the barrier is not set. A removal ends the wait even if the barrier is set again immediately. There is

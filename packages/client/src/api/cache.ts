@@ -1,6 +1,9 @@
 import type { Key, KeyValue, RequestOptions } from "./types.ts";
 
-/** If `signal` aborts, the cache fails with `ABORTED`. `timeoutMs` applies to each page that the cache loads. */
+/**
+ * `signal` cancels only the wait for the first load. To end the cache, call `close()`. `timeoutMs` applies to each page
+ * that the cache loads.
+ */
 export interface CacheOptions extends RequestOptions {
   /** The cache fails with `TOO_LARGE` if its keys and values exceed this total size. Default: 64 MiB. */
   readonly maxBytes?: number;
@@ -51,9 +54,11 @@ export interface KeyValueCache<T = unknown> extends Iterable<[string, T]>, Async
    */
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
   /**
-   * Resolves when the cache has reached a revision, such as that of your own write. Rejects with `TIMED_OUT` if the
-   * timeout elapses first.
+   * Resolves when the cache has every write that was acknowledged before the call, to any client. This takes up to two
+   * reads. Rejects with `TIMED_OUT` if the timeout elapses first.
    */
+  waitFor(options?: RequestOptions): Promise<void>;
+  /** Resolves when the cache has reached a revision, such as that of your own `put`. This sends no request. */
   waitFor(revision: number, options?: RequestOptions): Promise<void>;
   /** Resolves when the cache or its client is closed. Rejects if the cache fails. The rejection need not be handled. */
   readonly closed: Promise<void>;

@@ -1,5 +1,5 @@
-import type { Clock, Logger, Network, Notice, Random, Standing } from "@quorate/base";
-import type { MembershipChange } from "@quorate/protocol";
+import type { Logger, Notice, Standing } from "@quorate/base";
+import type { MembershipChange, StoreLimits } from "@quorate/protocol";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions } from "./barrier.ts";
@@ -21,7 +21,14 @@ import type {
   SemaphoreOptions,
   StopOptions,
 } from "./recipes.ts";
-import type { Schedule, ScheduleControl, ScheduleJob, ScheduleOptions } from "./schedule.ts";
+import type {
+  Schedule,
+  ScheduleControl,
+  ScheduleInfo,
+  ScheduleJob,
+  ScheduleListOptions,
+  ScheduleOptions,
+} from "./schedule.ts";
 import type { Shards, ShardsOptions } from "./shards.ts";
 import type { Json, RequestOptions, Value } from "./types.ts";
 
@@ -43,7 +50,7 @@ export interface NodeReport {
     | "uninitialized"
     | "client"
     | "unreachable";
-  readonly term: number | null;
+  readonly raftTerm: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
   /** The release of Quorate that the node runs, such as `"1.2.3"`. Null if the node is unreachable. */
@@ -74,7 +81,7 @@ export interface ClusterStatus {
    * is used.
    */
   readonly leader: string | null;
-  readonly term: number;
+  readonly raftTerm: number;
   readonly revision: number;
   /** The cluster version. Only a release that supports it can run a member. Null if no member has responded. */
   readonly version: number | null;
@@ -89,7 +96,7 @@ export interface TransferOptions extends RequestOptions {
 /** The leader and its Raft term after a leadership transfer. */
 export interface TransferResult {
   readonly leader: string;
-  readonly term: number;
+  readonly raftTerm: number;
 }
 
 export interface ClusterMember {
@@ -211,7 +218,7 @@ export interface StoreSnapshot {
   /** The index of the last log entry in the snapshot. */
   readonly index: number;
   /** The node's Raft term when it took the snapshot. */
-  readonly term: number;
+  readonly raftTerm: number;
   readonly revision: number;
   readonly members: MemberList;
   /**
@@ -234,9 +241,12 @@ export interface Namespace {
   readonly lease: LeaseStore;
   /**
    * Starts a replica of a schedule. Several processes can each start a replica with the same `name`. For each
-   * occurrence of the `cron` expression, one of the replicas runs `job`. The expression has five fields, or six if it
-   * includes seconds. The completion of each occurrence is recorded only once. If a replica dies during a run, another
-   * replica resumes the run. Side effects can therefore repeat unless they are fenced or idempotent.
+   * occurrence of the `cron` expression, one of the replicas runs `job`. The completion of each occurrence is recorded
+   * only once. If a replica dies during a run, another replica resumes the run. Side effects can therefore repeat
+   * unless they are fenced or idempotent.
+   *
+   * The expression has five fields, or six if it includes seconds. It can also be an interval, such as `"@every 45s"`
+   * or `"@every 1h30m"`, which counts from the call that first stored it.
    *
    * The cluster stores the expression and the time zone, and the latest call on any replica sets them for all replicas.
    *
@@ -260,6 +270,8 @@ export interface Namespace {
   schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
   /** Inspects, triggers or removes a schedule without running its job in this process. */
   schedule(name: string): ScheduleControl;
+  /** Lists the schedules sorted by name, whichever process runs them. In a namespace, each `name` omits the prefix. */
+  listSchedules(options?: ScheduleListOptions): Promise<readonly ScheduleInfo[]>;
   /** Returns a group for membership and service discovery. */
   group<Data extends Json = Json>(name: string): Group<Data>;
   barrier(name: string): Barrier;
@@ -278,8 +290,8 @@ export interface Namespace {
    * await cluster.election("billing").lead(async (lease) => {
    *   // Returning resigns, so keep working until the lease ends.
    *   while (!lease.signal.aborted) {
-   *     const { value } = await cluster.kv.increment("invoices", { fence: lease });
-   *     console.log(`Billed invoice ${value} in term ${lease.term}.`);
+   *     const invoice = await cluster.kv.increment("invoices", { fence: lease });
+   *     console.log(`Billed invoice ${invoice} in term ${lease.term}.`);
    *     await sleep(1_000, undefined, { signal: lease.signal });
    *   }
    * });
@@ -379,9 +391,27 @@ export interface Cluster extends Namespace, AsyncDisposable {
    * Calls `listener` each time this client learns that its session has ended, unless `close()` ended the session. The
    * session's attached keys and leases are gone. The next write opens a new session, so the listener can write the keys
    * again. If the listener throws or rejects, a process warning is emitted. Returns a function that removes the
-   * listener.
+   * listener. If attached keys are lost and there is no listener, the client emits the warning `QUORATE_KEYS_LOST`.
    */
   onSessionLost(listener: (event: SessionLostEvent) => unknown): () => void;
+  /**
+   * Discards the history of the whole store before `revision`, and returns the store revision. You can still read at
+   * `revision` and start a watch from it. Rejects with `FUTURE_REVISION` if `revision` does not exist yet. Rejects with
+   * `COMPACTED` if an earlier call used the same or a higher revision. Requires the admin role.
+   */
+  compact(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
+  /**
+   * Raises the store revision to at least `revision`, and returns the store revision. The maximum is 8 * 10^15. All
+   * later fencing tokens are higher than `revision`. The increase cannot be undone. Requires the admin role.
+   */
+  raiseRevision(revision: number, options?: RequestOptions): Promise<{ readonly revision: number }>;
+  /** Updates the given limits of the store, and returns all current limits. */
+  setLimits(limits: Partial<StoreLimits>, options?: RequestOptions): Promise<StoreLimits>;
+  /**
+   * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no
+   * process still uses a lease from the old cluster. Returns false if no grace period was running.
+   */
+  skipGracePeriod(options?: RequestOptions): Promise<boolean>;
   /** Returns the status of every known node. Resolves even if no node responds. */
   status(options?: RequestOptions): Promise<ClusterStatus>;
   /** Returns this client's metrics. Sends no requests. */
@@ -429,10 +459,10 @@ export interface SessionLostEvent {
   /** The id of the session that ended. */
   readonly session: number;
   /**
-   * `expired`: the session was not renewed within its TTL, or an administrator closed it. `cluster-changed`: a restored
+   * `expired`: the session was not renewed within its TTL, or an administrator closed it. `clusterChanged`: a restored
    * or new cluster has replaced the cluster that opened the session.
    */
-  readonly reason: "expired" | "cluster-changed";
+  readonly reason: "expired" | "clusterChanged";
   /**
    * The keys that this client had attached to the session. A key is included only if its write was acknowledged. Keys
    * that this client later deleted or detached are omitted.
@@ -474,12 +504,6 @@ export interface ClientOptions {
 export interface ConnectOptions extends ClientOptions, CredentialOptions, TokenOptions {
   /** A pino-compatible logger. By default, nothing is logged. */
   readonly logger?: Logger;
-  /** Replaces the WebSocket network, for Quorate's own tests. @internal */
-  readonly network?: Network;
-  /** Replaces the system clock, for Quorate's own tests. @internal */
-  readonly clock?: Clock;
-  /** Replaces the system's source of randomness, for Quorate's own tests. @internal */
-  readonly random?: Random;
 }
 
 /** Environment variables by name. */

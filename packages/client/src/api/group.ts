@@ -11,8 +11,8 @@ export interface GroupMember<Data = unknown> {
 }
 
 /**
- * `timeoutMs` limits the wait for the first registration. By default, there is no limit. Aborting `signal` cancels the
- * wait. If the member has already joined, aborting `signal` removes the member from the group.
+ * `signal` and `timeoutMs` limit only the wait for the first registration. By default, there is no limit. To remove the
+ * member afterwards, call `leave()`.
  */
 export interface GroupJoinOptions<Data = Json> extends RequestOptions {
   /**

@@ -8,7 +8,7 @@
  */
 
 import type { GrantEnd } from "@quorate/protocol";
-import type { LimitOptions, RequestOptions, Value } from "./types.ts";
+import type { Key, LimitOptions, RequestOptions, Value } from "./types.ts";
 
 /** `jeopardy` means that renewals are failing or the lease is being revoked. `lost` and `released` are final. */
 export type LeaseStatus = "held" | "jeopardy" | "lost" | "released";
@@ -55,11 +55,14 @@ export interface LeaseOptions extends RequestOptions {
    * Default: 0.
    */
   readonly priority?: number;
-  /** Asks a lower-ranked holder to release the lease. Default: false. */
+  /**
+   * While the call waits, aborts the `handoverSignal` of each holder whose priority is not higher. `tryAcquire` rejects
+   * this option, because it does not wait. Default: false.
+   */
   readonly requestHandover?: boolean;
   /**
-   * Takes the lease from a lower-ranked holder. That holder has up to one TTL to finish, and then loses the
-   * lease with reason `preempted`. Default: false.
+   * Takes the lease from a holder with a lower priority. That holder has up to one TTL to finish, and then loses the
+   * lease with reason `preempted`. Requires `priority`, and `tryAcquire` rejects it. Default: false.
    */
   readonly preempt?: boolean;
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
@@ -128,7 +131,7 @@ export interface Lease extends AsyncDisposable {
   check(): LeaseCheck;
   /** Returns the time until the deadline, or 0 if the lease is no longer held. */
   remainingMs(): number;
-  /** Reports that the work is making progress. See `progressMs`. */
+  /** Reports that the work is making progress. See `progressMs`. To publish a percentage, use `proclaim()`. */
   progress(): void;
   /**
    * Calls `fn` each time the lease enters jeopardy, and returns a function that removes the listener. If `fn`
@@ -170,8 +173,6 @@ export interface Lease extends AsyncDisposable {
    * If this lease is shared or has several names, it stays held and the call rejects with `INVALID_ARGUMENT`.
    */
   downgrade(options?: RequestOptions): Promise<Lease>;
-  /** The shared lease that `downgrade()` returned, if any. @internal */
-  readonly downgraded: Lease | undefined;
   /**
    * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call. If the lease
    * is already lost, frees it in the background, so that the next holder need not wait for its expiry. Idempotent.
@@ -182,7 +183,10 @@ export interface Lease extends AsyncDisposable {
 /** The state of a lease. If it has several holders, `term`, `holder` and similar fields describe the oldest grant. */
 export interface LeaseInfo {
   readonly name: string;
-  /** `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running. */
+  /**
+   * `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running.
+   * `get` and `list` show `free` only if a waiter, which also needs another lease, keeps the lease from others.
+   */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
   /**
    * The term of the current grant. If there is no current grant, this is the term of the latest grant, or null if no
@@ -255,9 +259,14 @@ export interface LeaseCandidate {
 export interface BreakOptions extends RequestOptions {
   /**
    * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
-   * applies. Default: 0, which means that no further renewal extends the lease.
+   * applies. Excludes `force`. Default: 0, which means that no further renewal extends the lease.
    */
   readonly delayMs?: number | undefined;
+  /**
+   * Ends only the grant with this term, so that a later holder is not affected. The call returns false if that grant
+   * has ended. An explicit `undefined` is rejected. Default: all current grants.
+   */
+  readonly ifTerm?: number;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so only fencing
    * protects the resource. Without `force`, a lease with an infinite TTL ends only when its holder releases it. Without
@@ -268,15 +277,15 @@ export interface BreakOptions extends RequestOptions {
 
 export interface LeaseListOptions extends LimitOptions {
   /** Lists only leases whose name has this prefix. Default: all leases. */
-  readonly prefix?: string;
+  readonly prefix?: Key;
 }
 
 export interface LeaseHistoryOptions extends RequestOptions {
   /**
-   * Returns only the grants that were held at this time. The call rejects with `COMPACTED` if the grants of that time
-   * have been dropped from the history.
+   * Returns only the grants that were held at this time, in Unix milliseconds. The call rejects with `COMPACTED` if the
+   * grants of that time have been dropped from the history.
    */
-  readonly at?: Date;
+  readonly atMs?: number;
 }
 
 export interface LeaseStore {
@@ -291,11 +300,14 @@ export interface LeaseStore {
    * states the maximum remaining duration of the grace period.
    */
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease | undefined>;
-  /** Returns the current state of a lease. All lease reads are linearizable. */
-  get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
   /**
-   * Lists leases sorted by name. Without `limit`, it lists all. A large result is read in pages, which may have
-   * different revisions.
+   * Returns the state of a lease that is in use, or undefined if it has no holder, waiter or delay. All lease reads are
+   * linearizable.
+   */
+  get(name: string, options?: RequestOptions): Promise<LeaseInfo | undefined>;
+  /**
+   * Lists the leases that are in use, sorted by name. Without `limit`, it lists all. A large result is read in pages,
+   * which may have different revisions.
    */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
   /** Returns the holders, then the waiters in the order in which they would get the lease. Default limit: 10,000. */
@@ -316,18 +328,15 @@ export interface LeaseStore {
    * changes.
    */
   watch(
-    name: string | { readonly prefix: string },
+    name: string | { readonly prefix: Key },
     options?: { readonly signal?: AbortSignal },
   ): AsyncIterable<LeaseInfo>;
   /**
    * Revokes a lease from all of its holders. This is an administrative action. Returns false if the lease was not held.
+   *
+   * Without `force`, a holder is asked to stop, but keeps the lease for up to one TTL, and its fenced writes succeed.
    */
   break(name: string, options?: BreakOptions): Promise<boolean>;
-  /**
-   * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no
-   * process still uses a lease from the old cluster. Returns false if no grace period was running.
-   */
-  skipGracePeriod(options?: RequestOptions): Promise<boolean>;
   /** Asks the holder to finish and release the lease. Returns false if the lease was not held. */
   requestHandover(name: string, options?: RequestOptions): Promise<boolean>;
 }

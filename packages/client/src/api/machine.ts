@@ -1,5 +1,5 @@
 import type { Consistency } from "@quorate/protocol";
-import type { RequestOptions } from "./types.ts";
+import type { FencedOptions, RequestOptions } from "./types.ts";
 
 /** Functions that read a machine's state. Each takes the state and at most one further argument. */
 export type MachineQueries<State> = Readonly<Record<string, (state: State, argument: never) => unknown>>;
@@ -76,7 +76,7 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    * `UNSUPPORTED_VERSION` if this version is outdated (see `minVersion`), and with `STATE_MACHINE_FAILED` if `apply`
    * throws, returns an invalid result, or is found to be nondeterministic.
    */
-  propose(command: Command, options?: RequestOptions): Promise<Result>;
+  propose(command: Command, options?: FencedOptions): Promise<Result>;
   /**
    * Runs a query. Rejects with `STATE_MACHINE_FAILED` if the query throws, or if its result is not JSON or exceeds 1.5
    * MiB.

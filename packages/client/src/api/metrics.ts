@@ -96,7 +96,7 @@ export interface ClusterHealth {
    * is used.
    */
   readonly leader: string | null;
-  readonly term: number;
+  readonly raftTerm: number;
   /** This client's open sessions. */
   readonly sessions: readonly SessionMetrics[];
   readonly leases: readonly LeaseMetrics[];

@@ -1,15 +1,16 @@
 /** A work queue with at-least-once delivery, modelled on Amazon SQS. */
 import type { HealthCheck, LeaseCheck } from "./lease.ts";
 import type { StopOptions } from "./recipes.ts";
-import type { LimitOptions, RequestOptions, Value } from "./types.ts";
+import type { FencedOptions, LimitOptions, RequestOptions, Value } from "./types.ts";
 
-/** The options apply to the messages that this object sends or receives. The cluster does not store the options. */
+/** The options apply to the messages that this object sends or receives. Other objects for the queue have their own. */
 export interface QueueOptions {
   /** How long a received message is hidden from other receivers. At least 100. Default: 30,000. */
   readonly visibilityTimeoutMs?: number;
   /**
    * The number of failed deliveries after which a message becomes a dead letter. A delivery that times out does
-   * not count. Pass `Infinity` for no limit. Default: 45, which takes a worker about a day.
+   * not count. Pass `Infinity` for no limit. The receiver's value applies, or else the sender's.
+   * Default: 45, which takes a worker about a day.
    */
   readonly maxAttempts?: number;
   /** How long a `deduplicationId` is remembered after the ack of its message. Default: 5 minutes. */
@@ -36,7 +37,7 @@ export interface NackOptions extends DelayOptions {
   readonly reason?: string;
 }
 
-export interface SendOptions extends DelayOptions {
+export interface SendOptions extends DelayOptions, FencedOptions {
   /**
    * An id of at most 1,024 bytes. If another message with the same `deduplicationId` exists, or was acknowledged
    * within the deduplication window, the new message is dropped, unless `replace` is true. `get()` and `cancel()`
@@ -46,14 +47,14 @@ export interface SendOptions extends DelayOptions {
   /**
    * If true, the new message is always added and takes the `deduplicationId`, which is required. No earlier message
    * with that id is delivered again: it is deleted, or if it is in flight, deleted however its delivery ends. Use this
-   * to move a reminder, to debounce, or as the last step of a handler that sends its own successor.
+   * to move a reminder, to debounce, or to let a handler send a follow-up under the same id.
    *
    * By default, a dropped send causes a process warning if it seems to be meant as a replacement. Pass false to drop
    * it without a warning.
    */
   readonly replace?: boolean;
-  /** When the message can be received, on the leader's wall clock. Excludes `delayMs`. */
-  readonly at?: Date;
+  /** When the message can be received, in Unix milliseconds on the leader's wall clock. Excludes `delayMs`. */
+  readonly atMs?: number;
   /**
    * A key of at most 1,024 bytes. Messages with the same key are delivered in the order of their sends, and each only
    * after the previous one was deleted or became a dead letter. Until then, a message that is due is `heldBack`.
@@ -72,7 +73,7 @@ export type MessageSelector = string | { readonly deduplicationId: string };
 
 export interface ReceiveOptions extends RequestOptions, Pick<QueueOptions, "visibilityTimeoutMs"> {}
 
-export interface RedriveOptions extends RequestOptions {
+export interface RedriveOptions extends FencedOptions {
   /** Selects one dead letter. Default: all. */
   readonly id?: string;
 }
@@ -93,7 +94,10 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
   readonly deduplicationId: string | undefined;
   /** The `orderingKey` of the send, if it had one. */
   readonly orderingKey: string | undefined;
-  /** The number of this delivery, starting at 1. Released deliveries do not count. */
+  /**
+   * The number of this attempt, from 1 to `maxAttempts`. A delivery that crashed, timed out or was released does not
+   * count, so a message whose `attempt` is 1 may have been handled before.
+   */
   readonly attempt: number;
   /** The fencing token, which increases with every delivery of the message. */
   readonly term: number;
@@ -170,8 +174,8 @@ export type MessageState = "ready" | "heldBack" | "delayed" | "inFlight" | "dead
 
 /** The number of messages in each state. All counts are from one revision. */
 export interface QueueStats extends Readonly<Record<MessageState, number>> {
-  /** The number of clients that wait for a message. */
-  readonly waiting: number;
+  /** The number of clients that wait for a message. The backlog is `ready`. */
+  readonly idleWorkers: number;
   readonly isPaused: boolean;
   /** How long the oldest ready message has been ready, or 0. The time for which it was held back does not count. */
   readonly oldestReadyAgeMs: number;
@@ -191,8 +195,10 @@ export interface MessageInfo<Body = unknown> {
   readonly deduplicationId?: string;
   /** Omitted if the send had none. */
   readonly orderingKey?: string;
-  /** The number of deliveries so far. */
+  /** The number of attempts so far. See `QueueMessage.attempt`. */
   readonly attempts: number;
+  /** The number of deliveries that ended without an answer. The sixth makes the message a dead letter. */
+  readonly crashes: number;
   /** When the message is or was due, stopped being held back, or became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** Why the latest failed delivery failed. Omitted if none has failed, or if no reason was given. */
@@ -228,10 +234,10 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    * Deletes a message, and frees its `deduplicationId`. Returns false if the message is in flight or does not exist.
    * `{ deduplicationId }` also frees an id that is only remembered after an ack. Rejects like `get()`.
    */
-  cancel(message: MessageSelector, options?: RequestOptions): Promise<boolean>;
+  cancel(message: MessageSelector, options?: FencedOptions): Promise<boolean>;
   /** Stops deliveries to all receivers until `resume()`. Sends and the deliveries in flight continue. */
-  pause(options?: RequestOptions): Promise<void>;
-  resume(options?: RequestOptions): Promise<void>;
+  pause(options?: FencedOptions): Promise<void>;
+  resume(options?: FencedOptions): Promise<void>;
   stats(options?: RequestOptions): Promise<QueueStats>;
   /** Returns the oldest messages in the given state without receiving them. */
   peek(state: MessageState, options?: LimitOptions): Promise<readonly MessageInfo<Body>[]>;
@@ -244,7 +250,7 @@ export interface Queue<Body = Value> extends AsyncDisposable {
    * Deletes the messages that are currently in the given state, and returns how many it deleted. The operation is not
    * atomic. The messages that they held back become ready, so purge `heldBack` first to empty a queue.
    */
-  purge(state: MessageState, options?: RequestOptions): Promise<number>;
+  purge(state: MessageState, options?: FencedOptions): Promise<number>;
   /**
    * Closes this object and its workers. Pending and later calls that receive reject with `CLOSED`. Messages that were
    * already received stay valid. If a cancelled call has already claimed a message, `close` spends up to one second

@@ -1,13 +1,13 @@
 import type { RunRecord, ScheduleInfo } from "@quorate/protocol";
 import type { Lease, LeaseOptions } from "./lease.ts";
 import type { JobOptions, StopOptions, WorkOptions } from "./recipes.ts";
-import type { LimitOptions, RequestOptions, Value } from "./types.ts";
+import type { FencedOptions, LimitOptions, RequestOptions, Value } from "./types.ts";
 
 export type { ActiveRun, RunProgress, RunRecord, RunStatus, ScheduleInfo } from "@quorate/protocol";
 
 /** `ttlMs` and `holder` apply to the lease of the runner, which is the replica that runs the job. */
 export interface ScheduleOptions extends JobOptions, WorkOptions, Pick<LeaseOptions, "ttlMs" | "holder"> {
-  /** An IANA time zone, such as `Europe/Berlin`. Default: `UTC`. */
+  /** An IANA time zone, such as `Europe/Berlin`. An interval has none. Default: `UTC`. */
   readonly timeZone?: string;
   /**
    * Selects which overdue occurrences run. With `latest` (the default), only the most recent one runs. With `all`, they
@@ -52,7 +52,10 @@ export interface ScheduleRun {
   readonly id: string;
   /** The scheduled time in ms since 1970. */
   readonly scheduledMs: number;
-  /** Starts at 1, and increases with each retry and each resumption. */
+  /**
+   * The number of this attempt, from 1 to `maxAttempts`. It stays the same if the run is resumed after a crash or a
+   * handover. Use `lastCheckpoint()` to learn what an earlier call of the job has done.
+   */
   readonly attempt: number;
   /** The fencing token. It is higher after each change of runner. */
   readonly term: number;
@@ -68,7 +71,14 @@ export interface ScheduleRun {
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
 }
 
-export interface TriggerOptions extends RequestOptions {
+export interface ScheduleListOptions extends RequestOptions {
+  /** Lists only schedules whose name has this prefix. Default: all schedules. */
+  readonly prefix?: string;
+  /** The maximum number of results. Default: no limit. */
+  readonly limit?: number | undefined;
+}
+
+export interface TriggerOptions extends FencedOptions {
   /** Waits for the run to end. `timeoutMs` then includes the wait, and has no default. Default: false. */
   readonly wait?: boolean;
 }
@@ -95,29 +105,29 @@ export interface ScheduleControl {
    * Skips all occurrences until `resume()`. Active runs continue, and `trigger()` still works. Idempotent. Rejects with
    * `NOT_FOUND` if the schedule does not exist.
    */
-  pause(options?: RequestOptions): Promise<void>;
+  pause(options?: FencedOptions): Promise<void>;
   /** Ends a pause. Idempotent. Rejects with `NOT_FOUND` if the schedule does not exist. */
-  resume(options?: RequestOptions): Promise<void>;
+  resume(options?: FencedOptions): Promise<void>;
   /**
    * Repairs a schedule that has stopped because a runner's clock was ahead. Asks the runner to continue from the time
    * of this call, and keeps the history. An occurrence that has run early runs again when it is due, with the same
    * id. Has no effect unless the schedule is more than a minute ahead of both this clock and the runner's. Rejects with
    * `NOT_FOUND` if the schedule does not exist.
    */
-  rewind(options?: RequestOptions): Promise<void>;
+  rewind(options?: FencedOptions): Promise<void>;
   /**
    * Asks the runner to cancel an active or requested run, and returns false if there is no such run. The run's signal
    * aborts, and the run is not retried. It is recorded as cancelled, even if the job still returns.
    * `run.lease` stays valid, because it belongs to the runner.
    */
-  cancel(runId: string, options?: RequestOptions): Promise<boolean>;
+  cancel(runId: string, options?: FencedOptions): Promise<boolean>;
   /**
    * Deletes the schedule and its history, and stops its replicas in all processes. No run starts afterwards. As
    * soon as the runner learns of the removal, it aborts the signal of an active run and releases `run.lease`, so that
    * the run's fenced writes fail. The standbys of other clients then stop in turn. This client's replica stops at once,
-   * even if the call fails. Returns false if the schedule did not exist.
+   * even if the call fails, unless the call has a `fence`. Returns false if the schedule did not exist.
    */
-  remove(options?: RequestOptions): Promise<boolean>;
+  remove(options?: FencedOptions): Promise<boolean>;
 }
 
 /** One replica of a schedule. It keeps the process alive until it is closed. */

@@ -1,7 +1,7 @@
 /** Spreads shards over workers, with one lease per shard, like the Kinesis Client Library. */
 import type { Lease } from "./lease.ts";
 import type { JobOptions, StopOptions, WorkOptions } from "./recipes.ts";
-import type { RequestOptions } from "./types.ts";
+import type { FencedOptions, RequestOptions } from "./types.ts";
 
 export interface ShardsOptions {
   /**
@@ -92,12 +92,12 @@ export interface Shards extends AsyncDisposable {
    * a total size of at most 512 KiB. Each key must have 1 to 240 bytes and must not contain `#`. Rejects with
    * `INVALID_ARGUMENT` or `TOO_LARGE` if the keys do not meet these requirements.
    */
-  setKeys(keys: readonly string[], options?: RequestOptions): Promise<void>;
+  setKeys(keys: readonly string[], options?: FencedOptions): Promise<void>;
   /**
    * Returns the workers and owners, or undefined if the set does not exist. The result combines several reads, so its
    * parts may come from different revisions.
    */
   status(options?: RequestOptions): Promise<ShardsStatus | undefined>;
   /** Deletes the set and its checkpoints. Running workers hand over their shards. */
-  remove(options?: RequestOptions): Promise<void>;
+  remove(options?: FencedOptions): Promise<void>;
 }

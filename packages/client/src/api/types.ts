@@ -4,13 +4,16 @@ import type { Format } from "@quorate/protocol";
 export type Key = string | Uint8Array;
 
 /**
- * A single key, a prefix, or a range. `to` is exclusive. A bare string is rejected with `INVALID_ARGUMENT`, because it
- * could mean either a key or a prefix.
+ * A single key, a prefix, or a range. `to` is exclusive. If `from` or `to` is omitted, the range is open at that end.
+ *
+ * A bare string is rejected with `INVALID_ARGUMENT`, because it could mean either a key or a prefix. So is a string
+ * prefix that ends in `*`, because it is not a pattern. To match the asterisk itself, pass bytes.
  */
 export type KeySet =
   | { readonly key: Key }
   | { readonly prefix: Key }
-  | { readonly from: Key; readonly to: Key };
+  | { readonly from: Key; readonly to?: Key }
+  | { readonly to: Key };
 
 export type Json =
   | null
@@ -46,6 +49,22 @@ export interface RequestOptions {
    * `LeaseLostError` if the lease is lost.
    */
   readonly timeoutMs?: number | undefined;
+}
+
+/** A lease, or its name and term. A shard and a `Sequencer` have this shape too. */
+export interface Fence {
+  readonly name: string;
+  readonly term: number;
+  /** The cluster that granted the lease. Default: the cluster that the client uses. */
+  readonly clusterId?: string;
+}
+
+export interface FencedOptions extends RequestOptions {
+  /**
+   * Writes only if this lease is still held with this term. Otherwise rejects with `StaleTermError`. An explicit
+   * `undefined` is rejected with `INVALID_ARGUMENT`.
+   */
+  readonly fence?: Fence;
 }
 
 export interface LimitOptions extends RequestOptions {

@@ -9,6 +9,6 @@ export {
   fileTermStore,
   type TermStore,
 } from "./fencedResource.ts";
-export { termFrom, termHeaders, termRefusal } from "./http.ts";
+export { type TermRefusal, termFrom, termHeaders, termRefusal } from "./http.ts";
 export type { FencedOperation } from "./term.ts";
 export { StaleTermError } from "./term.ts";

@@ -78,8 +78,8 @@ export class StaleTermError extends QuorateError {
   readonly term: number;
   /**
    * The highest lease term that the resource has seen. For the key-value store, this is the lease's current
-   * term, or 0 if the lease is free. The value is undefined for `increment`, `putSequential`, `once` and queues,
-   * because their responses do not include the highest term.
+   * term, or 0 if the lease is free. The value is undefined for a write that runs as a transaction, and for the
+   * answer to a message, because their responses do not include the highest term.
    */
   readonly highest: number | undefined;
 

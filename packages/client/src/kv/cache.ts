@@ -8,7 +8,9 @@
 
 import {
   AbortScope,
+  errorCode,
   invalidArgument,
+  isRecord,
   onAbort,
   QuorateError,
   requireFunction,
@@ -19,7 +21,7 @@ import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protoc
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
-import { copyKey, formatKey, keyBytes, refusingConversion, refusingPairs } from "../encoding.ts";
+import { copyKey, formatKey, keyBytes, prefixBytes, refusingConversion, refusingPairs } from "../encoding.ts";
 import { deepFreeze } from "../json.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
@@ -62,21 +64,21 @@ export class Cache<T> implements KeyValueCache<T> {
     const { maxBytes = defaultMaxBytes, signal, onError, ...request } = options;
     this.#ports = ports;
     this.#prefix = copyKey(prefix);
-    this.#prefixBytes = keyBytes(prefix, "prefix", 0);
+    this.#prefixBytes = prefixBytes(prefix);
     this.#maxBytes = maxBytes;
     this.#request = { ...request, signal: this.#end.signal };
     const abort = (): void =>
       this.#end.abort(new QuorateError("ABORTED", "The cache was aborted.", { cause: signal?.reason }));
     if (signal?.aborted) abort();
-    const removeListener = onAbort(signal, abort);
     const name = textOfByteString(this.#prefixBytes);
     const task = { recipe: "cache", name, onError, signal: this.#end.signal, isPassive: true };
     // The first load is a task too, because it can wait through an outage.
-    this.#loaded = ports.supervisor.start({ ...task, isAwaited: true }, () => this.#load()).done;
+    this.#loaded = ports.supervisor
+      .start({ ...task, isAwaited: true }, () => this.#load())
+      .done.finally(onAbort(signal, abort));
     this.closed = this.#loaded
       .then(() => this.#supervise(task))
-      .catch((error: unknown) => this.#finish(error))
-      .finally(removeListener);
+      .catch((error: unknown) => this.#finish(error));
     // Prevent an unhandled rejection. An application need not await `closed`, because reads throw the same error.
     void Promise.allSettled([this.closed]);
   }
@@ -124,16 +126,43 @@ export class Cache<T> implements KeyValueCache<T> {
     };
   }
 
-  async waitFor(revision: number, options: RequestOptions = {}): Promise<void> {
-    if (!Number.isSafeInteger(revision))
+  async waitFor(first?: number | RequestOptions, second: RequestOptions = {}): Promise<void> {
+    const revision = isRecord(first) ? undefined : (first as number | undefined);
+    const options = isRecord(first) ? (first as RequestOptions) : second;
+    if (revision !== undefined && !Number.isSafeInteger(revision))
       throw invalidArgument(`revision is ${showValue(revision)}; it must be an integer.`);
     const { signal } = this.#end;
     await runCall(this.#ports, checkOptions("cache.waitFor", options), async (call) => {
-      while (this.revision < revision && !signal.aborted && call.ended === undefined)
-        await this.#changed.wait(call);
       signal.throwIfAborted();
-      if (this.revision < revision) throw this.#ports.retrier.ended(call, false);
+      const isReached =
+        revision === undefined
+          ? await this.#currentTest(() => ({
+              signal: options.signal,
+              timeoutMs: Math.max(1, call.remainingMs),
+            }))
+          : () => this.revision >= revision;
+      while (!isReached() && !signal.aborted && call.ended === undefined) await this.#changed.wait(call);
+      signal.throwIfAborted();
+      if (!isReached()) throw this.#ports.retrier.ended(call, false);
     });
+  }
+
+  /**
+   * Returns a test of whether the cache has all writes so far. The store's revision alone would be slow, because the
+   * cache hears of writes to other keys only now and then. A cache that has the newest put can lack only deletes.
+   */
+  async #currentTest(request: () => RequestOptions): Promise<() => boolean> {
+    const { kv } = this.#ports;
+    const keys = { prefix: this.#prefix };
+    const newest = { sortBy: "modRevision", order: "descending", limit: 1, keysOnly: true } as const;
+    const { entries, revision } = await kv.list(keys, { ...newest, ...request() });
+    if (this.revision >= revision) return () => true;
+    const count = await kv.count(keys, { revision, ...request() }).catch((error: unknown) => {
+      // The revision alone is slower, but as correct.
+      if (errorCode(error) !== "COMPACTED") throw error;
+    });
+    const putRevision = entries[0]?.modRevision ?? 0;
+    return () => this.revision >= revision || (this.revision >= putRevision && this.#entries.size === count);
   }
 
   async close(): Promise<void> {
@@ -247,10 +276,9 @@ export class Cache<T> implements KeyValueCache<T> {
 
   #requireSpace(bytes: number): void {
     if (bytes <= this.#maxBytes) return;
-    const prefix = formatKey(keyBytes(this.#prefix, "prefix", 0));
     throw new QuorateError(
       "TOO_LARGE",
-      `The cache of ${prefix} exceeds ${this.#maxBytes} bytes. Use a longer prefix or raise maxBytes.`,
+      `The cache of ${formatKey(this.#prefixBytes)} exceeds ${this.#maxBytes} bytes. Use a longer prefix or raise maxBytes.`,
     );
   }
 }

@@ -18,8 +18,12 @@ import {
   encodeProposal,
   type Format,
   isOrdering,
+  type KeyRange,
   maxRequestBytes,
   maxTransactionDepth,
+  maxTransactionOps,
+  recipeRoot,
+  spansRecipes,
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
@@ -39,7 +43,7 @@ import type {
   TxnSequentialPut,
   TxnTouch,
 } from "../api/kv.ts";
-import type { Key, KeySet, Value } from "../api/types.ts";
+import type { Fence, Key, KeySet, Value } from "../api/types.ts";
 import {
   encodeValue,
   keyBytes,
@@ -50,7 +54,8 @@ import {
   requireListOptions,
   selectionOf,
 } from "../encoding.ts";
-import { anyNumber, fence, filters } from "../options.ts";
+import { leaseRefOf } from "../lease/fencedCalls.ts";
+import { anyNumber, fence as fenceOption, filters } from "../options.ts";
 
 /** Makes `txn()` without arguments throw. In `txn().if(…)`, as with etcd's clients, a rejection would be unhandled. */
 export function refusingChains(txn: KeyValueStore["txn"]): KeyValueStore["txn"] {
@@ -61,16 +66,23 @@ export function refusingChains(txn: KeyValueStore["txn"]): KeyValueStore["txn"] 
 }
 
 /**
- * Validates and copies a transaction. Also returns the id of the cluster that granted the leases in its `holds`
- * conditions.
+ * Validates and copies a transaction. With `fence`, nests it in one whose only condition is that lease. Also returns
+ * the id of the cluster that granted the leases.
  */
-export function encodeTransaction(given: Txn): {
+export function encodeTransaction(
+  given: Txn,
+  fence?: Fence,
+): {
   readonly transaction: Transaction;
   readonly clusterId: string | undefined;
 } {
   if (!isRecord(given))
     throw invalidArgument(`A transaction must be an object { if, then, else }, but is ${showValue(given)}.`);
-  const transaction = encodeLevel(given, 1);
+  const own = encodeLevel(given, fence === undefined ? 1 : 2);
+  const transaction: Transaction =
+    fence === undefined
+      ? own
+      : { ...own, compares: [{ kind: "holds", lease: leaseRefOf(fence) }], onSuccess: [own], onFailure: [] };
   const problem = transactionProblem(transaction);
   if (problem !== undefined) throw invalidArgument(`Invalid transaction: ${problem}.`);
   const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
@@ -78,7 +90,7 @@ export function encodeTransaction(given: Txn): {
     const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
     throw new QuorateError("TOO_LARGE", message);
   }
-  return { transaction, clusterId: comparesOf(given).reduce(commonCluster, undefined) };
+  return { transaction, clusterId: comparesOf(given).reduce(commonCluster, fence?.clusterId) };
 }
 
 function isNested(op: TxnOp): op is Txn {
@@ -128,11 +140,15 @@ const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((t
 
 const useIf = "conditions in `if`";
 /** These options are valid only outside transactions. */
-const conditionRemedies = { ifRevision: useIf, ifAbsent: useIf, fence: useIf };
+const conditionRemedies: Readonly<Record<string, string>> = {
+  ifRevision: useIf,
+  ifAbsent: useIf,
+  fence: "fence in the second argument of kv.txn()",
+};
 const undefinedRemedies = { ...conditionRemedies, by: "the integer to add" };
 
 function hintFor(name: string): string | undefined {
-  return Object.hasOwn(conditionRemedies, name) ? `pass ${useIf}` : undefined;
+  return Object.hasOwn(conditionRemedies, name) ? `pass ${conditionRemedies[name]}` : undefined;
 }
 
 function encodeCompare(compare: TxnCompare): Compare {
@@ -141,7 +157,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   const names = "holds" in compare ? holdsNames : compareNames;
   rejectUnknownOptions(compare, { call: "a compare", names });
   if ("holds" in compare) {
-    parseValue(fence, compare.holds, "holds");
+    parseValue(fenceOption, compare.holds, "holds");
     const { name, term } = compare.holds;
     return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
   }
@@ -162,9 +178,9 @@ function encodeCompare(compare: TxnCompare): Compare {
   if (kind === "value") return { kind, ...keys, operator, ...comparedValue(wanted as Value, operator) };
   // `KeyValue.session` is null for a key that is not attached.
   const number = kind === "session" && wanted === null ? 0 : wanted;
-  if (typeof number === "number") return { kind, ...keys, operator, number };
+  if (typeof number === "number" && Number.isSafeInteger(number)) return { kind, ...keys, operator, number };
   throw invalidArgument(
-    `The ${kind} of a compare must be a number, but is ${showValue(wanted)}. For a missing key, it is 0.`,
+    `The ${kind} of a compare must be an integer, but is ${showValue(wanted)}. For a missing key, it is 0.`,
   );
 }
 
@@ -215,10 +231,19 @@ function encodeOp(op: TxnOp, depth: number): TransactionOp {
   if ("get" in op) return { kind: "get", key: keyBytes(op.get, "key of a get") };
   if ("delete" in op) {
     const previous = isSet(op, "prevKv") && ({ previous: true } as const);
-    if (isKeySet(op.delete)) return { kind: "deleteRange", range: rangeOf(op.delete), ...previous };
+    if (isKeySet(op.delete)) return { kind: "deleteRange", range: deletedRange(op.delete), ...previous };
     return { kind: "delete", key: keyBytes(op.delete, "key of a delete"), ...previous };
   }
   return encodeList(op as TxnList);
+}
+
+function deletedRange(keys: KeySet): KeyRange {
+  const range = rangeOf(keys);
+  if (!spansRecipes(range)) return range;
+  throw invalidArgument(
+    `This range spans "${recipeRoot}", where the schedules, checkpoints and once() results of all namespaces are ` +
+      'stored. Delete a longer prefix, or keep your keys in a namespace and delete { prefix: "" } there.',
+  );
 }
 
 function encodeLevel(given: Txn, depth: number): Transaction {
@@ -227,6 +252,12 @@ function encodeLevel(given: Txn, depth: number): Transaction {
   rejectUnknownOptions(given, { call: "a transaction", names: partNames, hintFor });
   for (const name of Object.keys(partNames)) {
     const part: unknown = Reflect.get(given, name);
+    if (Array.isArray(part) && part.length > maxTransactionOps) {
+      throw invalidArgument(
+        `The \`${name}\` of a transaction has ${part.length} items; at most ${maxTransactionOps} are allowed. ` +
+          "Split it into several transactions.",
+      );
+    }
     // An undefined `if` would make the writes unconditional.
     if (Array.isArray(part) || (name === "if" ? !(name in given) : part === undefined)) continue;
     throw invalidArgument(`The \`${name}\` of a transaction must be an array, but is ${showValue(part)}.`);

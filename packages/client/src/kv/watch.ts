@@ -34,7 +34,7 @@ import {
 } from "@quorate/protocol";
 import type { KeySet } from "../api/types.ts";
 import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
-import { keyValueOf, rangeOf } from "../encoding.ts";
+import { keyValueOf, rangeOf, refusingEventNames } from "../encoding.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import type { Connection } from "../rpc/connection.ts";
@@ -326,9 +326,11 @@ function eventOf({ key, pair, previous }: WatchedChange, revision: number, last:
     last,
     previous: previous === undefined ? undefined : keyValueOf(previous, false),
   };
-  return pair === undefined
-    ? { kind: "delete", ...change }
-    : { kind: "put", ...change, entry: keyValueOf(pair, false) };
+  return refusingEventNames(
+    pair === undefined
+      ? { kind: "delete", ...change }
+      : { kind: "put", ...change, entry: keyValueOf(pair, false) },
+  );
 }
 
 interface QueuedEvent {

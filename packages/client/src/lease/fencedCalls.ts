@@ -4,12 +4,21 @@
  * timeout error.
  */
 
-import { type Cancel, type Clock, InFlightMap, QuorateError } from "@quorate/base";
+import {
+  type Cancel,
+  type Clock,
+  InFlightMap,
+  invalidArgument,
+  QuorateError,
+  showValue,
+} from "@quorate/base";
 import { type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
-import type { RequestOptions } from "../api/types.ts";
+import type { Fence, FencedOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
-import type { CallContext } from "../rpc/context.ts";
+import { StaleTermError } from "../fencing/term.ts";
+import type { BoundOptions, CallContext } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
+import type { Executed, Writer } from "../session/writer.ts";
 import type { HeldLease } from "./lease.ts";
 import { leaseName } from "./options.ts";
 
@@ -96,12 +105,45 @@ function fencesOf(command: Command): readonly LeaseRef[] {
 export function runFenced<T>(
   ports: RequestPorts & { readonly fenced: FencedCalls },
   leases: readonly HeldLease[],
-  options: RequestOptions,
+  options: BoundOptions,
   body: (call: CallContext) => Promise<T>,
 ): Promise<T> {
   const areHeld = leases.length > 0 && leases.every((lease) => !lease.isOver);
   if (!areHeld || options.timeoutMs !== undefined) return runCall(ports, options, body);
   return runCall(ports, { ...options, timeoutMs: maxRequestTimeoutMs }, (call) =>
     ports.fenced.whileHeld(leases, call, body),
+  );
+}
+
+export interface WritePorts extends RequestPorts {
+  readonly writer: Writer;
+  readonly fenced: FencedCalls;
+}
+
+/**
+ * Executes a command, and adds the `fence` of the options to it. Rejects with `StaleTermError` if that is stale. A term
+ * is valid only in the cluster that issued it, so a fenced command is never sent to a different cluster.
+ */
+export async function executeFenced(
+  ports: WritePorts,
+  given: Command,
+  options: BoundOptions & FencedOptions,
+): Promise<Executed> {
+  const { fence, clusterId = fence && (fence.clusterId ?? ports.retrier.clusterId) } = options;
+  const command = fence === undefined ? given : { ...given, fence: leaseRefOf(fence) };
+  const leases = ports.fenced.leasesOf(command);
+  const executed = await runFenced(ports, leases, fence ? { ...options, clusterId } : options, (call) =>
+    ports.writer.execute(command, call, leases[0]?.params.session.id),
+  );
+  if (fence === undefined || executed.result.kind !== "staleFence") return executed;
+  const { term } = executed.result;
+  const why = term === 0 ? "the lease is not held" : `the lease is held in term ${term}`;
+  throw new StaleTermError(fence.name, fence.term, term, why);
+}
+
+export function leaseRefOf({ name, term }: Fence): LeaseRef {
+  if (Number.isSafeInteger(term) && term >= 1) return { name: leaseName(name), term };
+  throw invalidArgument(
+    `Invalid fence term ${showValue(term)}. Pass a lease that you have awaited, or its name and term.`,
   );
 }

@@ -75,10 +75,6 @@ class LeaseHandle implements Lease {
     return this.#lease.mode;
   }
 
-  get downgraded(): Lease | undefined {
-    return this.#lease.downgraded;
-  }
-
   check(): LeaseCheck {
     return this.#lease.check();
   }
@@ -87,8 +83,8 @@ class LeaseHandle implements Lease {
     return this.#lease.remainingMs();
   }
 
-  progress(): void {
-    this.#lease.progress();
+  progress(...given: []): void {
+    this.#lease.progress(...given);
   }
 
   onJeopardy(fn: () => unknown): () => void {

@@ -40,6 +40,10 @@ export class WorkTracker {
     return lease;
   }
 
+  isHeld(lease: Lease): boolean {
+    return !currentOf(lease).signal.aborted;
+  }
+
   abandon(lease: Lease): void {
     heldLeaseOf(lease).abandon();
   }
@@ -76,6 +80,7 @@ export class WorkTracker {
   }
 }
 
+/** For a downgraded lease, returns the shared lease that replaced it. */
 function currentOf(lease: Lease): HeldLease {
-  return heldLeaseOf(lease.downgraded ?? lease);
+  return heldLeaseOf(heldLeaseOf(lease).downgraded ?? lease);
 }

@@ -74,7 +74,7 @@ export function healthOf({
     warnings,
     hasQuorum,
     leader: status.leader,
-    term: status.term,
+    raftTerm: status.raftTerm,
     sessions: metrics.sessions.open,
     leases: metrics.leases.held,
   };
@@ -116,7 +116,7 @@ export function clusterStatus(
   return {
     clusterId: main?.clusterId ?? null,
     leader: leaderOf(statuses.filter((status) => status.term === newestTerm)),
-    term: newestTerm,
+    raftTerm: newestTerm,
     revision: Math.max(0, ...statuses.map((status) => status.revision)),
     version: main === undefined ? null : Math.max(...statuses.map((status) => status.version)),
     nodes: reports(replies, members)
@@ -170,7 +170,7 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     clusterId: status.clusterId === "" ? null : status.clusterId,
     standing: status.standing,
     role: roleOf(status),
-    term: status.term,
+    raftTerm: status.term,
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
     release: status.release,
@@ -198,7 +198,7 @@ function unreachableReport(id: string | null, endpoint: string, problem: string)
     clusterId: null,
     standing: null,
     role: "unreachable",
-    term: null,
+    raftTerm: null,
     commitIndex: null,
     appliedIndex: null,
     release: null,

@@ -33,7 +33,7 @@ const verdictByLoss: Partial<Record<LossReason, "crashed" | "failed">> = {
   expired: "crashed",
   stalled: "crashed",
   unhealthy: "failed",
-  "no-progress": "failed",
+  noProgress: "failed",
 };
 
 /** Reports a failure, and ends `lease` before it settles. Rejects only if the attempt could not be counted. */

@@ -22,8 +22,13 @@ interface Target {
   readonly meter?: RecipeMeter;
 }
 
-/** The leases of the `run` calls that enclose the current code. */
-const enclosing = new AsyncLocalStorage<readonly { readonly store: LeaseStore; readonly lease: Lease }[]>();
+interface Run {
+  readonly store: LeaseStore;
+  readonly lease: Lease;
+}
+
+/** The `run` calls that enclose the current code. */
+const enclosing = new AsyncLocalStorage<readonly Run[]>();
 let activeRuns = 0;
 
 export function createLock(ports: RecipePorts, name: string): Lock {
@@ -89,7 +94,7 @@ async function metered<Result extends Lease | undefined>(
  * request could queue behind a client that is waiting for the outer lease to be released.
  */
 function rejectNested(ports: RecipePorts, { kind, name }: Target): void {
-  if (isHeldByEnclosingRun(ports.lease, name)) {
+  if (isHeldByEnclosingRun(ports, name)) {
     throw new QuorateError(
       "INVALID_STATE",
       `The caller already holds ${kind} ${JSON.stringify(name)} in an enclosing run(), so waiting for it could deadlock. ` +
@@ -98,15 +103,13 @@ function rejectNested(ports: RecipePorts, { kind, name }: Target): void {
   }
 }
 
-/** Returns true if the lease is held. For a downgraded lease, checks the shared lease that replaced it. */
-function isHeld(lease: Lease): boolean {
-  return !(lease.downgraded ?? lease).signal.aborted;
+/** Returns the enclosing calls of `runEnclosed` that still hold their leases. */
+function enclosingRuns({ workTracker }: RecipePorts): Run[] {
+  return enclosing.getStore()?.filter(({ lease }) => workTracker.isHeld(lease)) ?? [];
 }
 
-/** Returns true if an enclosing call of `runEnclosed` still holds the lease `name`. */
-export function isHeldByEnclosingRun(store: LeaseStore, name: string): boolean {
-  const outer = enclosing.getStore() ?? [];
-  return outer.some((held) => held.store === store && held.lease.name === name && isHeld(held.lease));
+export function isHeldByEnclosingRun(ports: RecipePorts, name: string): boolean {
+  return enclosingRuns(ports).some(({ store, lease }) => store === ports.lease && lease.name === name);
 }
 
 async function runLocked<Result>(
@@ -117,8 +120,9 @@ async function runLocked<Result>(
 ): Promise<Result> {
   requireFunction(work, "The work");
   rejectNested(ports, target);
-  const acquire = () => metered(target.meter, ports.lease.acquire(target.name, { ...options, ...target.sharing }));
-  return runDrained(ports, acquire, (lease) => runEnclosed(ports.lease, lease, work), { exitOnLossMs });
+  const acquire = () =>
+    metered(target.meter, ports.lease.acquire(target.name, { ...options, ...target.sharing }));
+  return runDrained(ports, acquire, (lease) => runEnclosed(ports, lease, work), { exitOnLossMs });
 }
 
 /** Acquires a lease, and runs `work` under it. A closing client waits for the work, and does not start new work. */
@@ -128,8 +132,8 @@ export async function runDrained<Result>(
   work: Work<Result>,
   options: WorkOptions,
 ): Promise<Result> {
-  const { supervisor, lease: store } = ports;
-  const isNested = enclosing.getStore()?.some((held) => held.store === store && isHeld(held.lease)) ?? false;
+  const { supervisor } = ports;
+  const isNested = enclosingRuns(ports).some(({ store }) => store === ports.lease);
   supervisor.admitCall(isNested);
   const lease = await acquire();
   let call: Disposable;
@@ -147,14 +151,13 @@ export async function runDrained<Result>(
 
 /** Runs `work`. Inside `work`, `isHeldByEnclosingRun` can find `lease`. */
 export async function runEnclosed<Result>(
-  store: LeaseStore,
+  ports: RecipePorts,
   lease: Lease,
   work: Work<Result>,
 ): Promise<Result> {
-  const outer = enclosing.getStore()?.filter((held) => isHeld(held.lease)) ?? [];
   activeRuns += 1;
   try {
-    return await enclosing.run([...outer, { store, lease }], work, lease);
+    return await enclosing.run([...enclosingRuns(ports), { store: ports.lease, lease }], work, lease);
   } finally {
     activeRuns -= 1;
     // Disable the AsyncLocalStorage when no `run` call is active, because it slows down every promise in the process.

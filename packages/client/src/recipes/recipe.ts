@@ -14,6 +14,7 @@ import {
 import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease } from "../api/lease.ts";
+import type { FencedOptions, RequestOptions } from "../api/types.ts";
 import { keyBytes } from "../encoding.ts";
 import type { RecipeLeaseStore } from "../lease/options.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
@@ -95,6 +96,11 @@ export function requireRecipeName(what: string, name: string): void {
   }
   if (name.includes(recipeSeparator))
     throw invalidArgument(`The ${what} ${JSON.stringify(name)} must not contain "${recipeSeparator}".`);
+}
+
+/** Returns the options for the reads that a fenced call makes. */
+export function forReads({ fence: _, ...options }: FencedOptions): RequestOptions {
+  return options;
 }
 
 /** With jitter, the delays range from 50 ms to 1 s. */

@@ -20,6 +20,8 @@ export interface WorkPorts {
     track(lease: Lease): () => void;
     /** Replaces the signals of `lease`. `signal` must abort when the lease ends. */
     withSignal(lease: Lease, signal: AbortSignal): Lease;
+    /** For a downgraded lease, checks the shared lease that replaced it. */
+    isHeld(lease: Lease): boolean;
     /** Gives up the lease of work that does not stop. The lease is lost, not released. */
     abandon(lease: Lease): void;
   };

@@ -1,21 +1,24 @@
 /**
- * Reports that the client has lost its session and the attached keys. The report goes to listeners, the log and
- * `health()`.
+ * Reports that the client has lost its session and the attached keys. The report goes to the log, `health()`,
+ * and either the listeners or a process warning.
  */
 
-import { type Clock, callListener, invalidArgument, type Logger } from "@quorate/base";
+import { type Clock, callListener, invalidArgument, type Logger, showValue } from "@quorate/base";
 import {
   type ByteString,
   type Command,
   type CommandResult,
   type KeyRange,
   maxKeysPerSession,
+  recipeKey,
+  recipeRoot,
   type TransactionOp,
   type TransactionOpResult,
   textOfByteString,
 } from "@quorate/protocol";
 import type { SessionLostEvent } from "../api/cluster.ts";
 import { formatKey } from "../encoding.ts";
+import type { Warn } from "../supervision/warnings.ts";
 
 /** How long `health()` warns about a lost session. The warning stays longer while `#missing` contains any key. */
 const warningMs = 60_000;
@@ -23,6 +26,7 @@ const warningMs = 60_000;
 export class SessionLossReporter {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #warn: Warn;
   readonly #listeners: Set<(event: SessionLostEvent) => unknown> = new Set();
   readonly #attached: Set<ByteString> = new Set();
   /**
@@ -34,7 +38,8 @@ export class SessionLossReporter {
   readonly #missing: Set<ByteString> = new Set();
   #last: { readonly message: string; readonly atMs: number } | undefined;
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, warn: Warn) {
+    this.#warn = warn;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -80,6 +85,15 @@ export class SessionLossReporter {
     const message = `Session ${session} was lost (${reason}), along with its attached keys and leases.`;
     this.#last = { message, atMs: this.#clock.nowMs() };
     this.#logger.warn({ session, reason, attachedKeys: keys.length }, message);
+    // Recipes handle the loss of their keys, except for an attached barrier.
+    const own = keys.filter((key) => !key.startsWith(recipeRoot) || key.startsWith(recipeKey("barrier", "")));
+    if (this.#listeners.size === 0 && own.length > 0) {
+      this.#warn(
+        "QUORATE_KEYS_LOST",
+        `Session ${session} was lost (${reason}), which deleted ${own.length} attached key(s), such as ` +
+          `${showValue(own[0])}. Write them again in a listener of cluster.onSessionLost().`,
+      );
+    }
     for (const listener of [...this.#listeners]) {
       callListener("onSessionLost", () => listener({ session, reason, keys }));
     }

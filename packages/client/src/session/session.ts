@@ -35,7 +35,7 @@ export interface SessionPorts {
 }
 
 /** Why a session ended. `released` means that this process closed it. */
-export type SessionEnd = "expired" | "released" | "cluster-changed";
+export type SessionEnd = "expired" | "released" | "clusterChanged";
 
 export interface ClientSessionOptions {
   /** The cluster that opened the session. Another cluster may use the same session id for another client. */

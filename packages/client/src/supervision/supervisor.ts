@@ -19,6 +19,7 @@ import {
 import type { JobState } from "@quorate/protocol";
 import type { RecipeProblem } from "../api/metrics.ts";
 import type { StopOptions } from "../api/recipes.ts";
+import { abandonAfterMs } from "../shutdownTimeouts.ts";
 import { CloseLimit } from "./closeLimit.ts";
 import type { SupervisorPorts } from "./ports.ts";
 import {
@@ -73,13 +74,18 @@ export class Supervisor implements TaskOwner {
   readonly #counts = { active: 0, stopping: 0 };
   /** The calls of `once()` and `lock.run()` that have their lease. */
   #calls = 0;
-  /** Ends when a closing client stops waiting for these calls. */
-  readonly #callsLimit: CloseLimit;
+  readonly #limit: CloseLimit;
+  /** Ends when a closing client has no job and no such call left. */
+  readonly #idle: AbortScope = new AbortScope();
+  /** True if a call has started during the drain, and is not known to be part of other work. */
+  #hasLateCall = false;
+  #callsDrained: Promise<void> | undefined;
   #jobState: JobState = "none";
 
   constructor(ports: SupervisorPorts) {
     this.ports = ports;
-    this.#callsLimit = new CloseLimit(ports.clock);
+    this.#limit = new CloseLimit(ports.clock);
+    this.#idle.onEnd(() => this.#limit.scope.abort());
   }
 
   get lastCrash(): Crash | undefined {
@@ -172,13 +178,14 @@ export class Supervisor implements TaskOwner {
    * such a call, however. `isNested` tells that for another call, but any call may belong to a job.
    */
   admitCall(isNested: boolean): void {
-    const mayBeNeeded = isNested || this.#counts.active > 0;
-    if (!mayBeNeeded || this.#callsLimit.scope.ended) this.requireOpen();
+    const mayBeNeeded = isNested || (this.#counts.active > 0 && !this.#limit.scope.ended);
+    if (!mayBeNeeded || this.#idle.ended) this.requireOpen();
   }
 
   /** Makes a drain wait for a call whose work starts. Throws like `admitCall`. */
   trackCall(isNested: boolean): Disposable {
     this.admitCall(isNested);
+    this.#hasLateCall ||= !isNested && this.#closeReason !== undefined;
     this.#calls += 1;
     this.#count(0, 0);
     return {
@@ -194,15 +201,15 @@ export class Supervisor implements TaskOwner {
     const { timeoutMs, signal } = options;
     if (this.#closeReason === undefined) this.#isCloseRequested = !hasFailed;
     this.#closeReason = reason;
-    this.#callsLimit.apply(options);
+    this.#limit.apply(options);
     this.#count(0, 0);
     this.#stopWatching();
     const active = [...this.#tasks].filter(({ options }) => !options.isPassive);
-    const { scope } = this.#callsLimit;
-    if (active.length === 0 && scope.ended) return undefined;
+    if (active.length === 0 && this.#idle.ended) return undefined;
     if (hasFailed) for (const task of active) task.reportStop(new QuorateError("CLOSED", reason));
     const closing = active.map((task) => task.close(hasFailed ? 0 : timeoutMs, signal));
-    return Promise.all([...closing, whenAborted(scope).finally(this.ports.hold())]);
+    this.#callsDrained ??= this.#drainCalls().finally(this.ports.hold());
+    return Promise.all([...closing, this.#callsDrained]);
   }
 
   /** Warns about the first task that has only just started. See `SupervisedTask.warnIfNew`. */
@@ -245,6 +252,12 @@ export class Supervisor implements TaskOwner {
     return [...this.#tasks].flatMap((task) => task.recentFailure() ?? []).slice(0, maxListed);
   }
 
+  /** A call that starts just before the limit would be cut off, so it gets the time that a job has after its abort. */
+  async #drainCalls(): Promise<void> {
+    await whenAborted(this.#limit.scope);
+    if (this.#hasLateCall) await sleep(this.ports.clock, abandonAfterMs, this.#idle);
+  }
+
   #trackJob({ stopping, ended }: SupervisedTask<never>): void {
     this.#count(1, Number(stopping.aborted));
     onAbort(stopping, () => this.#count(0, 1));
@@ -256,7 +269,7 @@ export class Supervisor implements TaskOwner {
     this.#counts.stopping += stopping;
     const running = this.#counts.active + this.#calls;
     const state = jobStateOf(running, this.#counts.stopping, this.#closeReason !== undefined);
-    if (state === "closed") this.#callsLimit.scope.abort();
+    if (state === "closed") this.#idle.abort();
     if (state !== this.#jobState) this.ports.node?.onJobState(state);
     this.#jobState = state;
   }

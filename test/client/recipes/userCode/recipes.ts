@@ -128,7 +128,7 @@ function queue(application: Application): Recipe {
       );
       return (stop) => worker.close(stop);
     },
-    participants: async () => (await control.stats()).waiting,
+    participants: async () => (await control.stats()).idleWorkers,
     failed: async () => (await dead()).map(({ body }) => body),
     async check() {
       const expected = [...sent];

@@ -32,7 +32,6 @@ import {
   type GuardStatements,
   guardStatements,
   type RowUpdate,
-  type RowUpdateStatements,
   rowStatements,
 } from "./statements.ts";
 
@@ -59,10 +58,6 @@ export interface SqlFence {
    * commits an open transaction, as all DDL statements do.
    */
   readonly createTable: string;
-  /** Returns the statements that `guard` runs, for Quorate's own tests. @internal */
-  guardStatements(operation: FencedOperation): GuardStatements;
-  /** Returns the statements that `updateRow` runs, for Quorate's own tests. @internal */
-  rowStatements(update: RowUpdate): RowUpdateStatements;
   /**
    * Checks the term inside your own transaction, and locks the guard row until that transaction ends. Call this method
    * before any other statement of the transaction. If you guard several resources, always guard them in the same order
@@ -109,8 +104,6 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
   return {
     dialect,
     createTable: createTable(dialect, table),
-    guardStatements: statementsOf,
-    rowStatements: (update) => rowStatements(dialect, update),
     async guard(connection, given) {
       const operation = checkedOperation(given);
       requireConnection(connection);

@@ -50,7 +50,7 @@ export function createBarrier(ports: RecipePorts, name: string): Barrier {
       };
     },
     async remove(options = {}) {
-      const { deleted } = await kv.delete(key, checkOptions("barrier.remove", options));
+      const deleted = await kv.delete(key, checkOptions("barrier.remove", options));
       if (deleted) meter.count("removed");
       return deleted;
     },

@@ -59,7 +59,7 @@ export class Presence {
     await this.#writes;
     // If the cluster was replaced, do not delete the keys. The new cluster can issue the same terms again, so the keys
     // may belong to another holder.
-    if ((this.#lease.signal.reason as LeaseLostError).reason === "cluster-changed") return;
+    if ((this.#lease.signal.reason as LeaseLostError).reason === "clusterChanged") return;
     const deletes = this.#keys.map((key) => ({ delete: key }));
     try {
       await retrying(this.#ports, undefined, () => kv.txn({ then: deletes }, unlimited));
@@ -81,9 +81,14 @@ export async function* follow<T>(
   { changes = new Wakeup(), onError }: { changes?: Wakeup; onError?: CacheOptions["onError"] } = {},
 ): AsyncGenerator<KeyValue<T>[], never> {
   await using cache = await kv.cache<T>(prefix, { ...unlimited, signal, ...(onError && { onError }) });
+  using following = new AbortScope(signal);
+  // The consumer may never ask again, and so never reach the end of this scope.
+  following.onEnd(() => void cache.close());
   cache.onChange(() => changes.wake());
   void Promise.allSettled([cache.closed]).then(() => changes.wake());
   for (;;) {
+    if (following.ended)
+      throw new QuorateError("ABORTED", "The wait was aborted.", { cause: signal?.reason });
     const changed = changes.wait();
     yield cache.list();
     await changed;

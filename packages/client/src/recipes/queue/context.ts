@@ -10,7 +10,8 @@ import {
   type ResponseBody,
 } from "@quorate/protocol";
 import type { QueueOptions } from "../../api/queue.ts";
-import type { RequestOptions } from "../../api/types.ts";
+import type { FencedOptions, RequestOptions } from "../../api/types.ts";
+import { refusingNames } from "../../encoding.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { RecipePorts } from "../recipe.ts";
 import type { DroppedSends } from "./droppedSends.ts";
@@ -20,7 +21,7 @@ export interface QueueRequests {
   execute<Kind extends CommandResult["kind"]>(
     command: Command,
     expected: Kind,
-    options: RequestOptions & { readonly clusterId?: string | undefined },
+    options: FencedOptions & { readonly clusterId?: string | undefined },
   ): Promise<Extract<CommandResult, { kind: Kind }> & { readonly clusterId: string }>;
   /** Sends a read or a long poll to the leader. `awaitMessages` is sent for the client's session. */
   request<Kind extends ResponseBody["kind"]>(
@@ -32,7 +33,12 @@ export interface QueueRequests {
   requireSession(): void;
 }
 
-export interface QueueContext extends RecipePorts, Required<QueueOptions> {
+/** `maxAttempts` has no default here, because the sender's limit comes before the default. */
+export type ResolvedQueueOptions = Required<Omit<QueueOptions, "maxAttempts">> & {
+  readonly maxAttempts: number | undefined;
+};
+
+export interface QueueContext extends RecipePorts, ResolvedQueueOptions {
   readonly name: string;
   readonly nameBytes: ByteString;
   readonly holderBytes: ByteString;
@@ -40,6 +46,11 @@ export interface QueueContext extends RecipePorts, Required<QueueOptions> {
   readonly requests: QueueRequests;
   readonly droppedSends: DroppedSends;
 }
+
+export const refusingJobNames: <T extends object>(prototype: T) => T = refusingNames("A message", {
+  data: "body",
+  attemptsMade: "attempt",
+});
 
 export const minVisibilityTimeoutMs = 100;
 

@@ -24,7 +24,7 @@ import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
 import { retryWaitMs } from "../../supervision/attempt.ts";
 import { innocentAfterMs } from "../../supervision/crashRule.ts";
-import { minVisibilityTimeoutMs, type QueueContext, requireDuration } from "./context.ts";
+import { minVisibilityTimeoutMs, type QueueContext, refusingJobNames, requireDuration } from "./context.ts";
 
 /** What the deliveries of one receive share. */
 interface Receipt {
@@ -41,6 +41,10 @@ type AnswerDetails = Partial<Pick<CommandOf<"settleMessage">, "reason" | "delayM
 const eventByAnswer = { ack: "acked", nack: "nacked", fail: "dead_lettered", release: "returned" };
 
 export class Delivery<Body> implements QueueMessage<Body> {
+  static {
+    refusingJobNames(Delivery.prototype);
+  }
+
   readonly id: string;
   readonly body: Body;
   readonly deduplicationId: string | undefined;
@@ -111,7 +115,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
 
   remainingMs(): number {
     const leftMs = this.#deadlineMs - this.#queue.clock.bootMs();
-    if (this.#hasClusterChanged) this.#end("cluster-changed");
+    if (this.#hasClusterChanged) this.#end("clusterChanged");
     if (leftMs <= 0) this.#end("expired");
     return this.#endReason === undefined ? leftMs : 0;
   }
@@ -230,7 +234,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
   }
 
   get #label(): string {
-    return `Delivery ${this.attempt} of message ${this.id} in queue ${JSON.stringify(this.#queue.name)}`;
+    return `Attempt ${this.attempt} of message ${this.id} in queue ${JSON.stringify(this.#queue.name)}`;
   }
 
   #setDeadline(deadlineMs: number): void {
@@ -268,7 +272,7 @@ function encodeReason(reason: string): ByteString {
 
 const endMessages = {
   closed: "the client was closed",
-  "cluster-changed": "the cluster was replaced",
+  clusterChanged: "the cluster was replaced",
   expired: "its visibility timeout passed",
   released: "ack(), nack(), fail() or release() was called",
   revoked: "the message is no longer in flight",

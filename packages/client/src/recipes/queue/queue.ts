@@ -30,12 +30,18 @@ import type {
   SendOptions,
   SentMessage,
 } from "../../api/queue.ts";
-import type { LimitOptions, RequestOptions, Value } from "../../api/types.ts";
-import { decodeValue, encodeValue, keyBytes, timeOf } from "../../encoding.ts";
+import type { FencedOptions, LimitOptions, RequestOptions, Value } from "../../api/types.ts";
+import { decodeValue, encodeValue, keyBytes, refusingNames } from "../../encoding.ts";
 import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";
-import { minVisibilityTimeoutMs, type QueueContext, type QueueRequests, requireDuration } from "./context.ts";
+import {
+  minVisibilityTimeoutMs,
+  type QueueContext,
+  type QueueRequests,
+  type ResolvedQueueOptions,
+  requireDuration,
+} from "./context.ts";
 import { DroppedSends } from "./droppedSends.ts";
 import { type ReceiveCall, Receivers } from "./receivers.ts";
 import { type Receive, startWorker } from "./worker.ts";
@@ -72,7 +78,7 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
     receivers.set(name, own);
     return own.add(call) as ReturnType<Receive<Body>>;
   };
-  const setPaused = async (isPaused: boolean, request: RequestOptions): Promise<void> => {
+  const setPaused = async (isPaused: boolean, request: FencedOptions): Promise<void> => {
     await requests.execute({ kind: "pauseQueue", name: nameBytes, isPaused }, "done", request);
   };
   const workers = new Set<QueueWorker>();
@@ -119,10 +125,10 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
   };
 }
 
-function resolveOptions(given: QueueOptions, defaultHolder: string): Required<QueueOptions> {
+function resolveOptions(given: QueueOptions, defaultHolder: string): ResolvedQueueOptions {
   const {
     visibilityTimeoutMs = 30_000,
-    maxAttempts = 45,
+    maxAttempts,
     deduplicationWindowMs = 300_000,
     deadLetterRetentionMs = 14 * 86_400_000,
     maxMessages = 250_000,
@@ -131,12 +137,13 @@ function resolveOptions(given: QueueOptions, defaultHolder: string): Required<Qu
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("deduplicationWindowMs", deduplicationWindowMs, 1);
   requireDuration("deadLetterRetentionMs", deadLetterRetentionMs, 1);
-  if (maxAttempts !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(maxAttempts) && maxAttempts >= 1))
+  const limit = maxAttempts === Infinity ? Number.MAX_SAFE_INTEGER : maxAttempts;
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1))
     throw invalidArgument(`maxAttempts is ${maxAttempts}; it must be a positive integer or Infinity.`);
   requireCount("maxMessages", maxMessages);
   return {
     visibilityTimeoutMs,
-    maxAttempts,
+    maxAttempts: limit,
     deduplicationWindowMs,
     deadLetterRetentionMs,
     maxMessages,
@@ -165,11 +172,11 @@ function receiveOptions(
 async function send(
   queue: QueueContext,
   body: Value,
-  { delayMs, at, deduplicationId, replace, orderingKey, ...request }: SendOptions,
+  { delayMs, atMs, deduplicationId, replace, orderingKey, ...request }: SendOptions,
 ): Promise<SentMessage> {
   requireDuration("delayMs", delayMs ?? 0, 0);
-  if (at !== undefined && delayMs !== undefined)
-    throw invalidArgument("Pass either at or delayMs, not both.");
+  if (atMs !== undefined && delayMs !== undefined)
+    throw invalidArgument("Pass either atMs or delayMs, not both.");
   if (replace && deduplicationId === undefined)
     throw invalidArgument("replace requires a deduplicationId, which names the message to replace.");
   const { bytes: value, format } = encodeValue(body, "message");
@@ -180,13 +187,14 @@ async function send(
     value,
     format,
     maxMessages: queue.maxMessages,
+    maxAttempts: queue.maxAttempts,
     orderingKey: orderingKey === undefined ? undefined : encodeText("ordering key", orderingKey),
     deduplication:
       deduplicationId === undefined
         ? undefined
         : { id: encodeText("deduplication id", deduplicationId), windowMs: queue.deduplicationWindowMs },
     delayMs: delayMs === 0 ? undefined : delayMs,
-    atMs: at === undefined ? undefined : timeOf(at),
+    atMs,
     ...(replace && { replace }),
   } as const;
   const warnIfMistaken = replace === undefined ? queue.droppedSends.watch(command) : undefined;
@@ -252,11 +260,17 @@ async function get<Body>(
 async function cancel(
   { requests, nameBytes: name }: QueueContext,
   message: MessageSelector,
-  request: RequestOptions,
+  request: FencedOptions,
 ): Promise<boolean> {
   const command = { kind: "cancelMessage", name, message: parseSelector("cancel", message) } as const;
   return (await requests.execute(command, "messageChanged", request)).outcome === "done";
 }
+
+const refusingCountNames = refusingNames("The result of stats()", {
+  waiting: "ready",
+  active: "inFlight",
+  failed: "dead",
+});
 
 async function stats(
   { requests, nameBytes, meter }: QueueContext,
@@ -266,7 +280,7 @@ async function stats(
   if (report === undefined) throw new QuorateError("PROTOCOL_MISMATCH", "The response describes no queue.");
   const { name: _, lastError, ...counts } = report;
   for (const state of ["ready", "heldBack", "delayed", "dead"] as const) meter.set(state, counts[state]);
-  return { ...counts, lastError: textOfByteString(lastError) || null };
+  return refusingCountNames({ ...counts, lastError: textOfByteString(lastError) || null });
 }
 
 async function peek<Body>(
@@ -294,7 +308,7 @@ async function peek<Body>(
 }
 
 function infoOf<Body>(report: MessageReport): MessageInfo<Body> {
-  const { id, state, deduplicationId, orderingKey, attempts, atMs, reason, holder } = report;
+  const { id, state, deduplicationId, orderingKey, attempts, crashes, atMs, reason, holder } = report;
   return {
     id: formatMessageId(id),
     body: decodeValue(report) as Body,
@@ -302,6 +316,7 @@ function infoOf<Body>(report: MessageReport): MessageInfo<Body> {
     ...(deduplicationId !== undefined && { deduplicationId: textOfByteString(deduplicationId) }),
     ...(orderingKey !== undefined && { orderingKey: textOfByteString(orderingKey) }),
     attempts,
+    crashes,
     atMs,
     ...(reason !== "" && { reason: textOfByteString(reason) }),
     ...(state === "inFlight" && { holder: textOfByteString(holder) }),

@@ -19,6 +19,9 @@ import { retrying } from "../recipe.ts";
 import type { QueueContext } from "./context.ts";
 import { Delivery } from "./delivery.ts";
 
+/** With the default backoff, these take about a day. */
+const defaultMaxAttempts = 45;
+
 const pollTimeoutMs = 60_000;
 const leaveTimeoutMs = 1_000;
 const stallAfterMs = 5_000;
@@ -188,7 +191,8 @@ export class Receivers {
         name: queue.nameBytes,
         max: this.#wanted(first),
         visibilityTimeoutMs,
-        maxAttempts: Math.min(queue.maxAttempts, Number.MAX_SAFE_INTEGER),
+        maxAttempts: queue.maxAttempts ?? defaultMaxAttempts,
+        ...(queue.maxAttempts === undefined && { isDefault: true }),
         maxCrashes,
         crashDelaysMs,
         retentionMs: queue.deadLetterRetentionMs,

@@ -15,14 +15,12 @@ export class Registration {
   readonly removed: AbortScope = new AbortScope();
   readonly #ports: SchedulePorts;
   readonly #plan: SchedulePlan;
-  readonly #sinceMs: number;
   /** Identifies the schedule by the creation of its `expressionKey`. */
   #schedule: { readonly clusterId: string | undefined; readonly createRevision: number } | undefined;
 
   constructor(ports: SchedulePorts, plan: SchedulePlan) {
     this.#ports = ports;
     this.#plan = plan;
-    this.#sinceMs = Math.floor(ports.clock.wallMs());
   }
 
   /** A restored cluster may lack the schedule or its latest change, so a replica registers in each cluster. */
@@ -37,17 +35,17 @@ export class Registration {
   async store(request: RequestOptions): Promise<void> {
     if (this.isStored) return;
     const { kv, clock, clusterId } = this.#ports;
-    const { name, cron, timeZone } = this.#plan;
+    const { name, cron, timeZone, sinceMs } = this.#plan;
     const key = expressionKey(name);
     const value = { cron, timeZone };
     const isChange: TxnCompare[] = [{ key, is: "!=", value }];
     // The backup may contain a later call of another replica.
-    if (this.#schedule !== undefined) isChange.push({ key: sinceKey(name), is: "<", value: this.#sinceMs });
+    if (this.#schedule !== undefined) isChange.push({ key: sinceKey(name), is: "<", value: sinceMs });
     const change = {
       if: isChange,
       then: [
         { put: key, value },
-        { put: sinceKey(name), value: this.#sinceMs },
+        { put: sinceKey(name), value: sinceMs },
       ],
     };
     const create = {

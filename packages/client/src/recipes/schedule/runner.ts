@@ -266,7 +266,7 @@ class Runner {
     const { writer } = this.#context;
     // After a crash, a new run waits like a resumed one.
     const isRunning = writer.state.crashesInRow === 0;
-    const run = { ...occurrence, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryMs: null };
+    const run = { ...occurrence, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryAtMs: null };
     const isStarted = await writer.start(run, isManual);
     if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
     return isStarted;

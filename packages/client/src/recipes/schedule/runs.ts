@@ -100,7 +100,7 @@ export class Runs {
       if (cancelled.aborted) return this.#cancelled(run);
       if (stop.ended) return;
       const crashesIfHit = writer.state.crashesInRow + 1;
-      run = { ...run, attempts: run.attempts + 1, crashesIfHit, isRunning: true, retryMs: null };
+      run = { ...run, attempts: run.failures + 1, crashesIfHit, isRunning: true, retryAtMs: null };
       await writer.update(run);
       run = await this.#attempt(run, cancelled);
     }
@@ -109,9 +109,9 @@ export class Runs {
   async #untilDue(run: StoredRun, cancelled: AbortSignal): Promise<void> {
     const { ports, plan, task, lease, stop, writer } = this.#context;
     using waiting = new AbortScope(stop.signal, cancelled);
-    // The limit applies if another clock has set `retryMs`.
+    // The limit applies if another clock has set `retryAtMs`.
     const limitMs = retryWaitMs(undefined, plan, run.failures);
-    const delayMs = Math.min((run.retryMs ?? 0) - ports.clock.wallMs(), limitMs);
+    const delayMs = Math.min((run.retryAtMs ?? 0) - ports.clock.wallMs(), limitMs);
     if (delayMs > 0) await sleep(ports.clock, delayMs, waiting);
     // The count is that of the schedule, because an earlier or overlapping run may have crashed the voter.
     const work = { job: lease.name, id: run.id, crashesInRow: writer.state.crashesInRow };
@@ -134,7 +134,7 @@ export class Runs {
       return this.#failed(run, end.error);
     }
     lease.check();
-    const stopped = { ...run, isRunning: false };
+    const stopped = uncounted(run);
     if (isHandedOver) return stopped;
     if ("error" in end && task.crash === undefined) {
       task.reportFailure(end.error, jobRun);
@@ -154,7 +154,7 @@ export class Runs {
       if (lease.remainingMs() === 0 || task.crash !== undefined) return;
       isHandedOver = true;
       const end = task.stopping.aborted ? "settled" : undefined;
-      writer.update({ ...run, isRunning: false }, end).catch((error: unknown) => this.fail(error));
+      writer.update(uncounted(run), end).catch((error: unknown) => this.fail(error));
     };
     if (handover.ended) recordHandover();
     const removeListener = onAbort(handover.signal, recordHandover);
@@ -193,7 +193,7 @@ export class Runs {
     const failed = { ...before, failures: before.failures + 1, isRunning: false };
     const run = {
       ...failed,
-      retryMs: ports.clock.wallMs() + retryWaitMs(ports.random, plan, failed.failures),
+      retryAtMs: ports.clock.wallMs() + retryWaitMs(ports.random, plan, failed.failures),
     };
     const isFinal = run.failures >= plan.maxAttempts;
     await (isFinal
@@ -220,10 +220,10 @@ export class Runs {
     const { signal } = stop;
     this.#failuresInRow += 1;
     try {
-      const { waiting } = await ports.requests.run(signal, () => ports.lease.get(lease.name, { signal }));
+      const info = await ports.requests.run(signal, () => ports.lease.get(lease.name, { signal }));
       // No run starts during a move, so it must not wait for an older run, which may be long and healthy.
       const isUrgent = this.#failuresInRow >= maxFailuresInRow && [...this.#cancels.keys()][0] === id;
-      if (waiting === 0 || (this.#attempting > 0 && !isUrgent)) return;
+      if (!info?.waiting || (this.#attempting > 0 && !isUrgent)) return;
       task.meter.count("moved");
       stop.abort();
     } catch (error) {
@@ -239,7 +239,7 @@ export class Runs {
   ): Promise<StoredRun | undefined> {
     const { task, writer } = this.#context;
     if (cancelled.aborted) return { ...before, isRunning: false };
-    const run = { ...before, crashes: before.crashes + 1, isRunning: false };
+    const run = { ...uncounted(before), crashes: before.crashes + 1 };
     const isFinal = run.crashes >= maxCrashes;
     const text = `The job crashed ${run.crashes} times. ${failureText(error)}`;
     await (isFinal
@@ -274,6 +274,11 @@ export class Runs {
         writer.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
     };
   }
+}
+
+/** Ends an attempt that does not count towards `maxAttempts`. The next one has the same number. */
+function uncounted(run: StoredRun): StoredRun {
+  return { ...run, attempts: run.failures, isRunning: false };
 }
 
 /** A run completes even if its value cannot be stored, because many jobs return a value by accident. */

@@ -15,7 +15,7 @@ import type {
 import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
-import { scheduleControl } from "./control.ts";
+import { listSchedules, scheduleControl } from "./control.ts";
 import { unevenStepIn } from "./cron.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
 import { Registration } from "./registration.ts";
@@ -23,11 +23,11 @@ import { runSchedule } from "./runner.ts";
 import type { Replica } from "./runs.ts";
 import { type SchedulePorts, schedulePorts } from "./shared.ts";
 
-export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
+export function scheduleMethods(recipePorts: RecipePorts): Pick<Cluster, "schedule" | "listSchedules"> {
   const ports = schedulePorts(recipePorts);
   /** The replicas of this client that have not begun to stop. */
   const replicas = new Map<string, Registration>();
-  return ((name: string, ...rest: [] | [string, ScheduleJob, ScheduleOptions?]) => {
+  const schedule = ((name: string, ...rest: [] | [string, ScheduleJob, ScheduleOptions?]) => {
     requireRecipeName("schedule name", name);
     const control = scheduleControl(ports, name, () => replicas.get(name));
     if (rest.length === 0) return control;
@@ -45,6 +45,17 @@ export function scheduleMethod(recipePorts: RecipePorts): Cluster["schedule"] {
     if (unevenStep !== undefined) ports.warn("QUORATE_UNEVEN_STEP", unevenStep);
     return { ...control, ...startReplica(ports, plan, replicas) };
   }) as Cluster["schedule"];
+  return {
+    schedule,
+    async listSchedules(given = {}) {
+      const options = checkOptions("cluster.listSchedules", given);
+      const { prefix = "", signal, timeoutMs } = options;
+      // As for `info()`, the call takes effect after those that have started the replicas of this client.
+      for (const [name, replica] of replicas)
+        if (name.startsWith(prefix)) await replica.store({ signal, timeoutMs });
+      return listSchedules(ports, options);
+    },
+  };
 }
 
 function startReplica(

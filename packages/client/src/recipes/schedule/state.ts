@@ -11,7 +11,7 @@ import {
 } from "@quorate/protocol";
 import type { Cluster } from "../../api/cluster.ts";
 import type { KeyValue, RequestOptions } from "../../api/types.ts";
-import { type NextAfter, parseCron } from "./cron.ts";
+import { isInterval, type NextAfter, parseCron } from "./cron.ts";
 
 export interface StoredState {
   readonly state: ScheduleState;
@@ -48,7 +48,7 @@ export async function readState(
 /**
  * Finds the expression among the keys below `requestPrefix`. Throws `INVALID_STATE` if it cannot be used, for example
  * because another replica knows a time zone that this one does not.
- * An expression that equals `known` is not parsed again.
+ * A cron expression that equals `known` is not parsed again.
  */
 export function expressionIn(
   name: string,
@@ -59,8 +59,8 @@ export function expressionIn(
   const { cron, timeZone } = (entry.value ?? {}) as Expression;
   const sinceMs = Number(requests.find(({ key }) => key === sinceKey(name))?.value) || 0;
   try {
-    const isKnown = known !== undefined && isSameExpression(known, { cron, timeZone });
-    const nextAfter = isKnown ? known.nextAfter : parseCron(cron, timeZone);
+    const isKnown = known !== undefined && !isInterval(cron) && isSameExpression(known, { cron, timeZone });
+    const nextAfter = isKnown ? known.nextAfter : parseCron(cron, timeZone, sinceMs);
     return { cron, timeZone, nextAfter, sinceMs, entry };
   } catch (cause) {
     const message = `This process cannot use the stored expression of schedule ${JSON.stringify(name)}.`;

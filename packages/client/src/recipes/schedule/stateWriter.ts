@@ -167,7 +167,7 @@ export class StateWriter {
 
   /** Records the result of an active run. */
   async finish(ended: StoredRun, result: RunResult, end?: AttemptEnd): Promise<void> {
-    const { crashesIfHit, isRunning, retryMs, ...run } = ended;
+    const { crashesIfHit, isRunning, retryAtMs, ...run } = ended;
     const record = this.#recordOf(run, result);
     const ops = [{ delete: this.#checkpointKey(run.id) }, { delete: cancelKey(this.#plan.name, run.id) }];
     await this.#append(record, (state) => ({

@@ -11,8 +11,8 @@
 
 import { invalidArgument } from "@quorate/base";
 import { type Assignment, maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
-import type { RequestOptions } from "../../api/types.ts";
-import type { RecipePorts } from "../recipe.ts";
+import type { FencedOptions, RequestOptions } from "../../api/types.ts";
+import { forReads, type RecipePorts } from "../recipe.ts";
 
 export interface StoredAssignment extends Assignment {
   /** The revision of the last change to the assignment, or 0 if the shard set does not exist. */
@@ -158,13 +158,13 @@ export class AssignmentStore {
   /** Balances the shards over the live workers. If `newKeys` is given, those keys replace the current shard keys. */
   async update(
     newKeys: readonly string[] | undefined,
-    options: RequestOptions,
+    options: FencedOptions,
     moves: ReadonlyMap<string, Move> = new Map(),
   ): Promise<StoredAssignment> {
     for (;;) {
-      const before = await this.read(options);
+      const before = await this.read(forReads(options));
       const keys = newKeys ?? before.keys;
-      const workers = await this.workers(options);
+      const workers = await this.workers(forReads(options));
       const owners = balance(keys, before, workers);
       const substitutes = substitute({ keys, owners }, before, workers, moves);
       const isSame = areEqual(owners, before.owners) && areEqual(substitutes, before.substitutes);
@@ -175,7 +175,7 @@ export class AssignmentStore {
     }
   }
 
-  #replace({ modRevision }: StoredAssignment, next: Assignment, options: RequestOptions) {
+  #replace({ modRevision }: StoredAssignment, next: Assignment, options: FencedOptions) {
     // Pad the value so that its size does not depend on the owners. If the value could grow, a full store would reject
     // the write, and the shards could not be rebalanced.
     const ids = [...next.owners, ...next.substitutes];
@@ -188,10 +188,13 @@ export class AssignmentStore {
   }
 
   /** Deletes the checkpoints of all shards that are not in the set. */
-  async sweep(assignment: StoredAssignment, options: RequestOptions): Promise<void> {
+  async sweep(assignment: StoredAssignment, options: FencedOptions): Promise<void> {
     const prefix = this.checkpointPrefix;
     const keys = new Set(assignment.keys);
-    for await (const { entries } of this.#ports.kv.pages({ prefix }, { ...options, keysOnly: true })) {
+    for await (const { entries } of this.#ports.kv.pages(
+      { prefix },
+      { ...forReads(options), keysOnly: true },
+    )) {
       const removed = entries.map(({ key }) => key.slice(prefix.length)).filter((key) => !keys.has(key));
       await this.deleteCheckpoints(removed, assignment, options);
     }
@@ -204,7 +207,7 @@ export class AssignmentStore {
   async deleteCheckpoints(
     keys: readonly string[],
     { modRevision }: StoredAssignment,
-    options: RequestOptions,
+    options: FencedOptions,
   ): Promise<void> {
     for (let at = 0; at < keys.length; at += maxTransactionOps) {
       const deletes = keys

@@ -1,10 +1,10 @@
 /** Implements `cluster.shards`. */
 
 import { afterEffect, invalidArgument, QuorateError, requireFunction } from "@quorate/base";
-import { maxLeaseCapacity, maxListLimit } from "@quorate/protocol";
+import { maxLeaseCapacity } from "@quorate/protocol";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
-import type { RequestOptions } from "../../api/types.ts";
+import type { FencedOptions, RequestOptions } from "../../api/types.ts";
 import { encodeValue } from "../../encoding.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
@@ -59,7 +59,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     await Promise.all([...tasks].map((task) => task.close(timeoutMs, signal)));
   }
 
-  const sweep = (assignment: StoredAssignment, request: RequestOptions): Promise<void> =>
+  const sweep = (assignment: StoredAssignment, request: FencedOptions): Promise<void> =>
     store.sweep(assignment, request).catch((error: unknown) => {
       throw afterEffect(error, "The shard set was changed, but some old checkpoints may remain.");
     });
@@ -101,21 +101,16 @@ async function statusOf(
   const [assignment, workers, leases] = await Promise.all([
     store.read(options),
     store.workers(options),
-    lease.list({ ...options, prefix: store.shardPrefix, limit: maxListLimit }),
+    lease.list({ ...options, prefix: store.shardPrefix }),
   ]);
   if (assignment.modRevision === 0) return undefined;
   const runners = runnersOf(assignment);
   const byName = new Map(leases.map((info) => [info.name, info]));
-  const shards: ShardsStatus["shards"][number][] = [];
-  for (const key of assignment.keys) {
-    const name = store.shardPrefix + key;
-    // If the list reached its limit, read each missing lease separately. The limit can be reached because the list
-    // includes the idle leases of removed shards.
-    const info =
-      byName.get(name) ?? (leases.length < maxListLimit ? undefined : await lease.get(name, options));
+  const shards = assignment.keys.map((key) => {
+    const info = byName.get(store.shardPrefix + key);
     const { holder = null, session = null, term = null } = info?.holders ? info : {};
-    shards.push({ key, holder, session, term });
-  }
+    return { key, holder, session, term };
+  });
   return {
     workers: workers.map(({ id, ...worker }) => ({
       ...worker,
