@@ -32,10 +32,7 @@ const entryPoints = ["quorate", "sim", "nestjs"].flatMap((name) => {
 const files = entryPoints.map(({ file }) => file);
 const reportName = (name: string): string => `${name.replace("@quorate/", "").replaceAll("/", "-")}.txt`;
 
-/**
- * Hides docstrings and `@internal` members from the compiler. API Extractor itself would report the docstrings inside
- * a union, and the types that only internal members mention.
- */
+/** Hides docstrings from the compiler, because API Extractor would report those inside a union. */
 function compile(config: ExtractorConfig): CompilerState {
   const { sys } = createRequire(createRequire(import.meta.url).resolve("@microsoft/api-extractor"))(
     "typescript",
@@ -44,7 +41,7 @@ function compile(config: ExtractorConfig): CompilerState {
   using _ = vi.spyOn(sys, "readFile").mockImplementation((path) => {
     const text: string | undefined = readFile(path);
     if (!/\/packages\/[\w-]+\/dist\//.test(String(path))) return text;
-    return text?.replace(/@internal\s*\*\/\n.*;$/gm, "*/").replace(/\s*\/\*\*.*?\*\//gs, "");
+    return text?.replace(/\s*\/\*\*.*?\*\//gs, "");
   });
   return CompilerState.create(config);
 }
@@ -94,8 +91,58 @@ function reportOf(folder: string, file: string): string {
   return `${code.replace(/^ *\/\/.*\n/gm, "").trim()}\n`;
 }
 
-it.each(entryPoints)("$name has the recorded public types", async ({ name, folder, file }) => {
-  await expect(reportOf(folder, file), advice).toMatchFileSnapshot(`testdata/${reportName(name)}`);
+const reports = new Map<string, string>();
+
+function reportFor(name: string): string {
+  const { folder, file } = entryPoints.find((each) => each.name === name)!;
+  if (!reports.has(name)) reports.set(name, reportOf(folder, file));
+  return reports.get(name)!;
+}
+
+it.each(entryPoints)("$name has the recorded public types", async ({ name }) => {
+  await expect(reportFor(name), advice).toMatchFileSnapshot(`testdata/${reportName(name)}`);
+});
+
+/** These only compute or abbreviate other types. */
+const helpers = [
+  "ArgumentOf",
+  "Branded",
+  "Change",
+  "DataObject",
+  "JsonResult",
+  "Latencies",
+  "QueryArguments",
+  "ResultOf",
+  "TxnResults",
+];
+
+/** Returns the types of a report that it exports, or those that it only mentions. */
+function typesIn(name: string, areExported: boolean): string[] {
+  const report = reportFor(name);
+  const declarations = [...report.matchAll(/^(export )?(?:abstract )?(?:interface|type|class) (\w+)/gm)];
+  const renamed = new Set([...report.matchAll(/^export \{ (\w+) as/gm)].map(([, type]) => type));
+  return declarations.flatMap(([, mark, type = ""]) =>
+    (mark !== undefined || renamed.has(type)) === areExported ? type : [],
+  );
+}
+
+// A user's own declarations must be able to name every type that the user passes or receives.
+it.each(entryPoints.filter(({ name }) => !name.startsWith("@quorate/sim")))(
+  "$name exports the types that it mentions",
+  ({ name }) => {
+    const known = [...typesIn("quorate", true), ...helpers];
+    expect(typesIn(name, false).filter((type) => !known.includes(type))).toEqual([]);
+  },
+);
+
+it("has no internal member in any declaration", () => {
+  const declarations = readdirSync(join(root, "packages")).flatMap((name) => {
+    const dist = join(root, "packages", name, "dist");
+    const all = readdirSync(dist, { recursive: true, encoding: "utf8" });
+    return all.filter((file) => file.endsWith(".d.ts")).map((file) => join(dist, file));
+  });
+  expect(declarations.length).toBeGreaterThan(500);
+  expect(declarations.filter((file) => readFileSync(file, "utf8").includes("@internal"))).toEqual([]);
 });
 
 it.each(entryPoints)("$name states the stability that the compatibility page lists", ({ name, file }) => {

@@ -55,7 +55,7 @@ async function startCluster(dir: string, port: number): Promise<string> {
   onTestFinished(() => schedule.close());
   await cluster.queue("mail").send(1);
   await (await cluster.queue("mail").receive()).fail("refused");
-  await cluster.kv.limit({ quotaBytes: 1_000_000 });
+  await cluster.setLimits({ quotaBytes: 1_000_000 });
   await cluster.kv.put("cause of a warning", new Uint8Array(850_000));
   return String(token);
 }

@@ -117,8 +117,8 @@ describe("a cluster with a small disk", () => {
         (await app.health()).warnings.filter(({ code }) => code === "WRITES_REFUSED").join();
       expect(await refusals()).toMatch(new RegExp(`^WRITES_REFUSED: ${leader}: .* low on n3`));
       await app.kv.deleteRange({ prefix: "k/" });
-      const { revision } = await app.kv.delete("first");
-      await app.kv.compact(revision);
+      const { revision } = await app.kv.txn({ then: [{ delete: "first" }] });
+      await app.compact(revision);
       await world.sleep(3_000);
       await write(20);
       expect(await refusals()).toBe("");
@@ -128,7 +128,7 @@ describe("a cluster with a small disk", () => {
 
   it("accepts any amount of writes if the state fits, and sends no snapshot", () =>
     onVolumes(async ({ n3, app, write, expectConverged }) => {
-      await app.kv.limit({ historyBytes: 256 * KiB });
+      await app.setLimits({ historyBytes: 256 * KiB });
       await write(250, 10);
       await expectConverged();
       expect([count(n3, "snapshotFailed"), count(n3, "snapshotInstalled")]).toEqual([0, 0]);

@@ -3,10 +3,10 @@
 import { type Clock, type Network, QuorateError, systemClock } from "@quorate/base";
 import { connect } from "@quorate/client";
 import { join } from "@quorate/node";
-import type { AssembledNode } from "@quorate/node/internal";
 import { memoryNetwork } from "@quorate/transport";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, vi } from "vitest";
+import { joinInline, withPorts } from "../harness/internals.ts";
 import { overTcp } from "../transport/tcp.ts";
 
 const listen = "ws://127.0.0.1:0";
@@ -31,7 +31,7 @@ describe.each([
   });
 
   it("as a Raft event listener stops only the node", async () => {
-    await using cluster = (await join({ id: "a" })) as AssembledNode;
+    await using cluster = await joinInline({ id: "a" });
     cluster.raft.observe(fn);
     await expect(cluster.node.closed).rejects.toThrow(/application bug/);
   });
@@ -61,7 +61,11 @@ describe("join()", () => {
     const network = memoryNetwork();
     const late = vi.fn<Network["listen"]>((address, accept) => network.listen(address, accept));
     late.mockRejectedValueOnce(new QuorateError("UNAVAILABLE", "Not yet.", { retryable: true }));
-    await using _cluster = await join({ id: "a", listen, network: { ...network, listen: late } });
+    await using _cluster = await join({
+      id: "a",
+      listen,
+      ...withPorts({ network: { ...network, listen: late } }),
+    });
     expect(late).toHaveBeenCalledTimes(2);
   });
 
@@ -80,7 +84,10 @@ describe("join()", () => {
         return real.after(0, fn);
       },
     };
-    await expect(join({ ...options, clock })).rejects.toMatchObject({ code: "UNAVAILABLE", retryable: true });
+    await expect(join({ ...options, ...withPorts({ clock }) })).rejects.toMatchObject({
+      code: "UNAVAILABLE",
+      retryable: true,
+    });
     expect(nowMs).toBe(30_000);
   });
 });

@@ -5,10 +5,12 @@ import { systemClock } from "@quorate/base";
 import { metricLines } from "@quorate/client/internal";
 import { join, type NodeCluster } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
+import { raftStatusOf } from "@quorate/node/internal";
 import type { HttpResponse } from "@quorate/transport";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { NodeRoutes } from "../../packages/node/src/routes.ts";
+import { joinInline } from "../harness/internals.ts";
 import { until } from "../harness/real/waiting.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
@@ -40,15 +42,15 @@ function get(cluster: NodeCluster, path: string, headers = {}, method = "GET"): 
   });
 }
 
-async function singleNode(secret?: string): Promise<NodeCluster> {
-  const cluster = await join({ id: "a", smallRevisions: true, listen: "ws://127.0.0.1:0", secret });
+async function singleNode(secret?: string): Promise<AssembledNode> {
+  const cluster = await joinInline({ id: "a", smallRevisions: true, listen: "ws://127.0.0.1:0", secret });
   ended.push(cluster);
   await cluster.kv.put("key", "value");
   return cluster;
 }
 
 async function inlineNode(): Promise<AssembledNode> {
-  const cluster = (await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" })) as AssembledNode;
+  const cluster = await joinInline({ id: "a", listen: "ws://127.0.0.1:0" });
   ended.push(cluster);
   return cluster;
 }
@@ -77,7 +79,7 @@ describe("a node's HTTP server", () => {
 
   it("reports a closed node as not live", async () => {
     const cluster = await inlineNode();
-    const status = cluster.node.status();
+    const status = cluster.raft.status();
     using _status = vi.spyOn(cluster.raft, "status").mockReturnValue({ ...status, standing: "closed" });
     expect(await get(cluster, "/healthz")).toMatchObject({ status: 503 });
   });
@@ -93,22 +95,21 @@ describe("a node's HTTP server", () => {
       NodeCluster,
       NodeCluster,
     ];
-    const { member } = leaver.node.status();
+    const { member } = raftStatusOf(leaver.node);
     const answers = new Set<number>();
     const probe = async (): Promise<void> => {
-      while (leaver.node.status().member === member) answers.add((await get(leaver, "/healthz")).status);
+      while (raftStatusOf(leaver.node).member === member) answers.add((await get(leaver, "/healthz")).status);
     };
     await Promise.all([other.members.change([{ kind: "leave", member }]), probe()]);
     expect([...answers]).toEqual([200]);
   });
 
   it("shows no keys or lease holders before the node's first catch-up", async () => {
-    const node = (await join({
+    const node = await joinInline({
       id: "a",
       listen: "ws://127.0.0.1:0",
       ui: true,
-      isolation: "inline",
-    })) as AssembledNode;
+    });
     ended.push(node);
     await node.election("job").campaign();
     const shown = async () => [
@@ -142,7 +143,7 @@ describe("a node's HTTP server", () => {
   });
 
   it("counts a response as unsent until its request ends", async () => {
-    const node = (await singleNode()) as AssembledNode;
+    const node = await singleNode();
     const routes = new NodeRoutes();
     routes.open({ ...node, clock: systemClock() });
     const ended = new AbortController();
@@ -246,7 +247,7 @@ describe("a node's HTTP server", () => {
 
   it("measures requests, log writes and the quota", async () => {
     const cluster = await singleNode();
-    await cluster.kv.limit({ quotaBytes: 100_000 });
+    await cluster.setLimits({ quotaBytes: 100_000 });
     await cluster.kv.put("k", "v".repeat(50_000));
     await cluster.kv.get("k");
     await expect(cluster.kv.get("k", { revision: 99 })).rejects.toThrow();
@@ -286,7 +287,7 @@ describe("a node's HTTP server", () => {
 });
 
 it("refuses a user's requests beyond its share, until one of them ends", async () => {
-  const node = (await singleNode("correct horse battery staple")) as AssembledNode;
+  const node = await singleNode("correct horse battery staple");
   const routes = new NodeRoutes();
   routes.open({ ...node, clock: systemClock(), ui: true });
   const ann = await node.users.add("ann");
@@ -312,7 +313,7 @@ it("refuses a user's requests beyond its share, until one of them ends", async (
 });
 
 it("discards an unread response once its user is removed", async () => {
-  const node = (await singleNode("correct horse battery staple")) as AssembledNode;
+  const node = await singleNode("correct horse battery staple");
   const token = await node.users.add("ann", { roles: ["monitor"] });
   const routes = new NodeRoutes();
   routes.open({ ...node, clock: systemClock() } as never);

@@ -1,4 +1,5 @@
 /** The parts of isolation that need no thread. `test/node/processes/isolation.alone.full.test.ts` runs real ones. */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Clock, QuorateError } from "@quorate/base";
 import { join } from "@quorate/node";
@@ -6,13 +7,14 @@ import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it } from "vitest";
 import { DelayMonitor, type DelayOptions } from "../../packages/node/src/isolation/delayMonitor.ts";
 import { Link, type Message } from "../../packages/node/src/isolation/link.ts";
+import { withPorts } from "../harness/internals.ts";
 import { virtualClock } from "../harness/virtualClock.ts";
 
 it("rejects an unknown isolation, and options that cannot leave the thread", async () => {
   await expect(join({ id: "a", isolation: "thread" as never })).rejects.toThrow("isolation must be");
-  await expect(join({ id: "a", isolation: "worker", network: memoryNetwork() })).rejects.toThrow(
-    "network cannot be copied to a worker",
-  );
+  await expect(
+    join({ id: "a", isolation: "worker", ...withPorts({ network: memoryNetwork() }) }),
+  ).rejects.toThrow("network cannot be copied to a worker");
 });
 
 describe("a link", () => {

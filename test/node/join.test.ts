@@ -1,4 +1,5 @@
 /** Real nodes in this process, mostly on an in-memory network. */
+
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,12 +7,13 @@ import { join as pathOf } from "node:path";
 import { type Network, QuorateError, silentLogger, systemClock, systemRandom } from "@quorate/base";
 import { connect } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
-import { type AssembledNode, assembleNode, type NodePorts } from "@quorate/node/internal";
+import { type AssembledNode, assembleNode, type NodePorts, raftStatusOf } from "@quorate/node/internal";
 import type { LogStore } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";
+import { withPorts } from "../harness/internals.ts";
 import { deadline, until } from "../transport/harness.ts";
 
 const started: { close(): Promise<void> }[] = [];
@@ -32,7 +34,9 @@ const peers = { a: "ws://10.0.0.1:7101", b: "ws://10.0.0.2:7101", c: "ws://10.0.
 async function three(network: Network): Promise<NodeCluster[]> {
   const ids = Object.keys(peers);
   return Promise.all(
-    ids.map(async (id) => kept(await join({ id, peers, memory: true, network, insecure: true }))),
+    ids.map(async (id) =>
+      kept(await join({ id, peers, memory: true, ...withPorts({ network }), insecure: true })),
+    ),
   );
 }
 
@@ -126,13 +130,13 @@ describe("close", () => {
     const network = memoryNetwork();
     const clusters = await three(network);
     await Promise.all(clusters.map((cluster) => cluster.kv.put("key", 1)));
-    const [first, ...others] = clusters as [AssembledNode, ...AssembledNode[]];
-    expect(others[0]!.host.store.sessions.size).toBe(3);
+    const [first, ...others] = clusters as [NodeCluster, ...NodeCluster[]];
+    expect(await others[0]!.sessions.list()).toHaveLength(3);
     const closed = first.close();
     await first.close();
     await closed;
     await expect(first.node.closed).resolves.toBeUndefined();
-    await until(() => others.every(({ host }) => host.store.sessions.size === 2), "the session has ended");
+    await expect.poll(() => others[0]!.sessions.list(), { timeout: 30_000 }).toHaveLength(2);
     expect(await errorFrom(first.kv.get("key"))).toMatchObject({ code: "CLOSED" });
     const again = await network.listen(peers.a, () => ({ kind: "refuse", code: "ROLE", reason: "A test." }));
     await again.close();
@@ -169,9 +173,9 @@ describe("a node that joins with an unreachable address", () => {
     });
     kept(await join({ ...d, listen: good }));
     const voters = (): readonly string[] =>
-      others[0]?.node
-        .status()
-        .configuration?.voters.map(({ id, address }) => `${id.slice(0, 1)} ${address}`) ?? [];
+      raftStatusOf(others[0]!.node).configuration?.voters.map(
+        ({ id, address }) => `${id.slice(0, 1)} ${address}`,
+      ) ?? [];
     await until(() => voters().includes(`d ${good}`), "d is a voter");
   });
 
@@ -186,7 +190,7 @@ describe("a node that joins with an unreachable address", () => {
     for (let at = 0; at < 3; at += 1) await first.kv.put(`large/${at}`, "x".repeat(900_000));
     const again = kept(await join({ ...d, listen: good }));
     const isVoter = (): boolean =>
-      first.node.status().configuration?.voters.some(({ address }) => address === good) === true;
+      raftStatusOf(first.node).configuration?.voters.some(({ address }) => address === good) === true;
     await Promise.race([until(isVoter, "d is a voter"), again.node.closed]);
     // A second removal is reported with its own index.
     const { index } = await first.members.remove("d");
@@ -224,7 +228,7 @@ describe("a node that joins from behind a proxy", () => {
     const options = { id: "d", seeds: [peers.a], memory: true, network, insecure: true, listen };
     expect((await errorFrom(join(options))).message).toContain("Set advertise");
     expect(kept(await join({ ...options, advertise: good })).node.address).toBe(good);
-    const voters = () => first?.node.status().configuration?.voters ?? [];
+    const voters = () => raftStatusOf(first!.node).configuration?.voters ?? [];
     await until(() => voters().some(({ address }) => address === good), "d is a voter");
   });
 });
@@ -251,7 +255,7 @@ describe("a node that is removed", () => {
       expect(await watched).toMatchObject({ code: "CLOSED" });
       const late = await errorFrom(leaves.kv.get("key"));
       expect(late).toMatchObject({ code: "CLOSED", message: expect.stringContaining("was removed from") });
-      const { standing, removedAt, warnings } = leaves.node.status();
+      const { standing, removedAt, warnings } = raftStatusOf(leaves.node);
       expect([standing, warnings.at(-1)?.message]).toEqual([
         "closed",
         `Log entry ${removedAt} removed this node from the cluster.`,
@@ -270,7 +274,15 @@ it("a new member becomes a voter after all other nodes have changed their addres
   directories.push(directory);
   const network = memoryNetwork();
   const start = async (id: string, options: Partial<JoinOptions>) =>
-    kept(await join({ id, network, insecure: true, dataDir: pathOf(directory, id), ...options }));
+    kept(
+      await join({
+        id,
+        ...withPorts({ network }),
+        insecure: true,
+        dataDir: pathOf(directory, id),
+        ...options,
+      }),
+    );
   const startAll = (addresses: typeof peers) =>
     Promise.all(Object.keys(addresses).map((id) => start(id, { peers: addresses })));
   const before = await startAll(peers);
@@ -306,7 +318,7 @@ describe("a node whose storage fails", () => {
       await Promise.all([errorFrom(node.kv.put("key", 1)), once(exited.signal, "abort")]);
     };
     const running = node.lock("job").run(work, { exitOnLossMs: 1 });
-    expect(await errorFrom(running)).toMatchObject({ code: "LEASE_LOST", reason: "node-stopped" });
+    expect(await errorFrom(running)).toMatchObject({ code: "LEASE_LOST", reason: "nodeStopped" });
   });
 });
 

@@ -47,19 +47,19 @@ describe("a rolling upgrade", () => {
         await fleet.start("123", oldRelease);
         for (const [at, name] of fleet.world.nodes.entries()) {
           await fleet.client.kv.put(`before ${name}`, at);
-          await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject(pending);
+          await expect(fleet.client.skipGracePeriod()).rejects.toMatchObject(pending);
           await fleet.settled();
           expect(fleet.versions).toEqual([1, 1, 1]);
           for (const each of fleet.world.nodes) expect(fleet.newKinds(each)).toEqual([]);
           await fleet.stop(name);
-          await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject({
+          await expect(fleet.client.skipGracePeriod()).rejects.toMatchObject({
             code: pending.code,
           });
           await fleet.start(name, newRelease);
         }
         await fleet.world.sleep(10_000);
         expect(fleet.versions, "nothing has needed the new version").toEqual([1, 1, 1]);
-        expect(await fleet.client.lease.skipGracePeriod()).toBe(false);
+        expect(await fleet.client.skipGracePeriod()).toBe(false);
         await fleet.settled();
         expect(new Set(fleet.running.map(({ host }) => hashState(host.store))).size).toBe(1);
         expect(fleet.newKinds("n1")).toEqual(["raiseVersion", "skipGracePeriod"]);
@@ -72,7 +72,7 @@ describe("a rolling upgrade", () => {
       await fleet.start("12", newRelease);
       await fleet.start("n3", oldRelease);
       await fleet.lead("n1");
-      await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject({
+      await expect(fleet.client.skipGracePeriod()).rejects.toMatchObject({
         ...pending,
         message: expect.stringContaining("n3 supports only version 1"),
       });
@@ -86,7 +86,7 @@ describe("a rolling upgrade", () => {
       await fleet.until(() =>
         ["n1", "n2"].every((name) => fleet.node(name).host.store.version === nextVersion),
       );
-      expect(await fleet.client.lease.skipGracePeriod()).toBe(false);
+      expect(await fleet.client.skipGracePeriod()).toBe(false);
       expect(fleet.newKinds("n3")).toEqual([]);
       await fleet.stop("n3");
 
@@ -110,7 +110,7 @@ describe("a rolling upgrade", () => {
       await fleet.settled();
       await fleet.stop("n3");
       await fleet.world.sleep(1_000);
-      await expect(fleet.client.lease.skipGracePeriod()).rejects.toMatchObject({
+      await expect(fleet.client.skipGracePeriod()).rejects.toMatchObject({
         ...pending,
         message: expect.stringContaining("n3 is not connected"),
       });

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { silentLogger, systemClock, systemRandom } from "@quorate/base";
-import { type AssembledNode, assembleNode } from "@quorate/node/internal";
+import { type AssembledNode, assembleNode, raftStatusOf } from "@quorate/node/internal";
 import type { NodeId } from "@quorate/raft";
 import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
@@ -47,7 +47,7 @@ async function live(directory: string): Promise<number> {
   for (let written = 0; ; ) {
     await write(node, written, 100);
     written += 100;
-    const { compactedIndex } = node.node.status();
+    const { compactedIndex } = raftStatusOf(node.node);
     if (compactedIndex > 0) {
       await node.close();
       return written;

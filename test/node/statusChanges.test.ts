@@ -1,6 +1,7 @@
 /** An isolated node sends its status to the application when `statusChanged` is called. Nothing polls it. */
+
 import { silentLogger } from "@quorate/base";
-import { type AssembledNode, assembleNode } from "@quorate/node/internal";
+import { type AssembledNode, assembleNode, raftStatusOf } from "@quorate/node/internal";
 import type { NodeId, NodeStatus } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport/links";
@@ -44,7 +45,7 @@ it("reports each change of readiness and leadership, and nothing while the clust
         clock,
         random,
         logger: silentLogger,
-        statusChanged: () => clock.defer(() => reports.push(assembled.node.status())),
+        statusChanged: () => clock.defer(() => reports.push(raftStatusOf(assembled.node))),
         wrap: {
           machine: ({ machine }) => machine,
           transport(transport) {
@@ -72,7 +73,7 @@ it("reports each change of readiness and leadership, and nothing while the clust
   async function pass(durationMs: number): Promise<void> {
     await clock.pass(durationMs);
     expect(replicas.map(reported)).toEqual(
-      replicas.map(({ assembled }) => essentials(assembled.node.status())),
+      replicas.map(({ assembled }) => essentials(raftStatusOf(assembled.node))),
     );
   }
   const reasons = () => replicas.map((replica) => reported(replica).notReadyReason);

@@ -23,7 +23,7 @@ const done = new Set<string>();
 app.post<Refund>("/refunds/:id", async ({ params: { id } }) => {
   if (done.has(id)) return {};
   done.add(id);
-  const { value } = await cluster.kv.increment(id);
+  const value = await cluster.kv.increment(id);
   if (process.env.IS_FIXED && value > 1) return {};
   await pool.query("INSERT INTO refunds VALUES ($1)", [id]);
   return (await fetch("http://mail/" + Math.random())).json();

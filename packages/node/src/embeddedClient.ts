@@ -4,24 +4,17 @@
  * packages/client/README.md shows.
  */
 
-import {
-  AbortScope,
-  type Clock,
-  type Network,
-  sleep,
-  whenAborted,
-  within,
-  withTimeout,
-} from "@quorate/base";
+import { AbortScope, type Clock, type Network, sleep, whenAborted, within, withTimeout } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import {
   abandonAfterMs,
   type ClientCluster,
+  CloseLimit,
   type ClusterOptions,
   type ClusterPorts,
   createCluster,
-  CloseLimit,
   nextBatchMs,
+  publicClient,
   signalSkewMs,
 } from "@quorate/client/internal";
 import type { JobState, ReportedStatus } from "@quorate/protocol";
@@ -78,12 +71,11 @@ export class EmbeddedClient {
 
   /** Returns the methods that the application gets. */
   publicMethods(): Cluster {
-    const { stop, drain, noteDisposal, exportedMetrics, raw, ...methods } = this.cluster;
     return {
-      ...methods,
+      ...publicClient(this.cluster),
       close: (options) => this.#close(options),
       [Symbol.asyncDispose]: () => {
-        noteDisposal();
+        this.cluster.noteDisposal();
         return this.#close({});
       },
     };

@@ -6,12 +6,12 @@ export {
   OverflowError,
   StaleTermError,
 } from "@quorate/client";
-export type { NodeStatus } from "@quorate/raft";
 export type { NodeCluster } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
 export type { EnvironmentOptions } from "./environment.ts";
 export type { EtcdOptions } from "./etcdOptions.ts";
+export type { MachineSource } from "./hosting/runner.ts";
 export { join } from "./join.ts";
-export type { NodeControl } from "./nodeControl.ts";
-export type { Isolation, JoinOptions } from "./options.ts";
-export type { SnapshotOptions } from "./raftMachine/tuning.ts";
+export type { NodeControl, NodeStatus } from "./nodeControl.ts";
+export type { CloseOptions, Isolation, JoinOptions } from "./options.ts";
+export type { SnapshotOptions, TuningOptions } from "./raftMachine/tuning.ts";

@@ -3,4 +3,5 @@
 export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
 export { type AutopilotOptions, resolveAutopilot } from "./autopilot/options.ts";
 export { loadMachines, MachineRunner } from "./hosting/runner.ts";
+export { raftStatusOf } from "./nodeControl.ts";
 export { bootstrapFromStore, type Predecessor, replayStore } from "./restore/newCluster.ts";

@@ -49,7 +49,11 @@ async function start(
   onClosed: () => void,
 ): Promise<NodeCluster> {
   // Only the thread that runs the server loads it.
-  if (isolation === "inline") return (await import("./runNode.ts")).runNode(options, { onClosed });
+  if (isolation === "inline") {
+    const { runNode } = await import("./runNode.ts");
+    const { local, raft, host, server, alarms, ...cluster } = await runNode(options, { onClosed });
+    return cluster;
+  }
   const network = networkOf(options, { logger });
   const ports = {
     network,

@@ -3,10 +3,10 @@
 import type { Network } from "@quorate/base";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { processSupervision } from "./dashboard/supervision.ts";
-import type { JoinOptions } from "./options.ts";
+import type { JoinSettings } from "./options.ts";
 
 export function networkOf(
-  options: JoinOptions,
+  options: JoinSettings,
   settings: WebSocketNetworkOptions,
 ): Network & Partial<WebSocketNetwork> {
   const { network, id: nodeId, secret, secretFile, tls, insecure } = options;

@@ -1,9 +1,44 @@
 /** `cluster.node`, through which an application observes and controls its embedded node. */
 
-import { AbortScope, type Cancel, type Clock, type Notice, notice, QuorateError, sleep } from "@quorate/base";
+import {
+  AbortScope,
+  type Cancel,
+  type Clock,
+  type Notice,
+  notice,
+  QuorateError,
+  type Standing,
+  sleep,
+} from "@quorate/base";
 import type { RequestOptions } from "@quorate/client";
-import type { NodeStatus } from "@quorate/raft";
+import { nodeIdOf, type NodeStatus as RaftNodeStatus } from "@quorate/raft";
 import { checkNodeOptions } from "./options.ts";
+
+/** What the embedded node knows about itself and its cluster. To ask all nodes, use `cluster.status()`. */
+export interface NodeStatus {
+  /** Undefined until the node belongs to a cluster. */
+  readonly clusterId: string | undefined;
+  /** The node's place in its cluster. */
+  readonly standing: Standing;
+  /** The node's role in Raft. A node is `recovering` after it has lost data. */
+  readonly role: "leader" | "follower" | "candidate" | "recovering" | "uninitialized";
+  /** The id of the Raft leader, to compare with `node.id`. Undefined if the node knows no leader. */
+  readonly leader: string | undefined;
+  /** The term of the Raft leader. It is not a fencing token. */
+  readonly raftTerm: number;
+  /** The index of the last log entry that the node knows to be committed. */
+  readonly commitIndex: number;
+  /** The index of the last log entry that the node has applied. */
+  readonly appliedIndex: number;
+  /** The ids of the voters in the node's newest configuration. */
+  readonly voters: readonly string[];
+  /** The ids of the members that replicate the log without a vote. */
+  readonly learners: readonly string[];
+  /** Why the node is not ready, or undefined if it is. */
+  readonly notReadyReason: string | undefined;
+  /** Problems that prevent the node from working normally. */
+  readonly warnings: readonly Notice[];
+}
 
 /** The embedded node. */
 export interface NodeControl {
@@ -25,8 +60,8 @@ export interface NodeControl {
   waitUntilReady(options?: RequestOptions): Promise<void>;
   /**
    * Returns the node's status. For a node in a worker or child process, the result is a cached copy. The copy is
-   * updated when the node's readiness, standing, role, term, leader, configuration or connections to peers change.
-   * Other fields, such as the indexes and `warnings`, can be about a second old, even right after a write.
+   * updated when the node's readiness, standing, role, Raft term, leader or members change. The indexes and `warnings`
+   * can be about a second old, even right after a write.
    */
   status(): NodeStatus;
   /**
@@ -37,7 +72,8 @@ export interface NodeControl {
 }
 
 /** A node in this thread, or the link to an isolated one. */
-interface ControlledNode extends Omit<NodeControl, "isReady" | "waitUntilReady"> {
+interface ControlledNode extends Omit<NodeControl, "isReady" | "waitUntilReady" | "status"> {
+  status(): RaftNodeStatus;
   /** The whole list, if `status()` has only a part. A probe of the readiness does not need it. */
   readonly warnings?: () => readonly Notice[];
 }
@@ -48,20 +84,27 @@ interface WaitPorts {
 }
 
 const readyPollMs = 20;
+const raftStatuses = new WeakMap<NodeControl, () => RaftNodeStatus>();
 
 export function nodeControl({ warnings, ...node }: ControlledNode, ports: WaitPorts): NodeControl {
   const ended = new AbortController();
   void Promise.allSettled([node.closed]).then(() => ended.abort());
-  return {
+  const control: NodeControl = {
     ...node,
     get isReady() {
       return node.status().notReadyReason === undefined;
     },
     waitUntilReady: (options) =>
       waitUntilReady(node, ports.clock, ended.signal, options).finally(ports.hold?.()),
-    // Return a copy, because the status contains the configuration object that Raft uses.
-    status: () => cloneStatus(node.status(), warnings?.()),
+    status: () => publicStatus(node.status(), warnings?.()),
   };
+  raftStatuses.set(control, node.status);
+  return control;
+}
+
+/** Returns the whole status of the Raft node, for tests and benchmarks. Do not change it. */
+export function raftStatusOf(node: NodeControl): RaftNodeStatus {
+  return raftStatuses.get(node)?.() as RaftNodeStatus;
 }
 
 async function waitUntilReady(
@@ -90,9 +133,29 @@ async function waitUntilReady(
   throw new QuorateError("CLOSED", "This node is closed.");
 }
 
-/** Returns a deep copy. Unlike `structuredClone()`, it returns warnings that convert to strings. */
-function cloneStatus(status: NodeStatus, warnings = status.warnings): NodeStatus {
-  return { ...structuredClone(status), warnings: warnings.map(({ code, message }) => notice(code, message)) };
+function publicStatus(status: RaftNodeStatus, warnings = status.warnings): NodeStatus {
+  const { clusterId, standing, leader, term, commitIndex, appliedIndex, configuration, notReadyReason } =
+    status;
+  return {
+    clusterId,
+    standing,
+    role: roleOf(status),
+    leader: leader && nodeIdOf(leader),
+    raftTerm: term,
+    commitIndex,
+    appliedIndex,
+    voters: configuration?.voters.map(({ id }) => nodeIdOf(id)) ?? [],
+    learners: configuration?.learners.map(({ id }) => nodeIdOf(id)) ?? [],
+    notReadyReason,
+    // A warning from another thread no longer converts to a string.
+    warnings: warnings.map(({ code, message }) => notice(code, message)),
+  };
+}
+
+function roleOf({ clusterId, recoveryTarget, role }: RaftNodeStatus): NodeStatus["role"] {
+  if (recoveryTarget !== undefined) return "recovering";
+  if (clusterId === undefined) return "uninitialized";
+  return role === "preCandidate" ? "candidate" : role;
 }
 
 export function stoppedMessage(reason: string): string {

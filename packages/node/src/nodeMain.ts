@@ -34,7 +34,7 @@ const methods: NodeMethods = {
       .then(() => undefined, encode)
       .then(async (error) => {
         await link.drain();
-        link.notify("status", node.status());
+        notifyStatus();
         link.notify("stopped", error);
       });
     return { id: node.id, address: node.address, etcdUrl: node.etcdUrl, client: local.options };
@@ -75,8 +75,12 @@ function sendStatus(): void {
     link.notify("log", "warn", [], `Dropped ${droppedLogs} log messages while the application was blocked.`);
     droppedLogs = 0;
   }
-  if (isStatusDue) link.notify("status", running.node.status());
+  if (isStatusDue) notifyStatus();
   isStatusDue = false;
+}
+
+function notifyStatus(): void {
+  link.notify("status", { ...running.local.status(), warnings: running.server.warnings() });
 }
 
 function log(level: keyof Logger): (fields: LogFields, message: string) => void {

@@ -5,7 +5,7 @@
  * `setting`, and its row in the reference from its docstring. Add the variable to `knownVariables` too.
  */
 
-import { type Clock, invalidArgument, type Logger, type Network, type Random } from "@quorate/base";
+import { invalidArgument, type Logger } from "@quorate/base";
 import {
   abortSignal,
   boolean,
@@ -33,6 +33,7 @@ import {
   clientSettings,
   endpoint,
   type OptionsByCall,
+  type PortOptions,
   portOptions,
   type ResolvedClientOptions,
   resolveClientOptions,
@@ -184,12 +185,6 @@ export interface JoinOptions extends CredentialOptions, TuningOptions {
   readonly failureDetector?: "witness" | "connection" | "ttl" | undefined;
   /** Lets the returned client switch to an unrelated cluster, as for `connect()`. Default false. */
   readonly followUnrelatedCluster?: boolean | undefined;
-  /** Replaces the WebSocket network, for Quorate's own tests. @internal */
-  readonly network?: Network;
-  /** Replaces the system clock, for Quorate's own tests. @internal */
-  readonly clock?: Clock;
-  /** Replaces the system's source of randomness, for Quorate's own tests. @internal */
-  readonly random?: Random;
 }
 
 export interface CloseOptions extends StopOptions {
@@ -253,85 +248,90 @@ const tls = optionSet<TlsOptions>({
 type Defaulted = "bootstrap" | "autopilot" | "directoryWaitMs" | keyof TuningOptions;
 
 /** The options of `join()` with their defaults. They are plain data if the given options are. */
-export type JoinSettings = Parsed<JoinOptions, Defaulted> & TuningSettings;
+export type JoinSettings = Parsed<JoinOptions & PortOptions, Defaulted> & TuningSettings;
 
-export const joinOptions: OptionSet<JoinOptions & { readonly env?: unknown }, Defaulted> = optionSet({
-  id: setting(required(nodeId), "--id ID", "node ID"),
-  peers: setting(
-    { ...recordOf(address), format: peersFormat },
-    "--peers LIST",
-    "nodes to bootstrap with or to join: a=ws://host:port,b=...",
-  ),
-  seeds: setting(
-    listOf(endpoint, 1, maxPeers),
-    "--seeds ADDRESSES",
-    "join a running cluster through these members",
-  ),
-  bootstrap: setting(
-    withDefault(boolean, true),
-    "--no-bootstrap",
-    "never create a cluster; without data, wait for an existing one",
-  ),
-  learner: setting(boolean, "--learner", "join as a non-voting member"),
-  listen: setting(address, "--listen ADDRESS", "ws://host:port or wss://host:port that the node listens on"),
-  advertise: setting(
-    address,
-    "--advertise ADDRESS",
-    "address that other nodes connect to (default: from --peers, or --listen)",
-  ),
-  autopilot: setting(
-    { ...withDefault(autopilot, true), format: boolean.format, entries: autopilotOptions.entries },
-    "--no-autopilot",
-    "turn autopilot off",
-  ),
-  dataDir: setting(path, "--data-dir DIR", "data directory"),
-  directoryWaitMs: setting(withDefault(integer(0), 10_000)),
-  env: unchecked,
-  memory: boolean,
-  isolation: setting(oneOf(["worker", "process", "inline"])),
-  secret: setting(unchecked),
-  secretFile: setting(
-    credentialPath,
-    "--secret-file FILE",
-    "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
-  ),
-  tls,
-  insecure: setting(
-    boolean,
-    "--insecure",
-    "admit anyone, even if not listening on loopback (unless a peer secret is set)",
-  ),
-  allowedHosts: setting(
-    allowedHosts,
-    "--allowed-hosts NAMES",
-    "this node's other host names, comma-separated (needed only if authentication is off)",
-  ),
-  ui: setting(boolean, "--no-ui", "do not serve the dashboard at /ui"),
-  etcd: etcdOptions,
-  signal: abortSignal,
-  logger: unchecked,
-  heartbeatMs: tuning.heartbeatMs,
-  electionTimeoutMs: tuning.electionTimeoutMs,
-  priority: tuning.priority,
-  minRevision: setting(
-    withDefault(integer(0, maxStartRevision), 0),
-    "--min-revision N",
-    "make new revisions and fencing tokens greater than N",
-  ),
-  smallRevisions: setting(
-    boolean,
-    "--small-revisions",
-    "count a new cluster's revisions and fencing tokens from 1 (for development)",
-  ),
-  diskStallMs: tuning.diskStallMs,
-  snapshots: tuning.snapshots,
-  machines: unchecked,
-  requestTimeoutMs: client.requestTimeoutMs,
-  sessionTtlMs: client.sessionTtlMs,
-  failureDetector: client.failureDetector,
-  followUnrelatedCluster: client.followUnrelatedCluster,
-  ...portOptions,
-});
+export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?: unknown }, Defaulted> =
+  optionSet({
+    id: setting(required(nodeId), "--id ID", "node ID"),
+    peers: setting(
+      { ...recordOf(address), format: peersFormat },
+      "--peers LIST",
+      "nodes to bootstrap with or to join: a=ws://host:port,b=...",
+    ),
+    seeds: setting(
+      listOf(endpoint, 1, maxPeers),
+      "--seeds ADDRESSES",
+      "join a running cluster through these members",
+    ),
+    bootstrap: setting(
+      withDefault(boolean, true),
+      "--no-bootstrap",
+      "never create a cluster; without data, wait for an existing one",
+    ),
+    learner: setting(boolean, "--learner", "join as a non-voting member"),
+    listen: setting(
+      address,
+      "--listen ADDRESS",
+      "ws://host:port or wss://host:port that the node listens on",
+    ),
+    advertise: setting(
+      address,
+      "--advertise ADDRESS",
+      "address that other nodes connect to (default: from --peers, or --listen)",
+    ),
+    autopilot: setting(
+      { ...withDefault(autopilot, true), format: boolean.format, entries: autopilotOptions.entries },
+      "--no-autopilot",
+      "turn autopilot off",
+    ),
+    dataDir: setting(path, "--data-dir DIR", "data directory"),
+    directoryWaitMs: setting(withDefault(integer(0), 10_000)),
+    env: unchecked,
+    memory: boolean,
+    isolation: setting(oneOf(["worker", "process", "inline"])),
+    secret: setting(unchecked),
+    secretFile: setting(
+      credentialPath,
+      "--secret-file FILE",
+      "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
+    ),
+    tls,
+    insecure: setting(
+      boolean,
+      "--insecure",
+      "admit anyone, even if not listening on loopback (unless a peer secret is set)",
+    ),
+    allowedHosts: setting(
+      allowedHosts,
+      "--allowed-hosts NAMES",
+      "this node's other host names, comma-separated (needed only if authentication is off)",
+    ),
+    ui: setting(boolean, "--no-ui", "do not serve the dashboard at /ui"),
+    etcd: etcdOptions,
+    signal: abortSignal,
+    logger: unchecked,
+    heartbeatMs: tuning.heartbeatMs,
+    electionTimeoutMs: tuning.electionTimeoutMs,
+    priority: tuning.priority,
+    minRevision: setting(
+      withDefault(integer(0, maxStartRevision), 0),
+      "--min-revision N",
+      "make new revisions and fencing tokens greater than N",
+    ),
+    smallRevisions: setting(
+      boolean,
+      "--small-revisions",
+      "count a new cluster's revisions and fencing tokens from 1 (for development)",
+    ),
+    diskStallMs: tuning.diskStallMs,
+    snapshots: tuning.snapshots,
+    machines: unchecked,
+    requestTimeoutMs: client.requestTimeoutMs,
+    sessionTtlMs: client.sessionTtlMs,
+    failureDetector: client.failureDetector,
+    followUnrelatedCluster: client.followUnrelatedCluster,
+    ...portOptions,
+  });
 
 export const nodeOptions: OptionsByCall = {
   join: joinOptions,
@@ -414,7 +414,7 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
   });
 }
 
-function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
+function resolveIsolation(options: JoinSettings, hasPeers: boolean): Isolation {
   // `logger` and `signal` need not be copied, because a worker or child process uses them through messages.
   const { isolation, logger, signal, ...copied } = options;
   // Check `network`, `clock` and `random` by name. `isCloneable` would accept them, because cloning a class instance

@@ -3,6 +3,7 @@
 import { type Network, sleep } from "@quorate/base";
 import { defineMachine } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/node";
+import { raftStatusOf } from "@quorate/node/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it, vi } from "vitest";
 import { toMessage } from "../../harness/notices.ts";
@@ -104,7 +105,7 @@ describe("a node with an empty directory", () => {
     const [a, b, c] = await hosts.cluster("abc");
     await hosts.result(c!.close());
     const d = await hosts.start("d", { peers: { ...peersOf("ab"), d: addressOf("c") } });
-    await hosts.until(() => d.node.status().standing === "voter" && a!.node.status().peers.length === 2);
+    await hosts.until(() => d.node.status().standing === "voter" && raftStatusOf(a!.node).peers.length === 2);
     await hosts.result(b!.close());
     const again = await hosts.start("b", { peers: peersOf("abc") });
     await hosts.until(() => isReady(again));
@@ -122,7 +123,7 @@ describe("a node with an empty directory", () => {
       const d = await hosts.start("d", { peers: peersOf("abc"), listen: addressOf("d") });
       await hosts.until(() => isReady(d));
       expect(clusterOf(d)).toBe(clusterOf(b!));
-      expect(other.node.status().peers).toEqual([]);
+      expect(raftStatusOf(other.node).peers).toEqual([]);
     },
   );
 
@@ -208,7 +209,7 @@ it("a plain client does not join an unrelated cluster at the addresses of its pe
   await hosts.result(Promise.all(members.map((node) => node.close())));
   const [other] = await hosts.cluster("abc");
   await hosts.until(() => warningsOf(client).includes(`unrelated cluster ${clusterOf(other!)}`));
-  expect([isReady(client), other!.node.status().peers.length]).toEqual([false, 2]);
+  expect([isReady(client), raftStatusOf(other!.node).peers.length]).toEqual([false, 2]);
 });
 
 it("autopilot gives the vote of a preferred node that lacks a machine to a spare that has it", async () => {

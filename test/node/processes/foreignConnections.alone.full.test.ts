@@ -64,7 +64,7 @@ function refusal(address: string, headers: Record<string, string>): Promise<Refu
 
 /** Opens a valid client connection. */
 function connection(address: string): Promise<WebSocket> {
-  const headers = { "x-quorate-role": "client", "x-quorate-protocol": "6-6" };
+  const headers = { "x-quorate-role": "client", "x-quorate-protocol": "7-7" };
   const socket = new WebSocket(address, { headers, perMessageDeflate: false });
   return new Promise((resolve, reject) => {
     socket.once("open", () => resolve(socket));

@@ -25,7 +25,8 @@ describe("a full disk", () => {
     try {
       for (const node of cluster.nodes) node.start();
       await cluster.healthy();
-      const { kv } = await cluster.client();
+      const client = await cluster.client();
+      const { kv } = client;
       const fill = async (count: number): Promise<void> => {
         for (let at = 0; at < count; at += 1) await kv.put(`k/${at}`, new Uint8Array(MiB / 4));
       };
@@ -39,7 +40,7 @@ describe("a full disk", () => {
       small.start();
       await cluster.healthy();
       for (let at = 0; at < 256; at += 1) await kv.delete(`k/${at}`);
-      await kv.compact((await kv.delete("last")).revision);
+      await client.compact((await kv.txn({ then: [{ delete: "last" }] })).revision);
       await vi.waitFor(() => fill(20), { timeout: 60_000 });
       await cluster.healthy();
     } finally {

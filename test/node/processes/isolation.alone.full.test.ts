@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import type { Worker } from "node:worker_threads";
+import { raftStatusOf } from "@quorate/node/internal";
 import { connect, type JoinOptions, join, QuorateError } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -258,12 +259,12 @@ it("sends its status unasked while it starts, and then only once per second", as
     () => batches.slice(-2).join(" ") === "resolve,status resolve,status",
   );
   const from = batches.length;
-  const { lastIndex } = node.status();
+  const { lastIndex } = raftStatusOf(node);
   for (let count = 0; count < 100; count += 1) await kv.put("key", count);
   const withFrames = batches.slice(from).filter((batch) => batch.includes("frame"));
   expect(withFrames.length).toBeGreaterThanOrEqual(100);
   expect(withFrames.filter((batch) => batch.includes("status")).length).toBeLessThan(10);
-  await until("the indexes are refreshed", () => node.status().lastIndex >= lastIndex + 100);
+  await until("the indexes are refreshed", () => raftStatusOf(node).lastIndex >= lastIndex + 100);
 });
 
 it("runs a node with peers in a worker by default, and warns if an inline one is blocked", async () => {

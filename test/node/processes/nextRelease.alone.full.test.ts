@@ -12,6 +12,7 @@ import { defaultThresholds } from "@quorate/kv/machine";
 import { websocketNetwork } from "@quorate/transport";
 import type { Cluster } from "quorate";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { withPorts } from "../../harness/internals.ts";
 import type { NodeProcess } from "../../harness/real/nodeProcess.ts";
 import { RealCluster } from "../../harness/real/realCluster.ts";
 import {
@@ -93,7 +94,7 @@ async function startLoad(client: Cluster, name: string): Promise<() => Promise<v
     isRunning = false;
     await load;
     expect(rounds).toBeGreaterThan(100);
-    expect(await client.kv.count({ prefix: `${name}/` })).toMatchObject({ count: rounds });
+    expect(await client.kv.count({ prefix: `${name}/` })).toBe(rounds);
     expect((await client.kv.get(name))?.value).toBe(rounds);
     expect((await client.queue(name).stats()).ready).toBe(rounds);
     expect((await client.lease.get(name))?.term).toBe(fence.term);
@@ -237,9 +238,13 @@ describe.each(["next", "previous"])("if only node a has the %s wording", { timeo
       listen: real.listen,
       dial: (to, ...rest) => (to === proxy ? real.dial(to, ...rest) : Promise.reject(new Error("No route."))),
     };
-    await using client = previous.connect({ endpoints: [proxy], network, failureDetector: "connection" });
+    await using client = previous.connect({
+      endpoints: [proxy],
+      ...withPorts({ network }),
+      failureDetector: "connection",
+    });
     await client.lease.acquire("relayed", { ttlMs: 300_000 });
-    const state = async () => (await admin.lease.get("relayed")).state;
+    const state = async () => (await admin.lease.get("relayed"))?.state ?? "free";
     expect(await state()).toBe("held");
     await closeAll();
     await until("the lease has ended", async () => (await state()) === "free");

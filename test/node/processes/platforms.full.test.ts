@@ -54,7 +54,7 @@ it("warns until the quota fits the container", async () => {
     process.constrainedMemory = () => 256 * 2 ** 20;
     const cluster = await join({ id: "a" });
     for (const MiB of [64, 32]) {
-      await cluster.kv.limit({ quotaBytes: MiB * 2 ** 20 });
+      await cluster.setLimits({ quotaBytes: MiB * 2 ** 20 });
       console.log((await cluster.health()).warnings.map((each) => each.message).filter((each) => each.includes("quota")).join());
     }
     await cluster.close();`);

@@ -48,11 +48,11 @@ it("carries a large value once over each link, without an election", async () =>
   await using cluster = await RealCluster.prepare({ size: 3, proxies: true });
   const link = await startBehindLinks(cluster);
   const client = await cluster.client();
-  const { term } = await client.status();
+  const { raftTerm: term } = await client.status();
   link.bytesPerMs = slowBytesPerMs;
   await client.kv.put("large", randomBytes(1e6), { timeoutMs: 15_000 });
   expect((await client.kv.get("large", { timeoutMs: 15_000 }))?.bytes.length).toBe(1e6);
-  expect((await client.status()).term).toBe(term);
+  expect((await client.status()).raftTerm).toBe(term);
   expect(link.bytes).toBeLessThan(4.3e6);
 });
 
@@ -78,7 +78,7 @@ it("sends a snapshot to a new node once, without an election", async ({ annotate
   const node = cluster.node((await cluster.leader()).id === "c" ? "b" : "c");
   await node.kill();
   await rm(node.spec.dataDir, { recursive: true });
-  await client.kv.limit({ historyRevisions: 1 });
+  await client.setLimits({ historyRevisions: 1 });
   for (let at = 0; at < 2 * snapshotMB; at += 1) await client.kv.put(`key/${at}`, randomBytes(5e5));
   const metric = async (name: string): Promise<number> => {
     const response = await fetch(`${(await cluster.leader()).spec.listen.replace("ws", "http")}/metrics`);
@@ -89,7 +89,7 @@ it("sends a snapshot to a new node once, without an election", async ({ annotate
     client.kv.put("key/0", new Uint8Array(bytes), { ifAbsent: true }).catch(String);
   for (let MB = snapshotMB; MB < 133; MB += 1) await fill(1e6);
   while ((await metric("compacted_index")) === 0) await fill(10_000);
-  const { term } = await client.status();
+  const { raftTerm: term } = await client.status();
   const bytes = await metric("snapshot_bytes");
   Object.assign(link, { bytesPerMs: slowBytesPerMs, bytes: 0 });
   node.start();
@@ -97,7 +97,7 @@ it("sends a snapshot to a new node once, without an election", async ({ annotate
   await annotate(`${link.bytes} bytes for a snapshot of ${bytes}`);
   expect(link.bytes / bytes).toBeGreaterThan(1);
   expect(link.bytes / bytes).toBeLessThan(1.3);
-  expect((await client.status()).term).toBe(term);
+  expect((await client.status()).raftTerm).toBe(term);
 });
 
 it("connects although each DNS lookup takes 2.5 s", async () => {

@@ -13,7 +13,6 @@ const ids = ["a", "b", "c"] as const;
 
 interface Status {
   readonly leader: string | null;
-  readonly term: number;
   readonly nodes: readonly {
     readonly id: string;
     readonly role: string;

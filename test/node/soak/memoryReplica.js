@@ -21,7 +21,7 @@ async function repeat(write, count = Infinity) {
   return done;
 }
 
-await cluster.kv.limit({ quotaBytes: quotaMiB * 2 ** 20 });
+await cluster.setLimits({ quotaBytes: quotaMiB * 2 ** 20 });
 if (load === "overwrites") await repeat((at) => put(at % 100), 100_000);
 if (load === "messages") await repeat(() => cluster.queue("mail").send(randomBytes(Number(valueBytes))));
 const keys = load === "keys" ? await repeat(put) : 0;

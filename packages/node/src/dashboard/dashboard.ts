@@ -214,23 +214,23 @@ function withHiddenNodes(cluster: ClusterStatus, ownId: string): ClusterStatus {
     const isHidden = state?.phase === "running" && (state.isIsolated || states[ownId]?.isIsolated);
     return isHidden ? { ...node, ...state.summary } : node;
   });
-  const term = Math.max(...nodes.map((node) => node.term ?? 0));
-  const leader = nodes.find((node) => node.role === "leader" && node.term === term)?.id ?? null;
-  return { ...cluster, nodes, term, leader };
+  const raftTerm = Math.max(...nodes.map((node) => node.raftTerm ?? 0));
+  const leader = nodes.find((node) => node.role === "leader" && node.raftTerm === raftTerm)?.id ?? null;
+  return { ...cluster, nodes, raftTerm, leader };
 }
 
 function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guard: Guard): Status {
   const own = raft.status();
   const cluster = withHiddenNodes(reached, nodeIdOf(own.member));
   const { users, roles } = host.store.access;
-  const { term, revision } = cluster;
+  const { raftTerm: term, revision } = cluster;
   // The `peers` option may go on listing a node that autopilot has replaced.
   const nodes = cluster.nodes.flatMap(({ id, ...node }) => (id === null ? [] : { id, ...node }));
   const isMonitor = guard.lacks("monitor") === undefined;
   const committed = Math.max(0, ...nodes.map(({ commitIndex }) => commitIndex ?? 0));
   const learners: string[] = own.configuration?.learners.map(({ id }) => nodeIdOf(id)) ?? [];
   const members = nodes.map(
-    ({ id, endpoint, role, term, appliedIndex, release, supportedVersion }): Member => ({
+    ({ id, endpoint, role, raftTerm: term, appliedIndex, release, supportedVersion }): Member => ({
       id,
       endpoint,
       role: role === "follower" && learners.includes(id) ? "learner" : role,

@@ -7,7 +7,7 @@ export interface SupervisedNode {
   readonly isIsolated: boolean;
   /** The node's last report. The supervisor keeps it current only while some node is isolated. */
   readonly summary:
-    | Pick<NodeReport, "role" | "term" | "commitIndex" | "appliedIndex" | "warnings">
+    | Pick<NodeReport, "role" | "raftTerm" | "commitIndex" | "appliedIndex" | "warnings">
     | undefined;
 }
 

@@ -32,7 +32,7 @@ export function memoryWarnings(quotaBytes: number, limitBytes: number): string[]
   );
   return [
     `With a full quota of ${quota} MiB, this node needs ${needed} MiB of memory, but its container or host has ${limit} MiB. ` +
-      "Add memory, or lower quotaBytes with kv.limit() or quorate limits.",
+      "Add memory, or lower quotaBytes with cluster.setLimits() or quorate limits.",
   ];
 }
 

@@ -91,9 +91,9 @@ export async function saveStoreSnapshot(
   path: string,
   onProgress?: OnProgress,
 ): Promise<SnapshotSummary> {
-  const { index, term, members } = snapshot;
+  const { index, raftTerm, members } = snapshot;
   const metadata = {
-    lastIncluded: { index: asIndex(index), term: asTerm(term) },
+    lastIncluded: { index: asIndex(index), term: asTerm(raftTerm) },
     chain: 0,
     configuration: { index: asIndex(0), configuration: configurationOf(members) },
     membership: { clusterId: members.clusterId, genesis: 0 },

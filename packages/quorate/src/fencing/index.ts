@@ -12,6 +12,7 @@ export {
   type FencedResourceOptions,
   fileTermStore,
   StaleTermError,
+  type TermRefusal,
   type TermStore,
   termFrom,
   termHeaders,
