@@ -119,7 +119,7 @@ describe("the basic commands", () => {
     expect(Object.keys(status)).toEqual([
       "clusterId",
       "leader",
-      "term",
+      "raftTerm",
       "revision",
       "version",
       "nodes",
@@ -130,7 +130,7 @@ describe("the basic commands", () => {
         id: "a",
         pid: node.pid,
         role: "leader",
-        term: status.term,
+        raftTerm: status.raftTerm,
         commitIndex: expect.any(Number),
         appliedIndex: expect.any(Number),
         endpoint,

@@ -39,9 +39,10 @@ it("ok-to-stop waits for a voter that is down or recovering, whose warning then 
 it("a full store fails status and health, but no probe and no restart", async () => {
   await using cluster = await RealCluster.start({ size: 3 });
   const a = cluster.node("a");
-  const { kv } = await cluster.client();
+  const client = await cluster.client();
+  const { kv } = client;
   await kv.put("large", new Uint8Array(100_000));
-  await kv.limit({ quotaBytes: 100_000 });
+  await client.setLimits({ quotaBytes: 100_000 });
   expect((await ask(a, "put", "small", "1")).stderr).toContain("quota");
   expect(await exitCodesAt(a)).toEqual([1, 1, 0]);
   for (const path of ["healthz", "readyz"])

@@ -2,6 +2,7 @@
  * Tests `quorate lock`, `schedule` and `lease` as real processes. If the cluster becomes unreachable, the
  * wrapped command must be dead before another client gets the lock.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer, type Server } from "node:net";
@@ -11,6 +12,7 @@ import { type Network, silentLogger } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
 import { websocketNetwork } from "@quorate/transport";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { withPorts } from "../harness/internals.ts";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";
 import { isRunning, readPid } from "../harness/real/running.ts";
@@ -87,13 +89,13 @@ async function pidIn(file: string): Promise<number> {
 }
 
 async function waiters(name: string): Promise<number> {
-  return (await contender.lease.get(name)).waiting;
+  return (await contender.lease.get(name))?.waiting ?? 0;
 }
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "quorate-lock-"));
   cluster = await RealCluster.start({ size: 3, proxies: true });
-  contender = connect({ endpoints: cluster.endpoints, network: directNetwork() });
+  contender = connect({ endpoints: cluster.endpoints, ...withPorts({ network: directNetwork() }) });
 });
 
 afterAll(async () => {
@@ -205,8 +207,7 @@ describe("quorate lock", () => {
     const { ended, out } = quorate("lock", "codes", "--", "sh", "-c", script);
     expect(await within("the end", ended), out()).toBe(7);
     const [term = 0, deadline = 0] = out().trim().split(" ").map(Number);
-    const info = await contender.lease.get("codes");
-    expect(info).toMatchObject({ state: "free", term });
+    expect(await contender.lease.history("codes")).toMatchObject([{ term, toMs: expect.any(Number) }]);
     expect(deadline).toBeGreaterThan(performance.timeOrigin + performance.now());
   });
 
@@ -222,7 +223,7 @@ describe("quorate lock", () => {
     expect(await within("the end", missing.ended), missing.out()).toBe(127);
     const wrong = quorate("lock", "taken", "--ttl", "soon", "--", "true");
     expect(await within("the end", wrong.ended), wrong.out()).toBe(125);
-    expect((await contender.lease.get("taken")).state).toBe("free");
+    expect(await contender.lease.get("taken")).toBeUndefined();
   });
 
   it("exits with 125 if the cluster is unreachable", async () => {
@@ -272,17 +273,17 @@ describe("quorate lock", () => {
       for (const { id } of cluster.nodes) cluster.proxy(id).set("client", { mode: "open" });
     }
     expect(await within("the end", ended), out()).toBe(9);
-    expect((await contender.lease.get("twice")).state).toBe("free");
+    expect(await contender.lease.get("twice")).toBeUndefined();
   });
 
   it("terminates the command and exits with 121 on a handover request", async () => {
     const script = `trap 'exit 0' TERM; echo $$ > ${folder}/asked; while :; do sleep 0.05; done`;
     const { ended, out } = quorate("lock", "asked", "--", "sh", "-c", script);
     await pidIn("asked");
-    const request = quorate("lease", "release", "asked");
+    const request = quorate("lease", "request-handover", "asked");
     expect(await within("the end", request.ended), request.out()).toBe(0);
     expect(await within("the end of the command", ended), out()).toBe(121);
-    expect((await contender.lease.get("asked")).state).toBe("free");
+    expect(await contender.lease.get("asked")).toBeUndefined();
   });
 
   it("forwards signals, and reports a fatal signal in its exit code", async () => {
@@ -387,7 +388,7 @@ describe("quorate lock --reacquire", () => {
     );
     await until("the lease is held", () => out().includes("held"));
     const acquiring = contender.lease.acquire("ousted");
-    await until("the contender waits", async () => (await contender.lease.get("ousted")).waiting === 1);
+    await until("the contender waits", async () => (await contender.lease.get("ousted"))?.waiting === 1);
     await contender.lease.requestHandover("ousted");
     await using _lease = await acquiring;
     await until("the command waits again", () => out().includes("waiting for it again"));
@@ -436,7 +437,7 @@ describe("quorate lease", () => {
     expect(closing.out()).toMatch(/holds or waits for at least one lease/);
     holding.child.stdin?.end();
     expect(await within("the end", holding.ended), holding.out()).toBe(0);
-    expect((await contender.lease.get("shown")).state).toBe("free");
+    expect(await contender.lease.get("shown")).toBeUndefined();
     const after = quorate("lease", "show", "shown");
     expect(await within("the end", after.ended), after.out()).toBe(0);
     expect(after.out()).toMatch(new RegExp(`^${term} +\\d+ .* (released|closed) +\\S+Z +\\S+Z$`, "m"));
@@ -465,15 +466,15 @@ describe("quorate lease", () => {
   it("releases a lease on a handover request", async () => {
     const holding = quorate("lock", "wanted", "--", "sh", "-c", "echo held; exec cat");
     await until("the lease is held", () => holding.out().includes("\n"));
-    expect(await finished("lease", "release", "wanted")).toMatch(/^0: .*keeps the lease until/);
+    expect(await finished("lease", "request-handover", "wanted")).toMatch(/^0: .*keeps the lease until/);
     expect(await within("the end", holding.ended), holding.out()).toBe(121);
-    expect((await contender.lease.get("wanted")).state).toBe("free");
+    expect(await contender.lease.get("wanted")).toBeUndefined();
   });
 
   it("exits with 5 if the lease or session does not exist", async () => {
     for (const args of [
       ["lease", "break", "nobody"],
-      ["lease", "release", "nobody"],
+      ["lease", "request-handover", "nobody"],
       ["session", "close", "999999999"],
     ]) {
       const { ended, out } = quorate(...args);

@@ -66,7 +66,7 @@ describe("key-value output", () => {
 const status: ClusterStatus = {
   clusterId: "c1",
   leader: "a",
-  term: 4,
+  raftTerm: 4,
   revision: 12,
   version: 1,
   nodes: [
@@ -76,7 +76,7 @@ const status: ClusterStatus = {
       clusterId: "c1",
       standing: "voter",
       role: "leader",
-      term: 4,
+      raftTerm: 4,
       commitIndex: 15,
       appliedIndex: 15,
       release: "1.2.3",
@@ -92,7 +92,7 @@ const status: ClusterStatus = {
       clusterId: null,
       standing: null,
       role: "unreachable",
-      term: null,
+      raftTerm: null,
       commitIndex: null,
       appliedIndex: null,
       release: null,
@@ -114,7 +114,7 @@ describe("status", () => {
     expect(statusAsJson(status)).toEqual({
       clusterId: "c1",
       leader: "a",
-      term: 4,
+      raftTerm: 4,
       revision: 12,
       version: 1,
       nodes: [a, b],
@@ -123,7 +123,7 @@ describe("status", () => {
       "id",
       "pid",
       "role",
-      "term",
+      "raftTerm",
       "commitIndex",
       "appliedIndex",
       "endpoint",
@@ -140,7 +140,7 @@ describe("status", () => {
 
   it("prints a table followed by warnings", () => {
     expect(statusLines(status)).toEqual([
-      "cluster c1, leader a, term 4, revision 12, version 1",
+      "cluster c1, leader a, Raft term 4, revision 12, version 1",
       "",
       "NODE  ROLE         STANDING  READY  TERM  COMMIT  APPLIED  PID  RELEASE  SUPPORTS  ENDPOINT",
       "a     leader       voter     yes    4     15      15       10   1.2.3    2         ws://127.0.0.1:7101",
@@ -173,7 +173,7 @@ describe("a table", () => {
       pid: 1,
       endpoint: "ws://127.0.0.1:7101",
       role: "leader",
-      term: 1,
+      raftTerm: 1,
       commitIndex: 2,
       appliedIndex: 2,
       lag: 0,
@@ -189,7 +189,7 @@ it("a table escapes control characters, because other users choose lease names a
 it("prints a message that is due after the last valid Date", async () => {
   await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" });
   const endpoints = cluster.node.address;
-  await cluster.queue("q").send(1, { at: { getTime: () => 9e15 } as Date });
+  await cluster.queue("q").send(1, { atMs: 9e15 });
   using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
   await runQueue(["send", "q", "2"], { endpoints, at: "2999-06-15T03:00Z" });
   await runQueue(["peek", "q", "delayed"], { endpoints });

@@ -17,7 +17,7 @@ const ready: SupervisorEvent = {
   dataDir: "/data",
   clusterId: "c1",
   leader: "a",
-  term: 2,
+  raftTerm: 2,
 };
 
 describe("--json", () => {
@@ -36,7 +36,7 @@ describe("--json", () => {
       dataDir: "/data",
       clusterId: "c1",
       leader: "a",
-      term: 2,
+      raftTerm: 2,
     });
     expect(second).toBe('{"event":"stopped"}');
     expect(rest).toBe("");
@@ -135,7 +135,7 @@ const view: NodeView = {
   pid: 7,
   endpoint: "ws://127.0.0.1:7101",
   role: "leader",
-  term: 1,
+  raftTerm: 1,
   commitIndex: 3,
   appliedIndex: 3,
   lag: 0,
@@ -188,7 +188,7 @@ describe("a node's reports to its supervisor", () => {
     let nowMs = 1_700_000_000_120;
     let wake: { delayMs: number; fn: () => void } | undefined;
     const sent: unknown[] = [];
-    let summary = { term: 1 } as NodeSummary;
+    let summary = { raftTerm: 1 } as NodeSummary;
     const pollNow = reportStatus(
       { gone: new Promise(() => {}), send: async (message) => void sent.push(message) },
       () => summary,
@@ -206,12 +206,12 @@ describe("a node's reports to its supervisor", () => {
     wake?.fn();
     expect(sent).toHaveLength(1);
     expect(wake?.delayMs).toBe(500);
-    summary = { ...summary, term: 2 };
+    summary = { ...summary, raftTerm: 2 };
     pollNow();
     pollNow();
     expect(sent).toEqual([
-      { kind: "status", summary: { term: 1 } },
-      { kind: "status", summary: { term: 2 } },
+      { kind: "status", summary: { raftTerm: 1 } },
+      { kind: "status", summary: { raftTerm: 2 } },
     ]);
   });
 });

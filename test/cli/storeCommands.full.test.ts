@@ -1,8 +1,10 @@
 /** Tests `quorate watch`, `txn`, `limits` and historical reads against a real cluster. */
+
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { systemClock } from "@quorate/base";
 import { type Cluster, connect } from "@quorate/client";
 import { describe, expect, it } from "vitest";
+import { withPorts } from "../harness/internals.ts";
 import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";
 import { until } from "../harness/real/waiting.ts";
@@ -77,7 +79,7 @@ describe("the store's commands", () => {
     await mail.receive();
     expect((await quorate(cluster, ["delete", "--prefix", "quorate/once/"])).stdout).toBe("140800\n");
     expect((await quorate(cluster, ["queue", "purge", "mail", "all"])).stdout).toBe("5\n");
-    expect((await client.kv.count({ prefix: "" })).count).toBe(1);
+    expect(await client.kv.count({ prefix: "" })).toBe(1);
   });
 
   it("rewind all schedules that are ahead, and no others", async () => {
@@ -85,7 +87,7 @@ describe("the store's commands", () => {
     const client = await cluster.client();
     let aheadMs = 86_400_000;
     const clock = { ...systemClock(), wallMs: () => Date.now() + aheadMs };
-    await using runner = connect({ endpoints: cluster.endpoints, clock });
+    await using runner = connect({ endpoints: cluster.endpoints, ...withPorts({ clock }) });
     const ran = new Set<string>();
     const start = (owner: Cluster, name: string) =>
       owner.schedule(name, "* * * * * *", () => ran.add(name).size, { onError() {} });
@@ -122,6 +124,7 @@ describe("the store's commands", () => {
       state: "dead",
       id,
       attempts: 1,
+      crashes: 0,
       body: { n: 1 },
       atMs: expect.closeTo(Date.now(), -5),
     });

@@ -116,7 +116,7 @@ async function settle(): Promise<void> {
 const follower: NodeSummary = {
   clusterId: "c1",
   role: "follower",
-  term: 3,
+  raftTerm: 3,
   leader: "b",
   commitIndex: 7,
   appliedIndex: 7,
@@ -148,7 +148,7 @@ describe("a cluster that starts", () => {
         dataDir: "/data",
         clusterId: "c1",
         leader: "b",
-        term: 3,
+        raftTerm: 3,
       },
     ]);
   });
@@ -187,9 +187,9 @@ describe("a cluster that starts", () => {
       { kind: "warning", id: "c", code: "RECOVERING", message: "Entries 5 to 7 are gone." },
     ]);
     for (const id of ["a", "c"])
-      world.send(id, { kind: "status", summary: { ...follower, term: 4, leader: "a" } });
+      world.send(id, { kind: "status", summary: { ...follower, raftTerm: 4, leader: "a" } });
     world.send("b", { kind: "status", summary: follower });
-    expect(world.of("leader")).toEqual([{ kind: "leader", id: "a", term: 4 }]);
+    expect(world.of("leader")).toEqual([{ kind: "leader", id: "a", raftTerm: 4 }]);
   });
 
   it("combines node reports into one status event with each node's lag", async () => {

@@ -66,8 +66,8 @@ describe("the supervisor", () => {
       "clusterId",
       "leader",
       "nodes",
+      "raftTerm",
       "revision",
-      "term",
       "version",
     ]);
     expect(status.nodes.map((node: SupervisedNode) => node.pid).sort()).toEqual(

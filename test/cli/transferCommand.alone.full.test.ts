@@ -22,13 +22,16 @@ describe("quorate transfer", () => {
     await load.progress(20);
     const first = await cluster.leader();
     const target = cluster.nodes.find(({ id }) => id !== first.id)?.id as string;
-    const named = JSON.parse(await transfer(cluster, target, "--json")) as { leader: string; term: number };
-    expect(named).toMatchObject({ leader: target, term: expect.any(Number) });
+    const named = JSON.parse(await transfer(cluster, target, "--json")) as {
+      leader: string;
+      raftTerm: number;
+    };
+    expect(named).toMatchObject({ leader: target, raftTerm: expect.any(Number) });
     expect((await cluster.leader()).id).toBe(target);
     await load.progress(20);
-    const [, leader, term] = /^(\w) leads in term (\d+)\n$/.exec(await transfer(cluster)) ?? [];
+    const [, leader, term] = /^(\w) leads in Raft term (\d+)\n$/.exec(await transfer(cluster)) ?? [];
     expect(leader).not.toBe(target);
-    expect(Number(term)).toBeGreaterThan(named.term);
+    expect(Number(term)).toBeGreaterThan(named.raftTerm);
     expect((await cluster.leader()).id).toBe(leader);
     await load.progress(20);
     const records = await load.stop();

@@ -240,10 +240,18 @@ it("a command says if it did less than it seems to", async () => {
     [runGroup, ["list"], one, /More may exist/],
     [runSession, ["list"], one, /More may exist/],
     [runQueue, ["send", "noted", "2"], { "deduplication-id": "d" }, /dropped/],
-    [runList, ["jobs/*"], {}, /not a wildcard/],
-    [runDelete, [], { prefix: "jobs/*" }, /not a wildcard/],
   ];
+  await expect(run(runList, ["jobs/*"])).rejects.toThrow("not a wildcard");
+  await expect(run(runDelete, [], { prefix: "jobs/*" })).rejects.toThrow("not a wildcard");
   for (const [command, positionals, options, notice] of cases) {
     expect(await notesOf(() => run(command, positionals, options))).toMatch(notice);
   }
+});
+
+it("quorate delete --all spares the records of recipes", async () => {
+  await Promise.all([cluster.kv.put("a", 1), cluster.kv.put("z", 1), cluster.barrier("kept").set()]);
+  await run(runDelete, [], { all: true });
+  const { entries } = await cluster.kv.list({ prefix: "" });
+  expect(entries.filter(({ key }) => !key.startsWith("quorate/"))).toEqual([]);
+  expect(await cluster.barrier("kept").isSet()).toBe(true);
 });

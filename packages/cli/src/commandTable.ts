@@ -1,29 +1,6 @@
 /** Command definitions for parsing, help and completion. */
-import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
-
-export interface CommandSpec {
-  /** The name and arguments, in commander's syntax. */
-  readonly usage: string;
-  readonly about: string;
-  readonly options?: readonly OptionName[];
-  /** Option descriptions that replace those in `optionTable`. */
-  readonly optionDescriptions?: Readonly<Partial<Record<OptionName, string>>>;
-  readonly notes?: string;
-  /** Example arguments, one example per line. A group shows the examples of its subcommands. */
-  readonly example?: string;
-  /** The exit codes of this command, besides those that `exitCodesOf` adds. */
-  readonly exitCodes?: Readonly<Record<number, string>>;
-  readonly subcommands?: readonly CommandSpec[];
-}
-
-/** Returns the flags of a command. Most flags of `quorate node` derive from the options of `join()`. */
-export function flagsOf(spec: Partial<CommandSpec>, nodeFlags: Flags): Flags {
-  const own = (spec.options ?? []).map((name) => {
-    const flag = optionTable[name];
-    return [name, { ...flag, about: spec.optionDescriptions?.[name] ?? flag.about }];
-  });
-  return { ...(spec.usage === "node" ? nodeFlags : {}), ...Object.fromEntries(own) };
-}
+import type { CommandSpec } from "./commandSpec.ts";
+import type { OptionName } from "./optionTable.ts";
 
 const source = ["source-ca", "source-cert", "source-key", "source-user", "source-password-file"] as const;
 
@@ -112,6 +89,7 @@ export const commandTable: readonly CommandSpec[] = [
     example: "--prefix jobs/",
     notes:
       "Prints the number of deleted keys. With --prefix or --all, deletes up to 131,072 keys atomically, and more in several steps.",
+    optionDescriptions: { all: "select every key except the records of recipes, under quorate/" },
   },
   {
     usage: "list [PREFIX]",
@@ -505,7 +483,7 @@ export const commandTable: readonly CommandSpec[] = [
         ],
         example: "backup @daily -- ./backup",
         notes:
-          'Quote CRON, as in "0 3 * * *". CMD receives QUORATE_RUN_ID, QUORATE_ATTEMPT and QUORATE_TERM.\n' +
+          'Quote CRON, as in "0 3 * * *" or "@every 45s". CMD receives QUORATE_RUN_ID, QUORATE_ATTEMPT and QUORATE_TERM.\n' +
           "If a replica dies during a run, another replica runs CMD again.\n" +
           "The effects of CMD must therefore be fenced or idempotent.\n" +
           inheritedCredential,
@@ -590,7 +568,7 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Manage leases",
     subcommands: [
       {
-        usage: "release <NAME>",
+        usage: "request-handover <NAME>",
         about: "Ask the holder to release a lease",
         exitCodes: notHeld,
         options: connection,
@@ -604,12 +582,17 @@ export const commandTable: readonly CommandSpec[] = [
         example: "nightly --at 03:00",
         notes: "Without a zone, TIME is local. Without a date, it is the most recent such time of day.",
       },
-      { usage: "list [PREFIX]", about: "List leases", options: ["limit", ...connection], example: "jobs/" },
+      {
+        usage: "list [PREFIX]",
+        about: "List the leases in use",
+        options: ["limit", ...connection],
+        example: "jobs/",
+      },
       {
         usage: "break <NAME>",
         about: "Revoke a lease",
         exitCodes: notHeld,
-        options: ["delay", "force", ...connection],
+        options: ["delay", "force", "if-term", ...connection],
         example: "nightly --delay 30s",
         optionDescriptions: { delay: "time to give the holder to finish (default: none)" },
       },

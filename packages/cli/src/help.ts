@@ -1,5 +1,6 @@
 /** The parts of `--help` that commander does not derive from the command table. */
-import { type CommandSpec, commandTable } from "./commandTable.ts";
+import type { CommandSpec } from "./commandSpec.ts";
+import { commandTable } from "./commandTable.ts";
 
 /** The commands by task, in the order of the help. */
 const tasks: Readonly<Record<string, readonly string[]>> = {

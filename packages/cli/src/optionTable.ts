@@ -36,6 +36,7 @@ const definitions = {
   "if-absent": { about: "write only if the key does not exist" },
   "if-index": { value: "N", about: "change only if the membership index is N" },
   "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
+  "if-term": { value: "TERM", about: "end only the grant with this term" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },
   layer: { value: "LAYER", about: "layer to simulate: store or raft (default: store)" },

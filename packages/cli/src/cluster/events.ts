@@ -14,7 +14,7 @@ export interface StartedNode {
 /** A node's latest reported status. If no current report exists, `role` is the state of the node's process. */
 export interface NodeView extends StartedNode {
   readonly role: NodeRole | "starting" | "restarting" | "paused" | "stopped" | "failed";
-  readonly term: number | null;
+  readonly raftTerm: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
   /** The highest commit index of any node, minus this node's applied index. */
@@ -30,9 +30,9 @@ export type SupervisorEvent =
       readonly dataDir: string;
       readonly clusterId: string | null;
       readonly leader: string;
-      readonly term: number;
+      readonly raftTerm: number;
     }
-  | { readonly kind: "leader"; readonly id: string; readonly term: number }
+  | { readonly kind: "leader"; readonly id: string; readonly raftTerm: number }
   | { readonly kind: "status"; readonly nodes: readonly NodeView[] }
   /** A problem that prevents a running node from participating. */
   | { readonly kind: "warning"; readonly id: string; readonly code: WarningCode; readonly message: string }

@@ -39,7 +39,7 @@ export function lineReporter(
         out.line(readyLines(event, context).join("\n"));
         break;
       case "leader":
-        out.line(`${event.id} leads in term ${event.term}`);
+        out.line(`${event.id} leads in Raft term ${event.raftTerm}`);
         break;
       case "status":
         out.table(event.nodes);
@@ -90,7 +90,7 @@ function readyLines(
   const isDefault = context.basePort === defaultBasePort;
   const put = `${commandName(context.cwd)} put greeting hello${isDefault ? "" : ` --endpoints ${event.endpoints[0]}`}`;
   return [
-    `Ready: ${endpoints} (${event.leader} leads in term ${event.term})`,
+    `Ready: ${endpoints} (${event.leader} leads in Raft term ${event.raftTerm})`,
     ...event.endpoints.slice(0, 1).map((endpoint) => `Dashboard: ${dashboardUrl(endpoint)}`),
     ...(etcdBasePort === undefined
       ? []
@@ -180,7 +180,7 @@ export function nodeTable(nodes: readonly NodeView[], width: number): readonly s
   const rows = nodes.map((node) => [
     node.id,
     node.role,
-    show(node.term),
+    show(node.raftTerm),
     show(node.commitIndex),
     show(node.appliedIndex),
     show(node.lag),

@@ -39,7 +39,7 @@ export class Supervisor {
   #ready = false;
   #graceStarted = false;
   #statusScheduled = false;
-  #leader: { id: string; term: number } | undefined;
+  #leader: { id: string; raftTerm: number } | undefined;
   readonly #exits = new Wakeup();
 
   constructor(options: SupervisorOptions) {
@@ -185,10 +185,10 @@ export class Supervisor {
     }
   }
 
-  #reportLeader({ leader, term }: NodeSummary): void {
-    if (leader === null || (this.#leader !== undefined && term <= this.#leader.term)) return;
-    this.#leader = { id: leader, term };
-    if (this.#ready) this.#options.report({ kind: "leader", id: leader, term });
+  #reportLeader({ leader, raftTerm }: NodeSummary): void {
+    if (leader === null || (this.#leader !== undefined && raftTerm <= this.#leader.raftTerm)) return;
+    this.#leader = { id: leader, raftTerm };
+    if (this.#ready) this.#options.report({ kind: "leader", id: leader, raftTerm });
   }
 
   #considerReady(): void {
@@ -205,7 +205,7 @@ export class Supervisor {
     }
   }
 
-  #becomeReady(leader: { id: string; term: number }): void {
+  #becomeReady(leader: { id: string; raftTerm: number }): void {
     this.#ready = true;
     this.#options.report({
       kind: "ready",
@@ -214,7 +214,7 @@ export class Supervisor {
       dataDir: this.#options.dataDir,
       clusterId: this.#slots.find((slot) => slot.isReady)?.summary?.clusterId ?? null,
       leader: leader.id,
-      term: leader.term,
+      raftTerm: leader.raftTerm,
     });
   }
 
@@ -341,7 +341,7 @@ function nodeViews(slots: readonly Slot[]): readonly NodeView[] {
       pid: process?.pid ?? null,
       endpoint: spec.endpoint,
       role: phase === "running" ? (summary?.role ?? "starting") : phase,
-      term: isKnown ? summary.term : null,
+      raftTerm: isKnown ? summary.raftTerm : null,
       commitIndex: isKnown ? summary.commitIndex : null,
       appliedIndex: isKnown ? summary.appliedIndex : null,
       lag: isKnown ? Math.max(0, committed - summary.appliedIndex) : null,

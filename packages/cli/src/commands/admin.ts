@@ -53,16 +53,16 @@ async function readStatus(cluster: ClientCluster): Promise<StatusReading> {
 
 /** Do not change these fields, because scripts and monitoring tools depend on them. */
 export function statusAsJson(status: ClusterStatus): object {
-  const { clusterId, leader, term, revision, version } = status;
+  const { clusterId, leader, raftTerm, revision, version } = status;
   const nodes = status.nodes.map((node) => {
-    const { id, pid, role, term, commitIndex, appliedIndex, endpoint, clusterId, warnings } = node;
+    const { id, pid, role, raftTerm, commitIndex, appliedIndex, endpoint, clusterId, warnings } = node;
     const ready = node.notReadyReason === null;
     const versions = { release: node.release, supportedVersion: node.supportedVersion };
     return {
       id,
       pid,
       role,
-      term,
+      raftTerm,
       commitIndex,
       appliedIndex,
       endpoint,
@@ -74,7 +74,7 @@ export function statusAsJson(status: ClusterStatus): object {
       standing: node.standing,
     };
   });
-  return { clusterId, leader, term, revision, version, nodes };
+  return { clusterId, leader, raftTerm, revision, version, nodes };
 }
 
 export function statusLines(status: ClusterStatus): readonly string[] {
@@ -84,7 +84,7 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     node.role,
     node.standing ?? "-",
     node.notReadyReason === null ? "yes" : "no",
-    String(node.term ?? "-"),
+    String(node.raftTerm ?? "-"),
     String(node.commitIndex ?? "-"),
     String(node.appliedIndex ?? "-"),
     String(node.pid ?? "-"),
@@ -107,7 +107,7 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     );
   });
   return [
-    `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
+    `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, Raft term ${status.raftTerm}, ` +
       `revision ${status.revision}, version ${status.version ?? "(unknown)"}`,
     "",
     ...textTable(
@@ -204,10 +204,12 @@ function formatRole(member: ClusterMember, members: readonly ClusterMember[]): s
 export async function runTransfer(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [target] = positionals;
   if (target === "") throw new UsageError("NODE is empty. Omit it to let the leader choose.");
-  const { leader, term } = await withCluster(connectionOptions(options), (cluster) =>
+  const { leader, raftTerm } = await withCluster(connectionOptions(options), (cluster) =>
     cluster.transferLeadership(target === undefined ? {} : { target }),
   );
-  const text = options.json ? JSON.stringify({ leader, term }) : `${leader} leads in term ${term}`;
+  const text = options.json
+    ? JSON.stringify({ leader, raftTerm })
+    : `${leader} leads in Raft term ${raftTerm}`;
   process.stdout.write(`${text}\n`);
   return exitCodes.done;
 }
@@ -232,7 +234,7 @@ export async function runLimits(options: ParsedOptions): Promise<number> {
     const value = integerOption(options, option, { from: 1, to: Number.MAX_SAFE_INTEGER });
     if (value !== undefined) wanted[name] = value;
   }
-  const limits = await withCluster(connectionOptions(options), (cluster) => cluster.kv.limit(wanted));
+  const limits = await withCluster(connectionOptions(options), (cluster) => cluster.setLimits(wanted));
   const lines = limitOptions.map(([option, name]) => `${option}\t${limits[name]}`);
   process.stdout.write(`${options.json ? JSON.stringify(limits) : lines.join("\n")}\n`);
   return exitCodes.done;

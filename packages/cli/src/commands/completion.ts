@@ -1,5 +1,6 @@
 /** Generates shell completion scripts from the command table. */
-import { type CommandSpec, commandTable, flagsOf } from "../commandTable.ts";
+import { type CommandSpec, flagsOf } from "../commandSpec.ts";
+import { commandTable } from "../commandTable.ts";
 import { UsageError } from "../errors.ts";
 import { nodeFlags } from "../node/flags.ts";
 

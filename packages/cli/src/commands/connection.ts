@@ -43,16 +43,15 @@ export async function withCluster<Result>(
   use: (cluster: ClientCluster) => Promise<Result>,
   session: { readonly session: boolean; readonly sessionTtlMs?: number } = { session: false },
 ): Promise<Result> {
-  const { connect } = await import("@quorate/client");
-  // `connect` returns the whole client, but declares only its public methods.
-  const cluster = connect({
+  const { openClient } = await import("@quorate/client/internal/connect");
+  const cluster = openClient({
     endpoints: options.endpoints,
     // A command that runs under a lease can outlive this process.
     failureDetector: "ttl",
     ...session,
     requestTimeoutMs: options.timeoutMs,
     ...options.credentials,
-  }) as ClientCluster;
+  });
   try {
     return await use(cluster);
   } finally {

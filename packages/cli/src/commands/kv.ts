@@ -12,7 +12,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "@quorate/client";
-import { type Format, formats, maxKeyTtlMs } from "@quorate/protocol";
+import { type Format, formats, maxKeyTtlMs, recipeRange } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -128,15 +128,10 @@ export function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">)
 function selectedPrefix(key: string | undefined, options: ParsedOptions): string | undefined {
   if ([key, options.prefix, options.all].filter((given) => given !== undefined).length !== 1)
     throw new UsageError("Specify either KEY or --prefix PREFIX, or --all for every key.");
-  const prefix = options.all ? "" : textOption(options, "prefix");
-  notePattern(prefix ?? key ?? "");
-  return prefix;
-}
-
-/** Users of Redis expect `jobs/*` to match the keys that start with `jobs/`. */
-function notePattern(text: string): void {
-  if (text.endsWith("*"))
+  // Users of Redis expect `jobs/*` to match the keys that start with `jobs/`.
+  if (key?.endsWith("*"))
     process.stderr.write("quorate: * is not a wildcard here. It matches only itself.\n");
+  return options.all ? "" : textOption(options, "prefix");
 }
 
 export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<number> {
@@ -145,37 +140,42 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
   if (prefix !== undefined && options["if-revision"])
     throw new UsageError("--if-revision cannot be used with --prefix or --all.");
   const condition = writeCondition(options);
-  const result = await withCluster(connectionOptions(options), async (cluster) =>
-    prefix !== undefined ? deleteKeys(cluster.kv, prefix) : cluster.kv.delete(key, condition),
+  const deleted = await withCluster<number | boolean>(connectionOptions(options), ({ kv }) =>
+    prefix === undefined
+      ? kv.delete(key, condition)
+      : deleteKeys(kv, options.all ? applicationKeys : [{ prefix }]),
   );
-  const { revision, deleted } = result;
-  if (options.json) process.stdout.write(`${JSON.stringify({ revision, deleted })}\n`);
+  if (options.json) process.stdout.write(`${JSON.stringify({ deleted })}\n`);
   if (deleted === false) throw notFound(key, "--prefix PREFIX");
   if (!options.json) process.stdout.write(`${Number(deleted)}\n`);
   return exitCodes.done;
 }
 
+/** All keys but the records of recipes. */
+const applicationKeys: readonly KeySet[] = [{ to: recipeRange.from }, { from: recipeRange.to }];
+
 /** Deletes the keys atomically if one transaction can do so, and otherwise page by page. */
-async function deleteKeys(kv: KeyValueStore, prefix: string): Promise<{ revision: number; deleted: number }> {
+async function deleteKeys(kv: KeyValueStore, sets: readonly KeySet[]): Promise<number> {
   try {
-    return await kv.deleteRange({ prefix });
+    const { results } = await kv.txn({ then: sets.map((keys) => ({ delete: keys })) });
+    return results.reduce((sum, { deleted }) => sum + deleted, 0);
   } catch (error) {
     if (errorCode(error) !== "TOO_LARGE") throw error;
   }
-  const total = { revision: 0, deleted: 0 };
+  let total = 0;
   try {
-    // The pages have no common revision, because the deletes soon push it out of the history.
-    for (let isLast = false; !isLast; ) {
-      const { entries, cursor } = await kv.list({ prefix }, { keysOnly: true, limit: 10_000 });
-      isLast = cursor === undefined;
-      const from = entries[0]?.keyBytes;
-      const to = entries.at(-1)?.keyBytes;
-      const { revision, deleted } = await kv.deleteRange(isLast || !from || !to ? { prefix } : { from, to });
-      total.revision = revision;
-      total.deleted += deleted;
+    for (const keys of sets) {
+      // The pages have no common revision, because the deletes soon push it out of the history.
+      for (let isLast = false; !isLast; ) {
+        const { entries, cursor } = await kv.list(keys, { keysOnly: true, limit: 10_000 });
+        isLast = cursor === undefined;
+        const from = entries[0]?.keyBytes;
+        const to = entries.at(-1)?.keyBytes;
+        total += await kv.deleteRange(isLast || !from || !to ? keys : { from, to });
+      }
     }
   } catch (error) {
-    throw total.deleted === 0 ? error : afterEffect(error, `${total.deleted} keys were already deleted.`);
+    throw total === 0 ? error : afterEffect(error, `${total} keys were already deleted.`);
   }
   return total;
 }
@@ -185,7 +185,6 @@ export async function runList(positionals: readonly string[], options: ParsedOpt
   const keysOnly = options["keys-only"] === true;
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
   let next = { cursor: textOption(options, "cursor"), ...revisionOption(options) };
-  notePattern(prefix);
   await withCluster(connectionOptions(options), async ({ kv }) => {
     do {
       const page = await kv.list({ prefix }, { keysOnly, limit, ...next });

@@ -11,7 +11,7 @@ export async function runLease(positionals: readonly string[], options: ParsedOp
   const [action, name = ""] = positionals;
   const atMs = typeof options.at === "string" ? parseTime(options.at, Date.now()) : undefined;
   return withCluster(connectionOptions(options), (cluster) => {
-    if (action === "release") return requestHandover(cluster, name);
+    if (action === "request-handover") return requestHandover(cluster, name);
     if (atMs !== undefined) return showHoldersAt(cluster, name, atMs, options);
     if (action === "show") return show(cluster, name, options);
     if (action === "break") return breakLease(cluster, name, options);
@@ -30,23 +30,24 @@ async function requestHandover(cluster: Cluster, name: string): Promise<number> 
 
 async function breakLease(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
   const delayMs = durationOption(options, "delay");
+  const ifTerm = integerOption(options, "if-term", { from: 1, to: Number.MAX_SAFE_INTEGER });
   const force = options.force === true;
   if (force && delayMs !== undefined) {
     throw new UsageError("--force cannot be used with --delay.");
   }
-  if (await cluster.lease.break(name, { force, delayMs })) {
+  if (await cluster.lease.break(name, { force, delayMs, ...(ifTerm !== undefined && { ifTerm }) })) {
     return exitCodes.done;
   }
-  throw notHeld(name);
+  throw notHeld(name, ifTerm === undefined ? "" : ` in term ${ifTerm}`);
 }
 
 async function skipGracePeriod(cluster: Cluster): Promise<number> {
-  if (await cluster.lease.skipGracePeriod()) return exitCodes.done;
+  if (await cluster.skipGracePeriod()) return exitCodes.done;
   throw new CommandFailure(exitCodes.notFound, "The cluster is not in a grace period.");
 }
 
-function notHeld(name: string): CommandFailure {
-  return new CommandFailure(exitCodes.notFound, `Lease ${JSON.stringify(name)} is not held.`);
+function notHeld(name: string, when: string = ""): CommandFailure {
+  return new CommandFailure(exitCodes.notFound, `Lease ${JSON.stringify(name)} is not held${when}.`);
 }
 
 async function show(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
@@ -54,11 +55,11 @@ async function show(cluster: Cluster, name: string, options: ParsedOptions): Pro
   const history = await cluster.lease.history(name);
   const candidates = await cluster.lease.candidates(name);
   const lines = [
-    ...leaseLines([info]),
+    ...(info === undefined ? [`Lease ${JSON.stringify(name)} is free.`] : leaseLines([info])),
     ...(candidates.length < 2 ? [] : ["", ...candidateLines(candidates)]),
     ...(history.length === 0 ? [] : ["", ...historyLines(history)]),
   ];
-  const details = { ...withBase64(info, "data"), candidates, history };
+  const details = { name, state: "free", ...(info && withBase64(info, "data")), candidates, history };
   process.stdout.write(options.json ? `${JSON.stringify(details)}\n` : `${lines.join("\n")}\n`);
   return exitCodes.done;
 }
@@ -69,7 +70,7 @@ async function showHoldersAt(
   atMs: number,
   options: ParsedOptions,
 ): Promise<number> {
-  const history = await cluster.lease.history(name, { at: new Date(atMs) });
+  const history = await cluster.lease.history(name, { atMs });
   if (history.length === 0) {
     const message = `Lease ${JSON.stringify(name)} has no recorded holder at ${showTime(atMs)}.`;
     throw new CommandFailure(exitCodes.notFound, message);

@@ -78,10 +78,10 @@ function selectorOf(id: string | undefined, deduplicationId: string | undefined)
 function sendOptions(options: ParsedOptions): SendOptions {
   const delayMs = durationOption(options, "delay", maxKeyTtlMs);
   const text = textOption(options, "at");
-  const at =
-    text === undefined ? undefined : new Date(/^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? text : "");
-  if (at !== undefined && delayMs !== undefined) throw new UsageError("--at cannot be used with --delay.");
-  if (Number.isNaN(at?.getTime()))
+  const atMs =
+    text === undefined ? undefined : Date.parse(/^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? text : "");
+  if (atMs !== undefined && delayMs !== undefined) throw new UsageError("--at cannot be used with --delay.");
+  if (Number.isNaN(atMs))
     throw new UsageError(`--at must be a date and time such as 2030-01-31T03:00Z, but is "${text}".`);
   const orderingKey = textOption(options, "ordering-key");
   const deduplicationId = textOption(options, "deduplication-id");
@@ -91,7 +91,7 @@ function sendOptions(options: ParsedOptions): SendOptions {
   return {
     replace,
     ...(delayMs !== undefined && { delayMs }),
-    ...(at !== undefined && { at }),
+    ...(atMs !== undefined && { atMs }),
     ...(orderingKey !== undefined && { orderingKey }),
     ...(deduplicationId !== undefined && { deduplicationId }),
   };
@@ -149,6 +149,7 @@ async function printMessages(
       ID: ({ id }) => id,
       TIME: ({ atMs }) => showTime(atMs),
       ATTEMPTS: ({ attempts }) => attempts,
+      CRASHES: ({ crashes }) => crashes,
       "ORDERING KEY": ({ orderingKey }) => orderingKey ?? "",
       "DEDUPLICATION ID": ({ deduplicationId }) => deduplicationId ?? "",
       HOLDER: ({ holder }) => holder ?? "",

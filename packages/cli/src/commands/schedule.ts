@@ -10,7 +10,6 @@ import type {
   ScheduleOptions,
   ScheduleRun,
 } from "@quorate/client";
-import { listSchedules } from "@quorate/client/internal";
 import { isAhead, isScheduleState, scheduleKey } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
@@ -32,7 +31,7 @@ export async function runSchedule(positionals: readonly string[], options: Parse
     connectionOptions(options),
     async (cluster) => {
       if (action === "list") {
-        const schedules = await listSchedules(cluster, { prefix: name, limit });
+        const schedules = await cluster.listSchedules({ prefix: name, limit });
         printRows(schedules, infoColumns, options);
         return noteLimit(schedules, limit);
       }

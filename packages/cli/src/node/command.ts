@@ -4,9 +4,8 @@
  */
 
 import { type Logger, sleep, systemClock } from "@quorate/base";
-import type { NodeCluster } from "@quorate/node";
+import type { NodeCluster, NodeStatus } from "@quorate/node";
 import { dedicateProcess } from "@quorate/node/internal/tuning";
-import type { NodeStatus } from "@quorate/raft";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
 import { dashboardUrl, flushAndExit } from "../serverOutput.ts";
@@ -135,22 +134,8 @@ async function reportReady(
 }
 
 export function summarize(status: NodeStatus): NodeSummary {
-  const { clusterId, term, leader, commitIndex, appliedIndex, warnings } = status;
-  return {
-    clusterId: clusterId ?? null,
-    role: roleOf(status),
-    term,
-    leader: leader === undefined ? null : leader.slice(0, leader.indexOf(".")),
-    commitIndex,
-    appliedIndex,
-    warnings,
-  };
-}
-
-function roleOf(status: NodeStatus): NodeSummary["role"] {
-  if (status.clusterId === undefined) return "uninitialized";
-  if (status.recoveryTarget !== undefined) return "recovering";
-  return status.role === "preCandidate" ? "candidate" : status.role;
+  const { clusterId = null, role, raftTerm, leader = null, commitIndex, appliedIndex, warnings } = status;
+  return { clusterId, role, raftTerm, leader, commitIndex, appliedIndex, warnings };
 }
 
 /** Sends the failure to the supervisor, or logs it if there is no supervisor. */
@@ -176,7 +161,7 @@ async function closeWithin(
   logger.info({ why: reason.why }, "stopping");
   let departs = leave;
   const closing = cluster.then((opened) => {
-    departs ||= (opened.node.status().configuration?.learners.length ?? 0) > 0;
+    departs ||= opened.node.status().learners.length > 0;
     return opened.close({ leave });
   });
   const late = sleep(clock, reason.withinMs).then(() => sleep(clock, departs ? departureMs : 0));

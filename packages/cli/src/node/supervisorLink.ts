@@ -83,7 +83,7 @@ export type NodeRole = "leader" | "follower" | "candidate" | "recovering" | "uni
 export interface NodeSummary {
   readonly clusterId: string | null;
   readonly role: NodeRole;
-  readonly term: number;
+  readonly raftTerm: number;
   /** The ID of the last leader known to this node. */
   readonly leader: string | null;
   readonly commitIndex: number;

@@ -34,7 +34,7 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
   // Use a session, so that the client can safely retry a write after a leader change.
   const result = await withCluster(
     connection,
-    ({ kv }) => importKeys({ source, kv, prefix, signal, progress }, options),
+    (cluster) => importKeys({ source, cluster, prefix, signal, progress }, options),
     { session: true },
   );
   process.stdout.write(`${given.json ? reportAsJson(result) : reportLines(result).join("\n")}\n`);

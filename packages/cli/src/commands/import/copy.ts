@@ -24,7 +24,7 @@ export interface ImportResult {
 
 /** Runs the import. If it fails after some keys may have been written, the error has the outcome `unknown`. */
 export async function importKeys(context: ImportContext, options: ImportOptions): Promise<ImportResult> {
-  const { source, kv, prefix, signal, progress } = context;
+  const { source, cluster, prefix, signal, progress } = context;
   const plan = await planImport(context, options.overwrite ?? false).catch((error) =>
     Promise.reject(failure(error, signal)),
   );
@@ -35,9 +35,9 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
   const summary = (): string => `${written} of ${plan.writes} keys`;
   try {
     // Raise the store's revision before writing, so that no key gets a lower revision than it has in etcd.
-    await kv.raiseRevision(Math.max(plan.sourceRevision + 1, options.minRevision ?? 0), { signal });
+    await cluster.raiseRevision(Math.max(plan.sourceRevision + 1, options.minRevision ?? 0), { signal });
     for (const batch of plan.batches()) {
-      const { succeeded } = await kv.txn(
+      const { succeeded } = await cluster.kv.txn(
         {
           if: batch.map(([key, , modRevision]) => ({ key: bytesOf(key), modRevision })),
           then: batch.map(([key, value]) => ({ put: bytesOf(key), value })),
@@ -50,7 +50,7 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
       progress("Writing", summary());
     }
     const { revision: latestSourceRevision } = await source.count(prefixRange(prefix));
-    const { revision } = await kv.raiseRevision(latestSourceRevision + 1, { signal });
+    const { revision } = await cluster.raiseRevision(latestSourceRevision + 1, { signal });
     return { plan, refusal, written, revision, latestSourceRevision };
   } catch (error) {
     throw failure(error, signal, summary());

@@ -3,7 +3,7 @@
  * to be written, so a later compaction of the source cannot interrupt the copy.
  */
 import { deserialize, serialize } from "node:v8";
-import type { KeyValue, KeyValueStore } from "@quorate/client";
+import type { Cluster, KeyValue } from "@quorate/client";
 import {
   type ByteString,
   byteStringOf,
@@ -19,7 +19,7 @@ import type { EtcdSource, SourcePage } from "./source.ts";
 
 export interface ImportContext {
   readonly source: Pick<EtcdSource, "count" | "pages">;
-  readonly kv: KeyValueStore;
+  readonly cluster: Pick<Cluster, "kv" | "raiseRevision" | "setLimits">;
   readonly prefix: ByteString;
   readonly signal: AbortSignal;
   readonly progress: (step: string, detail: string) => void;
@@ -114,8 +114,8 @@ export class ImportPlan {
 
 /** Builds the plan. If the source compacts the revision that is being read, starts again at a later revision. */
 export async function planImport(context: ImportContext, overwrite: boolean): Promise<ImportPlan> {
-  const { source, kv, prefix, signal, progress } = context;
-  const { quotaBytes } = await kv.limit({}, { signal });
+  const { source, cluster, prefix, signal, progress } = context;
+  const { quotaBytes } = await cluster.setLimits({}, { signal });
   let storeBytes = 0;
   for await (const [key, { bytes }] of storedKeys({ ...context, prefix: "" })) {
     storeBytes += pairOverheadBytes + key.length + bytes.length;
@@ -158,10 +158,14 @@ async function compare(context: ImportContext, plan: ImportPlan, total: number):
  * Yields the store's keys. The pages may come from different revisions. That is safe, because the import writes a key
  * only if the key has not changed since it was read.
  */
-async function* storedKeys({ kv, prefix, signal }: ImportContext): AsyncGenerator<[ByteString, KeyValue]> {
+async function* storedKeys({
+  cluster,
+  prefix,
+  signal,
+}: ImportContext): AsyncGenerator<[ByteString, KeyValue]> {
   let cursor: string | undefined;
   do {
-    const page = await kv.list({ prefix: bytesOf(prefix) }, { signal, cursor });
+    const page = await cluster.kv.list({ prefix: bytesOf(prefix) }, { signal, cursor });
     for (const entry of page.entries) yield [byteStringOf(entry.keyBytes), entry];
     cursor = page.cursor;
   } while (cursor !== undefined);
