@@ -59,7 +59,7 @@ export {
   type WorldOptions,
 } from "./options.ts";
 export { haveLeader } from "./phases/liveness/pending.ts";
-export { RunRecorder } from "./recorder.ts";
+export { Recorder, type RecorderOptions, RunRecorder } from "./recorder.ts";
 export { minSeedsForProbes, requiredProbes, requiredProbesFor } from "./requiredProbes.ts";
 export { faultSchema, partialLink, readSchedule, writeSchedule } from "./schedule/json.ts";
 export { partitionSchedule, type ScriptedPartition } from "./schedule/partition.ts";
@@ -83,7 +83,7 @@ export {
 } from "./simulate.ts";
 export { type StoryLine, simulateWithStory } from "./story.ts";
 export { type RunSummary, summarize } from "./summary.ts";
-export type { RecordedStep } from "./viewer/browser/recording.ts";
+export type { RecordedStep, RunRecording } from "./viewer/browser/recording.ts";
 export { renderPage } from "./viewer/renderPage.ts";
 export type { ClientOperation, ScheduledOperation } from "./workloads/operation.ts";
 export { abortAfter, readAt } from "./workloads/raft/reads.ts";

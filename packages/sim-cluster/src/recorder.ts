@@ -49,10 +49,15 @@ type StateRow = Record<StateColumn, number>;
  * If the recording exceeds `maxEvents`, its older half is dropped. The newest events matter most, because a violation
  * ends the run.
  */
-export class RunRecorder {
-  /** The steps of the application, if the run has one. @internal */
+export interface RunRecorder {
+  /** Returns what was recorded. Throws `INVALID_STATE` if no run has used this recorder. */
+  recording(): RunRecording;
+}
+
+/** Adds the methods that the simulator calls. */
+export class Recorder implements RunRecorder {
+  /** The steps of the application, if the run has one. */
   steps: readonly RecordedStep[] | undefined;
-  /** @internal */
   story: RunRecording["story"];
   readonly #maxEvents: number;
   readonly #hasMessages: boolean;
@@ -85,7 +90,7 @@ export class RunRecorder {
     this.#strings = new Strings(maxEvents);
   }
 
-  /** Attaches the recorder to a run. Call this method once, before the first event. @internal */
+  /** Attaches the recorder to a run. Call this method once, before the first event. */
   attach(run: Recordable): void {
     if (this.#run !== undefined)
       throw invalidArgument("A recorder can record only one run. Create another one.");
@@ -95,7 +100,6 @@ export class RunRecorder {
     run.world.trace.observer = this;
   }
 
-  /** @internal */
   stepped(node: string, state: RaftState, event?: Event): void {
     if (this.#hasMessages && event?.kind === "received") this.#arrived(event.from, node, event.message);
     const at = this.#nodeAt(node);
@@ -117,7 +121,6 @@ export class RunRecorder {
     this.#bound();
   }
 
-  /** @internal */
   sent(from: string, to: string, message: PeerMessage): void {
     const kind = this.#hasMessages ? kindOf(message) : -1;
     if (kind < 0) return;
@@ -135,7 +138,6 @@ export class RunRecorder {
     this.#bound();
   }
 
-  /** @internal */
   began(kind: IntervalKind, node: string, other?: string): void {
     const key = `${kind} ${node} ${other ?? ""}`;
     if (![node, other ?? node].every((name) => this.#nodes.includes(name))) return;
@@ -151,7 +153,6 @@ export class RunRecorder {
     this.#open.set(key, row);
   }
 
-  /** @internal */
   ended(kind: IntervalKind, node: string, other?: string): void {
     const key = `${kind} ${node} ${other ?? ""}`;
     const row = this.#open.get(key);
@@ -160,12 +161,10 @@ export class RunRecorder {
     this.#intervals.set(row, "endMs", this.#nowMs);
   }
 
-  /** @internal */
   faulted(fault: Omit<RecordedFault, "atMs">): void {
     this.#faults.push({ atMs: this.#nowMs, ...fault });
   }
 
-  /** @internal */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void {
     const row = this.#operations.add({
       startMs: this.#nowMs,
@@ -280,6 +279,8 @@ function isEqual(one: StateRow, other: StateRow): boolean {
   return stateColumns.every((column) => column === "atMs" || one[column] === other[column]);
 }
 
+export const RunRecorder = Recorder as new (options?: RecorderOptions) => RunRecorder;
+
 /** The parts of a `Stage` that a recorder needs. */
 export interface Recordable {
   readonly world: World;
@@ -388,7 +389,6 @@ interface Waiting {
 class PendingMessages {
   readonly #waiting = new Map<string, Waiting>();
 
-  /** @internal */
   sent(key: string, row: number): void {
     const known = this.#waiting.get(key);
     if (known === undefined) {

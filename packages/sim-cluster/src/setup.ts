@@ -10,6 +10,7 @@ import { type Profile, resolveProfile, settingsOf } from "./faults/profile.ts";
 import { Checks } from "./invariants/checks.ts";
 import { History } from "./invariants/history.ts";
 import type { WorldOptions } from "./options.ts";
+import type { Recorder } from "./recorder.ts";
 import { StoreWorkload } from "./workloads/kv/clients.ts";
 import { SerialWorkload } from "./workloads/raft/serials.ts";
 import type { Workload } from "./workloads/workload.ts";
@@ -41,7 +42,7 @@ export function openStage(
     host.diskProfile.meanLatencyMs = profile.meanDiskLatencyMs;
   }
   const stage = { world, cluster, history, nemesis: new Nemesis(cluster, profile), profile };
-  recorder?.attach(stage);
+  (recorder as Recorder | undefined)?.attach(stage);
   return stage;
 }
 

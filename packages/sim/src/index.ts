@@ -10,18 +10,22 @@
  * @module
  */
 
+export type { Cancel, Clock } from "@quorate/base";
 export {
   assertNoViolation,
   type Fault,
   type FaultKind,
   healthyProfile,
   type InvariantName,
+  type LinkProfile,
   type MinimizeOptions,
   minimize,
   type Profile,
   type ProfileName,
+  type RecorderOptions,
   type ReplayOptions,
   RunRecorder,
+  type RunRecording,
   readSchedule,
   renderPage,
   type Schedule,
@@ -64,4 +68,4 @@ export {
   type VirtualRun,
   virtualCluster,
 } from "./virtualCluster/virtualCluster.ts";
-export type { Host, VirtualWorld } from "./virtualCluster/virtualWorld.ts";
+export type { Host, VirtualClientOptions, VirtualWorld } from "./virtualCluster/virtualWorld.ts";

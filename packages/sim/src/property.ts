@@ -10,9 +10,19 @@
  * @module
  */
 
-export type { AppliedCommand, MachineStart, MachineUnderTest } from "@quorate/sim-cluster";
+export type {
+  AppliedCommand,
+  DefinitionUnderTest,
+  MachineStart,
+  MachineUnderTest,
+} from "@quorate/sim-cluster";
 export { type ScheduleConstraints, schedules } from "./checkSafety/arbitraries.ts";
-export { checkSafety, type SafetyOptions, type SafetyReport } from "./checkSafety/checkSafety.ts";
+export {
+  checkSafety,
+  type SafetyOptions,
+  type SafetyReport,
+  type SearchOptions,
+} from "./checkSafety/checkSafety.ts";
 export { checkService } from "./checkService/checkService.ts";
 export { type ServiceFaultKind, serviceFaultKinds } from "./checkService/faults.ts";
 export type { LoadContext, ReplicaContext, ServiceOptions } from "./checkService/options.ts";
@@ -20,4 +30,4 @@ export type { ServiceReport, UncaughtErrorReport } from "./checkService/report.t
 
 // Errors
 
-export { CounterexampleError } from "./checkSafety/counterexample.ts";
+export { type Counterexample, CounterexampleError } from "./checkSafety/counterexample.ts";

@@ -29,11 +29,21 @@ export const queues: readonly Mutant[] = [
     name: "a counter reads and writes in two steps",
     source: "an increment must be atomic",
     file: "packages/client/src/kv/store.ts",
-    find: "return refusingConversion(await runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest));",
+    find: "return (await runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest)).value;",
     replace:
-      "const value = Number((await kv.get(key))?.value ?? 0) + by;\nreturn { value, ...(await kv.put(key, value)) };",
+      "const value = Number((await kv.get(key))?.value ?? 0) + by;\nawait kv.put(key, value);\nreturn value;",
     killedBy: "test/client/recipes/counter.gate.test.ts",
     search,
+  },
+  {
+    id: "queue-send-ignores-fence",
+    name: "a queue accepts a send whose fence is stale",
+    source: "a replaced leader must not overwrite the message of its successor",
+    file: "packages/kv/src/machine/apply.ts",
+    find: '"fence" in command &&',
+    replace: '"fence" in command && command.kind !== "sendMessage" &&',
+    killedBy: "test/client/apiRules.gate.test.ts",
+    search: swarmRuns("fencing"),
   },
   {
     id: "queue-stale-ack",

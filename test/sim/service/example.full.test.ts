@@ -20,7 +20,7 @@ it("the example service keeps its notes and its report through faults", async ()
       "each confirmed note is stored": async (keys, { kv }) =>
         (await Promise.all(keys.map((key) => kv.get(key)))).every(Boolean),
       "the report counts all notes": async (_, { kv }) =>
-        propertiesOf((await kv.get("report"))?.value).notes === (await kv.count({ prefix: "notes/" })).count,
+        propertiesOf((await kv.get("report"))?.value).notes === (await kv.count({ prefix: "notes/" })),
     },
     sometimes: { "notes are confirmed": (keys) => keys.length > 5 },
   });

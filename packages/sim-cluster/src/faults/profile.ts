@@ -43,7 +43,7 @@ export interface Profile {
   readonly readShare: number;
   /** The fraction of runs for which no snapshot options are generated. Default: 1/3. */
   readonly noSnapshotShare?: number;
-  /** The limits of the Raft node, for Quorate's own tests. They take precedence over generated ones. @internal */
+  /** The limits of the Raft node, for Quorate's own tests. They take precedence over generated ones. */
   readonly options: RaftOptions;
 }
 

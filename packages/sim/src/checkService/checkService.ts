@@ -1,7 +1,7 @@
 /** Property testing for an application's own code. */
 import { types } from "node:util";
 import { invalidArgument, propertiesOf, QuorateError } from "@quorate/base";
-import { RunRecorder } from "@quorate/sim-cluster";
+import { Recorder } from "@quorate/sim-cluster";
 import { fc } from "../checkSafety/fastCheck.ts";
 import { traced } from "../nodejs/net/asyncSites.ts";
 import { networks } from "../nodejs/net/virtualNetwork.ts";
@@ -245,7 +245,7 @@ class Search {
     const { replay: given, seed, service, timeline } = this.#options;
     const scenario = found.replayed;
     const replay = formatScenario(scenario);
-    const recorder = new RunRecorder({ messages: false });
+    const recorder = new Recorder({ messages: false });
     const repeat = () => this.#run(scenario, { recorder }, this.#unmet);
     const again = await (service !== undefined || networks.get(found.run)?.isUsed
       ? traced(repeat)

@@ -1,7 +1,7 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
 import { type Cancel, isThenable, propertiesOf, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { holds, type RunRecorder, type Stage } from "@quorate/sim-cluster";
+import { holds, type Recorder, type Stage } from "@quorate/sim-cluster";
 import { type Connection, gatewayTimeoutMs } from "../nodejs/net/connection.ts";
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { isAssertion, type Point, Run, type UncaughtError } from "../nodejs/runtime/run.ts";
@@ -80,7 +80,7 @@ export class ServiceRun {
     options: ResolvedServiceOptions,
     scenario: Scenario,
     unmet: Unmet,
-    observers: { readonly recorder?: RunRecorder },
+    observers: { readonly recorder?: Recorder },
   ) {
     const { nodes = 3, heartbeatMs = 50, machines = [], client, embedded, replicas, startsAt } = options;
     this.#options = options;

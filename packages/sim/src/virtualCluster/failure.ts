@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { errorText, isError } from "@quorate/base";
 import { type Schema, satisfying } from "@quorate/base/options";
-import { type RunRecorder, renderPage } from "@quorate/sim-cluster";
+import { type Recorder, renderPage } from "@quorate/sim-cluster";
 import { cachePath } from "../nodejs/real.ts";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { counted } from "../story/story.ts";
@@ -22,7 +22,7 @@ export interface FailureReport {
   /** The last steps of the run caused the failure. */
   readonly isSudden: boolean;
   readonly replay: string;
-  readonly recorder: RunRecorder;
+  readonly recorder: Recorder;
   readonly timeline: string | false | undefined;
 }
 
@@ -44,7 +44,7 @@ export function reportFailure(run: Run, report: FailureReport): string {
   ].join("\n");
 }
 
-function writeTimeline(path: string, recorder: RunRecorder): string {
+function writeTimeline(path: string, recorder: Recorder): string {
   try {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, renderPage(recorder.recording()));

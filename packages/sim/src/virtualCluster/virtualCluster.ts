@@ -39,7 +39,8 @@ import {
   partialLink,
   positive,
   profileOrName,
-  RunRecorder,
+  Recorder,
+  type RunRecorder,
   resolveProfile,
   runFor,
   type Stage,
@@ -135,7 +136,7 @@ export async function runScript<T>(
 ): Promise<VirtualRun<T>> {
   const { world } = stage;
   const run = new Run(world);
-  const recorder = given ?? new RunRecorder({ messages: false });
+  const recorder = (given as Recorder | undefined) ?? new Recorder({ messages: false });
   if (given === undefined) recorder.attach(stage);
   recorder.steps = run.story.steps;
   const value = (await play(stage, run, main, withinMs)) as T;

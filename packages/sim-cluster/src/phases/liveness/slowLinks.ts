@@ -26,17 +26,18 @@ export async function checkSlowLinks(simulation: Simulation): Promise<void> {
     if (code === "TIMED_OUT")
       history.fail("slow links", `the client gave up a working connection: ${reason}`);
   };
-  const { kv } = connectClient(world, world.process("slow"), {
+  const client = connectClient(world, world.process("slow"), {
     ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), requestTimeoutMs: withinMs }),
     host: clientsHost,
     wrap: (network) => observeChannels(network, { close }),
   });
+  const { kv } = client;
   const leaders = history.leaders.size;
   let problem: string | undefined = `a put and a get took more than ${withinMs} ms`;
   world.trace.note("##", "all links become slow");
   for (const { name } of hosts) world.paths.bandwidths.set(name, bytesPerSecond);
-  void kv
-    .limit(defaultStoreLimits)
+  void client
+    .setLimits(defaultStoreLimits)
     .then(() => kv.put("slow", new Uint8Array(valueBytes)))
     .then(() => kv.get("slow"))
     .then(() => undefined, errorMessage)

@@ -151,6 +151,7 @@ export class Queues implements Feature<"queues"> {
           message.hidden = undefined;
         else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
         countFailure(message);
+        message.attempts -= 1;
         Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
         if (message.isReplaced && this.#messages.delete(id)) continue;
       }
@@ -272,7 +273,7 @@ export class Queues implements Feature<"queues"> {
     );
     assert(hidden === undefined || !isEarly(hidden), `message ${id} is delivered while it must be hidden`);
     assert(
-      attempt === attempts + 1 && attempts - message.crashes < options.maxAttempts,
+      attempt === attempts + 1 && attempt <= options.maxAttempts,
       `message ${id} has attempt ${attempt} after ${attempts}`,
     );
     const rankOf = (worker: number): number =>
@@ -281,7 +282,8 @@ export class Queues implements Feature<"queues"> {
       workers.every((worker) => rankOf(worker) >= rankOf(session)),
       `message ${id} returns to a worker that may have failed it, although another has not`,
     );
-    if (attempts > 0 && rankOf(session) > 0) message.newestWorker = Math.max(session, ...workers);
+    if (attempts + message.crashes > 0 && rankOf(session) > 0)
+      message.newestWorker = Math.max(session, ...workers);
     Object.assign(message, {
       session,
       attempts: attempt,
@@ -315,8 +317,7 @@ export class Queues implements Feature<"queues"> {
       return;
     }
     const { answer, delayMs } = command;
-    const isDead =
-      answer === "fail" || (answer === "nack" && message.attempts - message.crashes >= options.maxAttempts);
+    const isDead = answer === "fail" || (answer === "nack" && message.attempts >= options.maxAttempts);
     Object.assign(message, { term: 0, hidden: this.#delay(delayMs), isDead });
     if (answer === "nack") countFailure(message);
     if (answer === "release") message.attempts -= 1;

@@ -58,13 +58,13 @@ export class Ranges implements Feature<"ranges"> {
     }
   }
 
-  async compact({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async compact(client: ClientCluster, random: DeterministicRandom): Promise<void> {
     const revision = this.#recentRevision(random);
-    if (revision !== undefined) await kv.compact(revision);
+    if (revision !== undefined) await client.compact(revision);
   }
 
-  async raise({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
-    await kv.raiseRevision(this.#context.store.revision + random.between(1, 20));
+  async raise(client: ClientCluster, random: DeterministicRandom): Promise<void> {
+    await client.raiseRevision(this.#context.store.revision + random.between(1, 20));
   }
 
   applied({ command, result }: LoggedCommand): void {
@@ -102,9 +102,16 @@ export class Ranges implements Feature<"ranges"> {
       seen === format(expected),
       `a list at revision ${revision} has ${seen} instead of ${format(expected)}`,
     );
-    const { count, revision: countedAt } = await kv.count(range, options);
-    const { length } = this.#stateAt(past ?? countedAt, range);
-    assert(count === length, `a count at revision ${countedAt} is ${count} instead of ${length}`);
+    const first = past ?? store.revision;
+    const count = await kv.count(range, options);
+    const later = this.#changes.filter((change) => past === undefined && change.revision > first);
+    const counts = [first, ...later.map((change) => change.revision)].map(
+      (at) => this.#stateAt(at, range).length,
+    );
+    assert(
+      counts.includes(count),
+      `a count from revision ${first} on is ${count} instead of one of ${counts}`,
+    );
   }
 
   #recentRevision(random: DeterministicRandom): number | undefined {

@@ -97,10 +97,10 @@ export class Users implements Feature<"users"> {
     }
   }
 
-  async fill({ kv }: ClientCluster, random: DeterministicRandom): Promise<void> {
+  async fill(admin: ClientCluster, random: DeterministicRandom): Promise<void> {
     if (this.#logins.length === 0) return;
     const { client } = random.pick(this.#logins);
-    await kv.limit({ quotaBytes });
+    await admin.setLimits({ quotaBytes });
     const missing = queues.filter((name) => !this.#context.store.queues.byName.has(name));
     await Promise.all(missing.map((name) => client.queue(name).pause()));
   }

@@ -360,12 +360,20 @@ export class StoreWorkload implements Workload {
     const call = this.#recordPut(name, key, serial, kind === "conditional" ? floor.revision : undefined);
     if (client !== undefined) client.inFlight += 1;
     try {
-      const { revision, deleted } = await execute(cluster, write, serial, floor.revision);
+      const result = await execute(cluster, write, serial, floor.revision);
       this.stats.acknowledged += 1;
       ended?.("ok");
       call.ok({ kind: "done" });
-      if (deleted === false) this.oracle.writeFailed(serial);
-      else this.oracle.wrote(name, key, serial, revision, observedBefore);
+      // A delete does not return its revision, but the log must have it by now.
+      if (result === false) this.oracle.writeFailed(serial);
+      else
+        this.oracle.wrote(
+          name,
+          key,
+          serial,
+          result === true ? this.oracle.revisionOf(serial) : result.revision,
+          observedBefore,
+        );
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));
@@ -424,7 +432,7 @@ export class StoreWorkload implements Workload {
   /** Sets a low history limit, so that some watches and historical reads need revisions that are already compacted. */
   async #limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
     try {
-      await cluster.kv.limit({ historyRevisions });
+      await cluster.setLimits({ historyRevisions });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
     }
@@ -491,7 +499,7 @@ function execute(
   { kind, key, timeoutMs, signal, fence }: WriteInfo,
   serial: number,
   revision: number,
-): Promise<{ readonly revision: number; readonly deleted?: boolean }> {
+): Promise<{ readonly revision: number } | boolean> {
   const options = { timeoutMs, signal };
   if (kind === "delete") return kv.delete(key, options);
   if (kind === "transaction") return kv.txn({ then: [{ put: key, value: serial }] }, options);

@@ -71,6 +71,11 @@ export class StoreOracle {
     return undefined;
   }
 
+  /** Returns the revision at which a write took effect, or 0. */
+  revisionOf(serial: number): number {
+    return this.#effects.get(serial)?.revision ?? 0;
+  }
+
   /** Recognizes the puts, deletes and transactions of the workload. */
   #writeOf(command: Command): { key: string; serial: number; condition: Condition } | undefined {
     const op = command.kind === "transaction" ? command.onSuccess[0] : command;

@@ -128,7 +128,9 @@ export class LeaseClients implements LeaseLiveness {
         return;
       case "breakLease": {
         const { afterMs, force, name } = operation;
-        void this.#attempt(client, () => cluster.lease.break(name, { delayMs: afterMs, force }));
+        const guard = client.last && this.#random.happens(0.3) && { ifTerm: client.last.term };
+        const options = { ...(force ? { force } : { delayMs: afterMs }), ...guard };
+        void this.#attempt(client, () => cluster.lease.break(name, options));
         return;
       }
       case "requestHandover":
@@ -210,7 +212,8 @@ export class LeaseClients implements LeaseLiveness {
   async #acquire(client: LeaseClient, request: OperationOf<"acquire">): Promise<void> {
     const { holdMs, lockDelayMs, names, timeoutMs, priority } = request;
     const ttlMs = request.ttlMs === 0 ? client.sessionTtlMs : request.ttlMs;
-    const options = { ttlMs, priority, lockDelayMs, holder: client.name, requestHandover: priority > 0 };
+    const options = { ttlMs, priority, lockDelayMs, holder: client.name };
+    const requestHandover = priority > 0 || this.#random.happens(0.2);
     const { lease: leases } = client.cluster;
     const { clock } = client.process;
     client.inFlight += 1;
@@ -218,7 +221,7 @@ export class LeaseClients implements LeaseLiveness {
       const lease =
         timeoutMs === 0
           ? await leases.tryAcquire(names, options)
-          : await leases.acquire(names, { ...options, timeoutMs: timeoutMs });
+          : await leases.acquire(names, { ...options, timeoutMs, requestHandover });
       if (lease === undefined) return;
       this.#acquired(client, lease, ttlMs);
       const release = (): void => {
@@ -255,10 +258,18 @@ export class LeaseClients implements LeaseLiveness {
     this.oracle.acquired({ name, process, lease, ttlMs, sentMs: () => client.sentMs });
   }
 
-  #fencedPut({ name, cluster, last }: LeaseClient): void {
-    if (last === undefined) return;
-    this.oracle.verifyCheck(last);
-    this.#write(name, cluster, `fenced/${last.name}`, last);
+  #fencedPut(client: LeaseClient): void {
+    const { name, cluster, last: fence } = client;
+    if (fence === undefined) return;
+    this.oracle.verifyCheck(fence);
+    this.#write(name, cluster, `fenced/${fence.name}`, fence);
+    const queue = cluster.queue("fenced");
+    const others = [
+      () => queue.send(name, { fence, deduplicationId: fence.name, replace: true }),
+      () => queue.cancel({ deduplicationId: fence.name }, { fence }),
+      () => cluster.kv.deleteRange({ prefix: "fenced-range/" }, { fence }),
+    ];
+    if (this.#random.happens(0.5)) void this.#attempt(client, this.#random.pick(others));
   }
 
   /**

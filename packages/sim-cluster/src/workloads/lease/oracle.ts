@@ -76,7 +76,8 @@ export class LeaseOracle {
 
   /** `store` is the state after the command. */
   applied({ command, result, leases }: LoggedCommand, store: StoreState): void {
-    const fence = command.kind === "put" ? command.fence : undefined;
+    const [compare] = command.kind === "transaction" ? command.compares : [];
+    const fence = "fence" in command ? command.fence : compare?.kind === "holds" ? compare.lease : undefined;
     if (fence !== undefined && leaseNames.some((name) => name === fence.name))
       this.#wroteFenced(fence, result);
     probeCommand(this.#history, command, result);
@@ -194,6 +195,13 @@ export class LeaseOracle {
       "lease terms rise",
       () => `${name} is granted under term ${now.term}, after ${oldTerm}`,
     );
+    const isSpared =
+      command.kind === "breakLease" && command.ifTerm !== undefined && command.ifTerm !== old?.term;
+    history.require(
+      !isSpared || old === undefined || grant === old,
+      "lease exclusion",
+      () => `a break of another term affects term ${old?.term} of ${name}`,
+    );
     if (old !== undefined && !isSame) this.#ended(name, old, command);
     if (isAnother) {
       if (grant.claimed) history.probe("lease granted immediately");
@@ -234,12 +242,13 @@ export class LeaseOracle {
   #wroteFenced(fence: LeaseRef, result: CommandResult): void {
     const grant = this.#known.get(fence.name)?.grants[0];
     const effective = grant?.claimed === true ? grant.term : undefined;
-    if (result.kind === "staleFence") this.#history.probe("fenced write refused");
-    if (result.kind === "put") this.#history.probe("fenced write accepted");
+    const isRefused = result.kind === "transacted" ? !result.succeeded : result.kind === "staleFence";
+    const isAccepted =
+      !isRefused && ["put", "transacted", "messageSent", "messageChanged"].includes(result.kind);
+    if (isRefused) this.#history.probe("fenced write refused");
+    if (isAccepted) this.#history.probe("fenced write accepted");
     this.#history.require(
-      result.kind === "put"
-        ? effective === fence.term
-        : result.kind !== "staleFence" || effective !== fence.term,
+      effective === fence.term ? !isRefused : !isAccepted,
       "fencing",
       () =>
         `a write fenced by term ${fence.term} of ${fence.name} returned ${result.kind}, ` +
