@@ -30,6 +30,7 @@ describe("queue", () => {
     op(time, "receive", { body: 1, term: time, attempt, untilMs: time + 100 });
   const end = (time: number, f: string, outcome = {}) => op(time, f, { body: 1, term: 10 }, outcome);
   const stored = (...bodies: number[]) => op(900, "final-read", bodies);
+  const count = (recorded: number) => observe(210, "count", { body: 1, term: 200, recorded });
   cases(
     "queue",
     [op(0, "send", { body: 1 }), receive(10, 1)],
@@ -42,7 +43,9 @@ describe("queue", () => {
       ["an ack without effect", "still stored", end(20, "ack"), stored(1)],
       ["a successful stale ack", "later delivery", receive(200, 2), end(210, "ack"), stored()],
       ["an early redelivery", "two receivers", receive(50, 2), stored(1)],
-      ["a repeated attempt", "same attempt", receive(200, 1), stored(1)],
+      ["a repeated attempt after a nack", "same attempt", end(20, "nack"), receive(200, 1), stored(1)],
+      ["a repeated attempt after a timeout", null, receive(200, 1), count(2), stored(1)],
+      ["a forgotten delivery", "2 deliveries, but 1", receive(200, 1), count(1), stored(1)],
       ["a repeated attempt after a release", null, end(20, "release"), receive(30, 1), stored(1)],
       ["a message that a handler may have acked", null, observe(20, "ack", { body: 1, term: 10 }), stored()],
       [
@@ -233,7 +236,7 @@ describe("schedule", () => {
     op(
       50,
       "final-read",
-      seconds.map((second) => ({ id: idOf(second), status: "completed", term: 5, attempts: 1, ...changes })),
+      seconds.map((second) => ({ id: idOf(second), status: "completed", term: 5, crashes: 0, ...changes })),
     );
   cases(
     "schedule",

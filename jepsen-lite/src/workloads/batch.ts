@@ -15,8 +15,11 @@ import {
 import type { History } from "../history.ts";
 import { uniqueValues, type Worker, type WorkerContext, type Workload } from "../workload.ts";
 
-/** `create` is a put whose condition is true, and `conflict` is a put whose condition is false. */
-const kinds = ["put", "create", "conflict", "transaction", "delete", "acquire", "release"] as const;
+/**
+ * `create` is a put whose condition is true, and `conflict` is a put whose condition is false. `miss` deletes a key
+ * that never existed.
+ */
+const kinds = ["put", "create", "conflict", "transaction", "delete", "miss", "acquire", "release"] as const;
 
 /** `id` names the key or lease. A `delete` or `release` has the id of an earlier call that succeeded. */
 type Call = {
@@ -73,9 +76,12 @@ function openWorker({ client, random, worker }: WorkerContext): Worker {
       await lease?.release(options);
       return {};
     }
+    if (kind === "miss") return (await kv.delete(key, options)) ? { error: "DELETED" } : {};
     if (kind === "delete") {
-      const { deleted, revision } = await kv.delete(key, options);
-      return deleted ? { revision } : { error: "NOT_DELETED" };
+      if (random.happens(0.5)) return (await kv.delete(key, options)) ? {} : { error: "NOT_DELETED" };
+      // Only a transaction returns the revision of a delete.
+      const { results, revision } = await kv.txn({ then: [{ delete: key }] }, options);
+      return results[0]?.deleted ? { revision } : { error: "NOT_DELETED" };
     }
     const condition = { put: {}, create: { ifAbsent: true }, conflict: { ifRevision: 1 } } as const;
     const { revision } = await (kind === "transaction"
@@ -120,6 +126,7 @@ function openWorker({ client, random, worker }: WorkerContext): Worker {
 /** Checks a call's result on its own. */
 function resultProblem({ kind, outcome, error }: Call): string | undefined {
   if (error === "NOT_DELETED") return "did not find its key";
+  if (error === "DELETED") return "found a key that nobody wrote";
   if (error === "PROTOCOL_MISMATCH") return "received the result of another kind of call";
   if (kind === "conflict") return outcome === "ok" ? "succeeded although its condition was false" : undefined;
   return error === "CONFLICT" ? "was refused although it had no false condition" : undefined;
@@ -157,7 +164,7 @@ function* violations(history: History): Iterable<Violation> {
     if (revision !== undefined && revisions.has(revision))
       problems.push("shares its revision with another call");
     if (revision !== undefined) revisions.add(revision);
-    if (kind !== "delete" && kind !== "acquire" && kind !== "release")
+    if (!["delete", "miss", "acquire", "release"].includes(kind))
       problems.push(...reads.map((read) => stateProblem(call, deletions.get(id), read.get(id))));
     for (const problem of problems) if (problem !== undefined) yield violation(operation, call, problem);
   }

@@ -32,6 +32,8 @@ type Delivery = Operation<{
   readonly term: number;
   readonly attempt: number;
   readonly untilMs: number;
+  /** For `count`: the attempts and crashes that the cluster had recorded after this delivery began. */
+  readonly recorded?: number;
 }>;
 
 const endings = ["ack", "nack", "release"];
@@ -53,7 +55,7 @@ function deliveriesOf(history: History): Delivery[] {
   const batches = operationsOf<Delivery["value"][]>(history, "receive-many")
     .filter(isOk)
     .flatMap((batch) => batch.value.map((value) => ({ ...batch, f: "receive", value })));
-  const handled = ["receive", "extend", ...endings].flatMap((f) =>
+  const handled = ["receive", "extend", "count", ...endings].flatMap((f) =>
     observationsOf<Delivery["value"]>(history, f).map(({ workload, client, time, value }): Delivery => {
       const type = endings.includes(f) ? "info" : "ok";
       return { workload, client, actor: `${client}, handler`, f, type, start: time, end: time, value };
@@ -133,10 +135,17 @@ function* violationsOf(
     const { term, attempt } = previous.value;
     const ack = acks.find((each) => each.value.term === term && isOk(each));
     if (ack !== undefined) yield violation("was acknowledged, but has a later delivery", ack);
-    const isReleased = all("release").some(({ value }) => value.term === term);
-    if (next.value.attempt < attempt + (isReleased ? 0 : 1) || next.value.term === term)
+    const hasFailed = all("nack").some((each) => each.value.term === term && isOk(each));
+    if (next.value.attempt < attempt + Number(hasFailed) || next.value.term === term)
       yield violation("was delivered twice with the same attempt or term", next);
     if (isEarly(next, previous, operations, faults)) yield violation("had two receivers at once", next);
+  }
+  const released = new Set(all("release").map(({ value }) => value.term));
+  for (const count of all("count")) {
+    const { term, recorded = 0 } = count.value;
+    const { length } = deliveries.filter(({ value }) => value.term <= term && !released.has(value.term));
+    if (recorded < length)
+      yield violation(`had ${length} deliveries, but ${recorded} attempts and crashes`, count);
   }
 }
 
@@ -147,12 +156,25 @@ function holdOf(message: QueueMessage<number>, now: () => number): Omit<Delivery
   return { body, term, attempt, untilMs: leftMs > 0 ? nowMs + leftMs : 0 };
 }
 
+/** A message does not show its crashes, so this reads them. A read that fails shows nothing. */
+async function observeCount(
+  jobs: Queue<number>,
+  { id, body, term }: QueueMessage<number>,
+  { observe }: WorkerContext,
+): Promise<void> {
+  const [read] = await Promise.allSettled([jobs.get(id, { timeoutMs: 1_000 })]);
+  const info = read.status === "fulfilled" ? read.value : undefined;
+  if (info !== undefined) observe("count", { body, term, recorded: info.attempts + info.crashes });
+}
+
 /** Runs a worker for a moment. It ends with the operation, because a suspended workload must not write. */
-async function runWorker(jobs: Queue<number>, { random, now, observe }: WorkerContext): Promise<number> {
+async function runWorker(jobs: Queue<number>, context: WorkerContext): Promise<number> {
+  const { random, now, observe } = context;
   let handled = 0;
   const handler = async (message: QueueMessage<number>): Promise<void> => {
     const { body, term, signal } = message;
     observe("receive", holdOf(message, now));
+    void observeCount(jobs, message, context);
     // Some handlers outlast the visibility timeout, and some are interrupted.
     const workMs = random.happens(0.1) ? random.between(1_600, 2_400) : random.below(30);
     const isDone = await sleep(workMs, true, { signal }).catch(() => false);
@@ -185,6 +207,7 @@ function open(context: WorkerContext): Worker {
   const hold = (message: QueueMessage<number>): ReturnType<typeof holdOf> => {
     const { body, term } = message;
     held.set(`${body}/${term}`, message);
+    void observeCount(jobs, message, context);
     const atMs = now() + (random.happens(0.15) ? 2 * options.visibilityTimeoutMs : 0);
     planned.push({ atMs, f: random.happens(0.7) ? "ack" : random.pick(endings), value: { body, term } });
     return holdOf(message, now);

@@ -17,7 +17,7 @@ import {
 import type { History } from "../history.ts";
 import type { Worker, WorkerContext, Workload } from "../workload.ts";
 
-type Result = Pick<RunRecord, "id" | "status" | "term" | "attempts">;
+type Result = Pick<RunRecord, "id" | "status" | "term" | "crashes">;
 
 interface Progress {
   readonly id: string;
@@ -69,7 +69,7 @@ function open(context: WorkerContext): Worker {
       const records = (await replica.history({ limit: historyLimit, timeoutMs })).toReversed();
       return {
         type: "ok",
-        value: records.map(({ id, status, term, attempts }) => ({ id, status, term, attempts })),
+        value: records.map(({ id, status, term, crashes }) => ({ id, status, term, crashes })),
       };
     },
     // The final read succeeds only after the schedule has caught up.
@@ -123,8 +123,8 @@ export const schedule: Workload = {
       .filter(isOk)
       .map(({ value }) => value);
     const last = reads.at(-1) ?? [];
-    const resumed = last.filter(({ attempts }) => attempts > 1).length;
-    const summary = `${last.length} consecutive occurrences were each completed once, ${resumed} of them after an interruption.`;
+    const resumed = last.filter(({ crashes }) => crashes > 0).length;
+    const summary = `${last.length} consecutive occurrences were each completed once, ${resumed} of them after a crash.`;
     const violations = reads.flatMap((results) => [...violationsOf(history, results)]);
     return [requireFinalRead(history, resultOf("occurrences", violations, summary))];
   },
