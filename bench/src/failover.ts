@@ -55,14 +55,14 @@ async function keepsLeaderUnderLoad(): Promise<boolean> {
   try {
     await using client = connect({ endpoints: cluster.endpoints, requestTimeoutMs: 60_000 });
     await client.kv.put("key", "value");
-    const { term } = await client.status();
+    const { raftTerm: term } = await client.status();
     const endMs = performance.now() + 15_000;
     let serial = 0;
     const writers = Array.from({ length: 256 }, async () => {
       while (performance.now() < endMs) await client.kv.put(`key/${serial++}`, "value");
     });
     await Promise.all(writers);
-    return (await client.status()).term === term;
+    return (await client.status()).raftTerm === term;
   } finally {
     await cluster.stop();
   }

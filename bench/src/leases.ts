@@ -152,7 +152,7 @@ async function measureWaiters(a: Cluster): Promise<void> {
   await send(clients, { kind: "wait", name: "popular", count: waiters, clusters: 20, ttlMs: 60_000 });
   const beganMs = uptimeMs();
   await held.release();
-  while ((await a.lease.get("popular")).state !== "free") await sleep(20);
+  while ((await a.lease.get("popular")) !== undefined) await sleep(20);
   const perHandoverMs = (uptimeMs() - beganMs) / waiters;
   print({ figure: "handover among waiters", waiters, meanMs: round(perHandoverMs) });
   await send(clients, { kind: "close" });

@@ -4,11 +4,13 @@
  *
  *   pnpm bench machines [records] [seconds per phase]
  */
+
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
+import { raftStatusOf } from "@quorate/node/internal";
 import { type Cluster, connect, defineMachine, type JoinOptions, join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { LoopPauses, type WorstPauses } from "./loopPauses.ts";
@@ -81,7 +83,7 @@ async function application(options: JoinOptions): Promise<void> {
   const cluster = await join({ ...options, machines: [inventory] });
   const pauses = new LoopPauses();
   process.on("message", () => {
-    const { term, snapshot } = cluster.node.status();
+    const { term, snapshot } = raftStatusOf(cluster.node);
     process.send?.({ term, snapshotIndex: snapshot?.index ?? 0, ...pauses.take() } satisfies Report);
   });
   process.send?.("started");

@@ -92,7 +92,7 @@ const endpoints = Object.values(peers);
 const nodes = new Map(ids.map((id) => [id, start(id, { peers, listen: peers[id] })]));
 const members = [...nodes.values()];
 const cluster = connect({ endpoints, requestTimeoutMs: 60_000 });
-await cluster.kv.limit({ quotaBytes: 2 ** 29 });
+await cluster.setLimits({ quotaBytes: 2 ** 29 });
 
 const value = new Uint8Array(valueBytes).fill(120);
 

@@ -100,7 +100,7 @@ async function wait(instruction: Extract<Instruction, { kind: "wait" }>): Promis
       });
   }
   const [cluster] = made as [Cluster];
-  while ((await cluster.lease.get(instruction.name)).waiting < instruction.count) await sleep(50);
+  while (((await cluster.lease.get(instruction.name))?.waiting ?? 0) < instruction.count) await sleep(50);
 }
 
 async function observe(instruction: Extract<Instruction, { kind: "observe" }>): Promise<void> {

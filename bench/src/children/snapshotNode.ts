@@ -3,6 +3,7 @@
  * pauses and snapshots to its parent.
  */
 
+import { raftStatusOf } from "@quorate/node/internal";
 import { dedicateProcess } from "@quorate/node/internal/tuning";
 import { join } from "quorate";
 import { LoopPauses } from "../loopPauses.ts";
@@ -33,7 +34,7 @@ const node = await join({
 });
 const pauses = new LoopPauses();
 setInterval(() => {
-  const { role, term, appliedIndex, commitIndex, snapshot } = node.node.status();
+  const { role, term, appliedIndex, commitIndex, snapshot } = raftStatusOf(node.node);
   const rss = process.memoryUsage.rss();
   const snapshotBytes = snapshot?.bytes;
   send({ kind: "state", role, term, appliedIndex, commitIndex, ...pauses.take(), rss, snapshotBytes });

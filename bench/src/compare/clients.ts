@@ -87,8 +87,8 @@ export async function leaderOf(
   limits?: Partial<StoreLimits>,
 ): Promise<{ leader: number; term: number }> {
   await using cluster = await connectTo(checkout, endpoints);
-  await (limits ? cluster.kv.limit(limits) : cluster.kv.get("probe"));
-  const { nodes, leader, term } = await cluster.status();
+  await (limits ? cluster.setLimits(limits) : cluster.kv.get("probe"));
+  const { nodes, leader, raftTerm: term } = await cluster.status();
   const ids = nodes.map(({ id }) => id).sort();
   return { leader: ids.indexOf(leader ?? ""), term };
 }
@@ -164,7 +164,7 @@ function clientOf(job: Job, cluster: Cluster): Client {
       const exists = { key: keyAt(index), is: ">", version: 0 } as const;
       assert((await kv.txn({ if: [exists], then: puts(index, 2) })).succeeded, missing);
     },
-    count: () => async () => assert.equal((await kv.count({ prefix: "key/" })).count, job.keys),
+    count: () => async () => assert.equal(await kv.count({ prefix: "key/" }), job.keys),
     lock: () => async (caller) => (await cluster.lock(`lock/${caller % job.keys}`).acquire()).release(),
     async history() {
       const { revision } = await kv.put("versions", "first");
