@@ -27,7 +27,6 @@ const options = {
   disableSources: true,
   excludeExternals: true,
   externalPattern: ["**/node_modules/**"],
-  excludeInternal: true,
   excludeScopesInPaths: true,
   sortEntryPoints: false,
   sort: ["kind", "source-order"],

@@ -65,7 +65,7 @@ app.put("/users/:user/schedule", async ({ params: { user }, body }) => {
   return { nextMs: (await cluster.schedule(name).info())?.nextMs };
 });
 app.delete("/users/:user/schedule", async ({ params: { user } }) => {
-  const { deleted } = await cluster.kv.delete(`schedules/${user}`);
+  const deleted = await cluster.kv.delete(`schedules/${user}`);
   await cluster.schedule(`schedules/${user}`).remove();
   return { deleted };
 });
@@ -73,7 +73,10 @@ app.delete("/users/:user/schedule", async ({ params: { user } }) => {
 const idOf = ({ user, id }) => ({ deduplicationId: JSON.stringify([user, id]) });
 app.put("/users/:user/reminders/:id", ({ params, body }) => {
   const at = new Date(body?.at);
-  return reminders.send({ user: params.user, text: body?.text, at }, { ...idOf(params), at, replace: true });
+  return reminders.send(
+    { user: params.user, text: body?.text, at },
+    { ...idOf(params), atMs: at.getTime(), replace: true },
+  );
 });
 app.get("/users/:user/reminders/:id", async ({ params }, reply) => {
   const message = await reminders.get(idOf(params));

@@ -29,7 +29,7 @@ async function read(key, reply) {
 
 /** Runs on one replica at a time. The fence rejects the write of a replica that has been replaced. */
 async function writeReport(lease) {
-  const { count } = await cluster.kv.count({ prefix: "notes/" }, { signal });
+  const count = await cluster.kv.count({ prefix: "notes/" }, { signal });
   await cluster.kv.put("report", { notes: count, by: cluster.node.id }, { fence: lease, signal });
 }
 

@@ -64,7 +64,11 @@ describe.each(Object.entries(servers))("the limiter in %s", (_, serverWith) => {
         return socket;
       },
       until: (holders: number, waiting: number) =>
-        expect.poll(() => cluster.lease.get("slots"), { timeout: 5_000 }).toMatchObject({ holders, waiting }),
+        expect
+          .poll(async () => (await cluster.lease.get("slots")) ?? { holders: 0, waiting: 0 }, {
+            timeout: 5_000,
+          })
+          .toMatchObject({ holders, waiting }),
     };
   }
 

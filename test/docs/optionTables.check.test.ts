@@ -69,7 +69,7 @@ function showDefault(value: unknown): string {
 
 function optionRows(name: string, { byDefault, entries = {} }: AnySchema): string[] {
   const docstring = described.get(name);
-  if (docstring === undefined || docstring.endsWith("@internal")) return [];
+  if (docstring === undefined) return [];
   const [sentence = "", stated = ""] = / Default:? (.*?)\.(?= |$)/.exec(docstring) ?? [];
   if (byDefault !== undefined)
     expect(stated, `the default in the docstring of ${name}`).toMatch(

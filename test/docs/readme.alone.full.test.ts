@@ -22,7 +22,8 @@ function take(part: string): string {
   return block.text.replace(/(?<=127\.0\.0\.1:)710(\d)/g, (_, last) => String(basePort + Number(last) - 1));
 }
 
-const shell = (script: string, cwd: string = project) => run("bash", ["-euo", "pipefail", "-c", script], cwd);
+const shell = (script: string, cwd: string = project) =>
+  run("bash", ["--norc", "-euo", "pipefail", "-c", script], cwd);
 
 function node(program: string): Promise<string> {
   writeFileSync(`${project}/example.mjs`, program);
