@@ -194,7 +194,7 @@ const descendingMark = "\x01d";
 
 const keySetNames = { key: true, prefix: true, from: true, to: true };
 
-export function rangeOf(keys: KeySet): KeyRange {
+export function requireKeySet(keys: KeySet): void {
   const fields = Object.keys(keySetNames).filter((name) => name in propertiesOf(keys));
   if (["prefix,from", "prefix,to", "prefix,from,to"].includes(fields.join())) {
     throw invalidArgument(
@@ -211,6 +211,10 @@ export function rangeOf(keys: KeySet): KeyRange {
     );
   }
   rejectUnknownOptions(keys, { call: "a key set", names: keySetNames });
+}
+
+export function rangeOf(keys: KeySet): KeyRange {
+  requireKeySet(keys);
   if ("key" in keys) return singleKeyRange(keyBytes(keys.key, "key"));
   return "prefix" in keys ? prefixRange(prefixBytes(keys.prefix)) : between(keys);
 }

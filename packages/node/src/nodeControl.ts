@@ -11,6 +11,7 @@ import {
   sleep,
 } from "@quorate/base";
 import type { RequestOptions } from "@quorate/client";
+import { memberRoleOf } from "@quorate/client/internal";
 import { nodeIdOf, type NodeStatus as RaftNodeStatus } from "@quorate/raft";
 import { checkNodeOptions } from "./options.ts";
 
@@ -139,7 +140,11 @@ function publicStatus(status: RaftNodeStatus, warnings = status.warnings): NodeS
   return {
     clusterId,
     standing,
-    role: roleOf(status),
+    role: memberRoleOf({
+      role: status.role,
+      isRecovering: status.recoveryTarget !== undefined,
+      hasCluster: clusterId !== undefined,
+    }),
     leader: leader && nodeIdOf(leader),
     raftTerm: term,
     commitIndex,
@@ -150,12 +155,6 @@ function publicStatus(status: RaftNodeStatus, warnings = status.warnings): NodeS
     // A warning from another thread no longer converts to a string.
     warnings: warnings.map(({ code, message }) => notice(code, message)),
   };
-}
-
-function roleOf({ clusterId, recoveryTarget, role }: RaftNodeStatus): NodeStatus["role"] {
-  if (recoveryTarget !== undefined) return "recovering";
-  if (clusterId === undefined) return "uninitialized";
-  return role === "preCandidate" ? "candidate" : role;
 }
 
 export function stoppedMessage(reason: string): string {

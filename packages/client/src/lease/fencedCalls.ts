@@ -121,18 +121,20 @@ export interface WritePorts extends RequestPorts {
 }
 
 /**
- * Executes a command, and adds the `fence` of the options to it. Rejects with `StaleTermError` if that is stale. A term
- * is valid only in the cluster that issued it, so a fenced command is never sent to a different cluster.
+ * Executes a command, and adds the `fence` of the options to it. Rejects with `StaleTermError` if that is stale. Terms
+ * and revisions are valid only in the cluster that issued them, so a command with either is never sent to another one.
  */
 export async function executeFenced(
   ports: WritePorts,
   given: Command,
   options: BoundOptions & FencedOptions,
+  hasRevision: boolean = false,
 ): Promise<Executed> {
-  const { fence, clusterId = fence && (fence.clusterId ?? ports.retrier.clusterId) } = options;
+  const { fence, clusterId = fence?.clusterId ?? ports.retrier.clusterId } = options;
+  const bound = fence !== undefined || hasRevision ? { ...options, clusterId } : options;
   const command = fence === undefined ? given : { ...given, fence: leaseRefOf(fence) };
   const leases = ports.fenced.leasesOf(command);
-  const executed = await runFenced(ports, leases, fence ? { ...options, clusterId } : options, (call) =>
+  const executed = await runFenced(ports, leases, bound, (call) =>
     ports.writer.execute(command, call, leases[0]?.params.session.id),
   );
   if (fence === undefined || executed.result.kind !== "staleFence") return executed;

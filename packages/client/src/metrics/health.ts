@@ -186,9 +186,22 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
 function roleOf(status: ReportedStatus): NodeReport["role"] {
   if (status.standing === "closed") return "unreachable";
   if (status.standing === "client") return "client";
-  if (status.recovering) return "recovering";
-  if (status.clusterId === "") return "uninitialized";
-  return status.role === "preCandidate" ? "candidate" : status.role;
+  return memberRoleOf({
+    role: status.role,
+    isRecovering: status.recovering,
+    hasCluster: status.clusterId !== "",
+  });
+}
+
+/** Returns the role that the API reports for a node that takes part in Raft. */
+export function memberRoleOf(node: {
+  readonly role: ReportedStatus["role"];
+  readonly isRecovering: boolean;
+  readonly hasCluster: boolean;
+}): Exclude<NodeReport["role"], "unreachable" | "client"> {
+  if (node.isRecovering) return "recovering";
+  if (!node.hasCluster) return "uninitialized";
+  return node.role === "preCandidate" ? "candidate" : node.role;
 }
 
 function unreachableReport(id: string | null, endpoint: string, problem: string): NodeReport {
