@@ -60,12 +60,21 @@ export type Attempts = {
   readonly reason: string;
 };
 
+export const noAttempts: Attempts = { term: 0, failures: 0, crashes: 0, crashedTerm: 0, reason: "" };
+
 /** Accepts any value, because any client with write access can overwrite the key. */
 export function attemptsIn(value: unknown): Attempts {
-  const none: Attempts = { term: 0, failures: 0, crashes: 0, crashedTerm: 0, reason: "" };
-  const isValid =
-    isRecord(value) && Object.entries(none).every(([key, each]) => typeof value[key] === typeof each);
-  return isValid ? (value as Attempts) : none;
+  const hasFields =
+    isRecord(value) && Object.entries(noAttempts).every(([key, each]) => typeof value[key] === typeof each);
+  return hasFields && isConsistent(value as Attempts) ? (value as Attempts) : noAttempts;
+}
+
+/** Returns true if each number is a count or a term, and an attempt that has crashed is counted. */
+export function isConsistent({ term, failures, crashes, crashedTerm }: Attempts): boolean {
+  const areWhole = [term, failures, crashes, crashedTerm].every(
+    (each) => Number.isInteger(each) && each >= 0,
+  );
+  return areWhole && (crashedTerm === 0 || crashes > 0);
 }
 
 /** The record of a shard set. It is stored with `total` and `keys` first, so that a node can parse only its start. */

@@ -2,24 +2,17 @@
  * Paces the attempts of a leader or a shard. A failure delays only the process in which it happened, so that another
  * one can try. A crash must delay all of them, so each attempt is recorded in the store before it starts.
  */
-import { type Cancel, errorCode, sleep, withTimeout } from "@quorate/base";
+import { type Cancel, errorCode, InvariantError, sleep, withTimeout } from "@quorate/base";
 import { type Attempts, attemptsIn, attemptsPrefix, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions } from "../api/recipes.ts";
 import { recordWaitMs } from "../shutdownTimeouts.ts";
-import { failureText, retryWaitMs } from "./attempt.ts";
+import { retryWaitMs } from "./attempt.ts";
+import { ended, started, type Verdict, withVerdict } from "./attemptRecord.ts";
 import { innocentAfterMs, type WaitPorts, waitAfterCrash } from "./crashRule.ts";
 import type { SupervisorPorts } from "./ports.ts";
 import { withStartLimit } from "./startLimit.ts";
 import type { SupervisedTask } from "./task.ts";
-
-export type Verdict =
-  /**
-   * After `healthy`, earlier failures and crashes no longer matter. An `excused` attempt did not end because of the
-   * work. Neither did one that was `shutDown`, which also ends a row of crashes.
-   */
-  | { readonly kind: "healthy" | "excused" | "shutDown" }
-  | { readonly kind: "failed" | "crashed"; readonly error: unknown };
 
 type LogPorts = WaitPorts & Pick<SupervisorPorts, "random">;
 
@@ -94,7 +87,7 @@ export class AttemptLog {
     const stored = attemptsIn(entry?.value);
     const verdict: Verdict =
       this.#last?.term === stored.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
-    return { attempts: stored.term === 0 ? stored : after(stored, verdict), revision: entry?.modRevision };
+    return { attempts: stored.term === 0 ? stored : ended(stored, verdict), revision: entry?.modRevision };
   }
 
   /** Returns false if the record has changed. */
@@ -102,9 +95,9 @@ export class AttemptLog {
     const { kv, logger } = this.#ports;
     const unchanged = found.revision === undefined ? { ifAbsent: true } : { ifRevision: found.revision };
     const options = { signal, timeoutMs: maxRequestTimeoutMs, fence: lease, ttlMs: recordTtlMs.retried };
-    const started = { ...found.attempts, term: lease.term };
+    const value = started(found.attempts, lease.term);
     try {
-      await kv.put(attemptsPrefix + lease.name, started, { ...options, ...unchanged });
+      await kv.put(attemptsPrefix + lease.name, value, { ...options, ...unchanged });
     } catch (error) {
       if (errorCode(error) === "CONFLICT") return false;
       // A full store must not stop the work, because the work may be what frees space.
@@ -127,42 +120,35 @@ export class AttemptLog {
     await withTimeout(clock, recordWaitMs, this.#record(lease, verdict));
   }
 
-  /** The write is conditional instead of fenced, because a holder that was disconnected must excuse its attempt. */
-  async #record({ name, term }: Lease, verdict: Verdict): Promise<void> {
-    const { kv, logger } = this.#ports;
-    const key = attemptsPrefix + name;
-    const request = { signal: this.#task.ended.signal, timeoutMs: recordTtlMs.retried };
+  async #record(lease: Lease, verdict: Verdict): Promise<void> {
     const ttlMs = recordTtlMs[this.isExhausted ? "exhausted" : "retried"];
     try {
-      for (let isDone = false; !isDone; ) {
-        const entry = await kv.get(key, request);
-        let value = attemptsIn(entry?.value);
-        if (entry === undefined ? verdict.kind === "failed" : value.term === term)
-          value = after(value, verdict);
-        else if (value.crashedTerm !== term || verdict.kind === "crashed") return;
-        // The next holder has taken this attempt for a crash.
-        else
-          value = { ...after(value, verdict), term: value.term, crashes: value.crashes - 1, crashedTerm: 0 };
-        const write =
-          value.term + value.failures + value.crashes === 0 ? { delete: key } : { put: key, value, ttlMs };
-        const condition = { key, modRevision: entry?.modRevision ?? 0 };
-        isDone = (await kv.txn({ if: [condition], then: [write] }, request)).succeeded;
-      }
+      let isDone = false;
+      while (!isDone) isDone = await this.#recordEnd(lease, verdict, ttlMs);
     } catch (error) {
-      logger.debug({ lease: name, err: error }, "Failed to record the end of an attempt.");
+      if (error instanceof InvariantError) this.#task.reportFailure(error, this.options.shard);
+      else
+        this.#ports.logger.debug(
+          { lease: lease.name, err: error },
+          "Failed to record the end of an attempt.",
+        );
     }
   }
-}
 
-function after(before: Attempts, verdict: Verdict): Attempts {
-  if (verdict.kind === "healthy") return attemptsIn(undefined);
-  const ended = { ...before, term: 0, ...("error" in verdict && { reason: failureText(verdict.error) }) };
-  if (verdict.kind === "excused") return ended;
-  if (verdict.kind === "crashed") return { ...ended, crashes: before.crashes + 1, crashedTerm: before.term };
-  return {
-    ...ended,
-    crashes: 0,
-    crashedTerm: 0,
-    failures: before.failures + Number(verdict.kind === "failed"),
-  };
+  /**
+   * Returns false if the record has changed. The write is conditional instead of fenced, because a holder that was
+   * disconnected must excuse its attempt.
+   */
+  async #recordEnd({ name, term }: Lease, verdict: Verdict, ttlMs: number): Promise<boolean> {
+    const { kv } = this.#ports;
+    const key = attemptsPrefix + name;
+    const request = { signal: this.#task.ended.signal, timeoutMs: recordTtlMs.retried };
+    const entry = await kv.get(key, request);
+    const value = withVerdict(entry && attemptsIn(entry.value), term, verdict);
+    if (value === undefined) return true;
+    const isEmpty = value.term === 0 && value.failures === 0 && value.crashes === 0;
+    const write = isEmpty ? { delete: key } : { put: key, value, ttlMs };
+    const unchanged = { key, modRevision: entry?.modRevision ?? 0 };
+    return (await kv.txn({ if: [unchanged], then: [write] }, request)).succeeded;
+  }
 }

@@ -44,55 +44,90 @@ export interface CrashedWork {
   readonly crashesInRow: number;
 }
 
+/** The work waits for a missing voter, for the last attempt of other work, or for its random delay. */
+type Reason = Wait["reason"];
+
+/** How the wait for one reason has ended. */
+type WaitEnd = "cleared" | "limitReached" | "aborted";
+
+interface WaitingWork<Context> extends CrashedWork {
+  readonly task: SupervisedTask<Context>;
+  readonly signal: AbortSignal;
+}
+
 /** Resolves when the work may start, or when `signal` aborts. Never rejects. */
 export async function waitAfterCrash<Context>(
   ports: WaitPorts,
   task: SupervisedTask<Context>,
-  { job, id, crashesInRow }: CrashedWork,
+  crashed: CrashedWork,
   signal: AbortSignal,
 ): Promise<void> {
+  const { job, id, crashesInRow } = crashed;
   if (crashesInRow === 0) return;
-  const { clock, supervisor } = ports;
-  const findObstacle = async (): Promise<Wait["reason"] | undefined> => {
-    const { node } = supervisor.ports;
-    if (node !== undefined && (await within(node.isQuorumAtRisk(), signal))) return "voter";
-    return supervisor.lastChances > 0 ? "lastChance" : undefined;
-  };
+  const work = { ...crashed, task, signal };
   const delayMs = randomDelayMs(id, crashesInRow);
-  /** Returns false if the wait has reached its limit, or was aborted. */
-  const waitFor = async (reason: Wait["reason"]): Promise<boolean> => {
-    const limitMs =
-      reason === "delay" ? delayMs : await remainingMs(ports, job, reason, crashesInRow, signal);
-    using waiting = new AbortScope(signal);
-    if (waiting.ended || limitMs <= 0) return false;
-    const wait = { reason, crashesInRow, untilMs: clock.wallMs() + limitMs };
-    const error = new QuorateError("UNAVAILABLE", `It ${describeWait(wait)}`, { retryable: true });
-    waiting.onEnd(clock.after(limitMs, () => waiting.abort()));
-    waiting.onEnd(() => task.clearProblem(waiting));
-    showWait(ports, job, wait, limitMs);
-    const isNeeded = async () => reason === "delay" || (await within(findObstacle(), waiting)) === reason;
-    do task.setWarning(waiting, error, reportAfterMs);
-    while ((await sleep(clock, voterPollMs, waiting)) && (await isNeeded()));
-    return !waiting.ended;
-  };
-
-  let obstacle = await findObstacle();
-  do {
-    if (obstacle !== undefined && !(await waitFor(obstacle))) break;
-    if (delayMs === 0) break;
-    // The delay follows each wait, because work that has crashed together would otherwise start together.
-    await waitFor("delay");
-    obstacle = await findObstacle();
-  } while (obstacle !== undefined);
+  const afterObstacle = delayMs > 0 ? "delay" : "ready";
+  let state: Reason | "ready" = (await findObstacle(ports, signal)) ?? afterObstacle;
+  while (state !== "ready") {
+    if (state === "delay") {
+      await waitFor(ports, work, state, delayMs);
+      state = (await findObstacle(ports, signal)) ?? "ready";
+    } else {
+      const end = await waitFor(
+        ports,
+        work,
+        state,
+        await remainingMs(ports, job, state, crashesInRow, signal),
+      );
+      // The delay follows each obstacle, because work that has crashed together would otherwise start together.
+      state = end === "cleared" ? afterObstacle : "ready";
+    }
+  }
   // After an abort, the next holder or run continues the wait.
   if (!signal.aborted) hideWait(ports, job);
+}
+
+/** Returns why another crash would do harm now, or undefined if it would not. */
+async function findObstacle(
+  { supervisor }: WaitPorts,
+  signal: AbortSignal,
+): Promise<Exclude<Reason, "delay"> | undefined> {
+  const { node } = supervisor.ports;
+  if (node !== undefined && (await within(node.isQuorumAtRisk(), signal))) return "voter";
+  return supervisor.lastChances > 0 ? "lastChance" : undefined;
+}
+
+/** Reports the wait while it lasts. A delay is never cleared, so it lasts until its limit. */
+async function waitFor<Context>(
+  ports: WaitPorts,
+  { job, crashesInRow, task, signal }: WaitingWork<Context>,
+  reason: Reason,
+  limitMs: number,
+): Promise<WaitEnd> {
+  if (signal.aborted) return "aborted";
+  if (limitMs <= 0) return "limitReached";
+  const { clock } = ports;
+  const wait = { reason, crashesInRow, untilMs: clock.wallMs() + limitMs };
+  const warning = new QuorateError("UNAVAILABLE", `It ${describeWait(wait)}`, { retryable: true });
+  using waiting = new AbortScope(signal);
+  waiting.onEnd(clock.after(limitMs, () => waiting.abort()));
+  waiting.onEnd(() => task.clearProblem(waiting));
+  showWait(ports, job, wait, limitMs);
+  while (!waiting.ended) {
+    task.setWarning(waiting, warning, reportAfterMs);
+    const hasSlept = await sleep(clock, voterPollMs, waiting);
+    if (!hasSlept || reason === "delay") continue;
+    const obstacle = await within(findObstacle(ports, signal), waiting);
+    if (obstacle !== reason && !waiting.ended) return "cleared";
+  }
+  return signal.aborted ? "aborted" : "limitReached";
 }
 
 /** Returns the back-off, less the time for which an earlier holder or run has waited. */
 async function remainingMs(
   { kv, clock, logger }: WaitPorts,
   job: string,
-  reason: Wait["reason"],
+  reason: Reason,
   crashesInRow: number,
   signal: AbortSignal,
 ): Promise<number> {

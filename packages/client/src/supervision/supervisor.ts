@@ -8,6 +8,7 @@ import {
   type Cancel,
   errorCode,
   errorText,
+  invariant,
   type Outcome,
   onAbort,
   propertiesOf,
@@ -109,6 +110,7 @@ export class Supervisor implements TaskOwner {
     this.#lastChances += 1;
     return () => {
       this.#lastChances -= 1;
+      invariant(this.#lastChances >= 0, "each last attempt ends once");
     };
   }
 

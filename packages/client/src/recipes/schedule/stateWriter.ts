@@ -30,6 +30,7 @@ import { copyValue, encodeValue } from "../../encoding.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { withStartLimit } from "../../supervision/startLimit.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
+import { type AttemptEnd, checkCounters, checkedStep, crashesInRowAfter } from "./counters.ts";
 import type { NextAfter } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
@@ -44,8 +45,6 @@ import {
 } from "./state.ts";
 
 export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
-/** An attempt has `settled` if the job has returned, thrown or timed out, or was shut down. */
-type AttemptEnd = "settled" | "crashed";
 /** A change is not applied if its `conditions` are false. They check requests that the runner may not have seen yet. */
 type Change = Partial<ScheduleState> & {
   readonly ops?: readonly TxnOp[];
@@ -138,6 +137,7 @@ export class StateWriter {
   /** Returns false if the schedule was just paused or changed, or the requested run was just cancelled. */
   start(run: StoredRun, isManual: boolean): Promise<boolean> {
     const { name } = this.#plan;
+    checkCounters(run);
     const trigger = { key: triggerKey(name), is: "!=", value: cancelledTrigger } as const;
     return this.#write(({ active }) => ({
       active: [...active, run],
@@ -148,8 +148,9 @@ export class StateWriter {
   }
 
   async update(run: StoredRun, end?: AttemptEnd): Promise<void> {
+    checkCounters(run);
     await this.#write((state) => ({
-      active: state.active.map((other) => (other.id === run.id ? run : other)),
+      active: state.active.map((other) => (other.id === run.id ? checkedStep(other, run) : other)),
       crashesInRow: crashesInRowAfter(state, run.id, end),
     }));
   }
@@ -167,6 +168,7 @@ export class StateWriter {
 
   /** Records the result of an active run. */
   async finish(ended: StoredRun, result: RunResult, end?: AttemptEnd): Promise<void> {
+    if (result.status !== "cancelled") checkCounters(ended);
     const { crashesIfHit, isRunning, retryAtMs, ...run } = ended;
     const record = this.#recordOf(run, result);
     const ops = [{ delete: this.#checkpointKey(run.id) }, { delete: cancelKey(this.#plan.name, run.id) }];
@@ -374,15 +376,4 @@ export class StateWriter {
   #checkpointKey(id: string): string {
     return controlKey(this.#plan.name, `checkpoint/${id}`);
   }
-}
-
-/** A crash counts once for the schedule, however many runs it has hit. */
-function crashesInRowAfter(
-  { active, crashesInRow }: ScheduleState,
-  id: string,
-  end: AttemptEnd | undefined,
-): number {
-  if (end === undefined) return crashesInRow;
-  if (end === "settled") return 0;
-  return Math.max(crashesInRow, active.find((run) => run.id === id)?.crashesIfHit ?? 0);
 }

@@ -1,0 +1,39 @@
+/**
+ * The rules of a schedule's counters. Any client with write access can overwrite the stored state, so the assertions
+ * concern only what a runner derives from it.
+ */
+import { invariant } from "@quorate/base";
+import type { ScheduleState, StoredRun } from "@quorate/protocol";
+
+/** An attempt has `settled` if the job has returned, thrown or timed out, or was shut down. */
+export type AttemptEnd = "settled" | "crashed";
+
+export function checkCounters(run: StoredRun): void {
+  const { attempts, failures, isRunning, retryAtMs } = run;
+  invariant(attempts === failures + Number(isRunning), "each counted attempt has failed or is running", {
+    run,
+  });
+  invariant(!isRunning || retryAtMs === null, "a running attempt does not wait for a retry", { run });
+}
+
+/** Returns `after`, which must be the same run as `before`, at most one attempt later. */
+export function checkedStep(before: StoredRun, after: StoredRun): StoredRun {
+  const hasFailed = after.failures !== before.failures;
+  const hasCrashed = after.crashes !== before.crashes;
+  const data = { before, after };
+  invariant(!hasFailed || after.failures === before.failures + 1, "failures rise one by one", data);
+  invariant(!hasCrashed || after.crashes === before.crashes + 1, "crashes rise one by one", data);
+  invariant(!(hasFailed && hasCrashed), "an attempt fails or crashes, but not both", data);
+  return after;
+}
+
+/** A crash counts once for the schedule, however many runs it has hit. */
+export function crashesInRowAfter(
+  { active, crashesInRow }: ScheduleState,
+  id: string,
+  end: AttemptEnd | undefined,
+): number {
+  if (end === undefined) return crashesInRow;
+  if (end === "settled") return 0;
+  return Math.max(crashesInRow, active.find((run) => run.id === id)?.crashesIfHit ?? 0);
+}
