@@ -15,10 +15,10 @@ import {
   workspaceFile,
 } from "./bundlePackage.js";
 
-/** The built files that a package reads at run time. */
+/** The folders that a package reads at run time, and their paths in that package. */
 const assets = {
-  quorate: ["node/dist/ui", "dist/ui"],
-  sim: ["sim-cluster/dist/viewer/browser", "dist/viewer/browser"],
+  quorate: { "node/dist/ui": "dist/ui" },
+  sim: { "sim-cluster/dist/viewer/browser": "dist/viewer/browser", "sim/lua": "lua" },
 };
 
 /** The bundled libraries that Quorate's declarations mention: the package that uses each, and its declarations. */
@@ -104,8 +104,7 @@ try {
     copyDeclarations(folder, target);
     copyReadme(folder, target);
     cpSync(`${root}packages/${folder}/LICENSE`, `${target}/LICENSE`);
-    if (folder in assets) {
-      const [from, to] = assets[folder];
+    for (const [from, to] of Object.entries(assets[folder] ?? {})) {
       const filter = (path) => !/\.(ts|map|tsbuildinfo)$/.test(path);
       cpSync(`${root}packages/${from}`, `${target}/${to}`, { recursive: true, filter });
     }

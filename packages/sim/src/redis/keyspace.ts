@@ -7,8 +7,8 @@ import type { Run } from "../nodejs/runtime/run.ts";
 import { duration } from "../story/story.ts";
 import { timeoutOf, verbOf } from "./commands.ts";
 import { inStableOrder } from "./messages.ts";
-import { channel, expire, offsetMs, refusalMark, stampVerb } from "./prelude.ts";
 import { Decoder, errorIn, type Value, type Words, wordsOf } from "./resp.ts";
+import { channel, offsetMs, refusalMark, scripts, stampVerb } from "./scripts.ts";
 import { Link, startServer } from "./server.ts";
 import { Translator } from "./translator.ts";
 
@@ -232,7 +232,7 @@ export class Keyspace {
     const name = "notify-keyspace-events";
     const [setting] = await this.#admin.ask(["CONFIG", "GET", name], ["CONFIG", "SET", name, ""]);
     const flags = String(setting?.items[1]?.text);
-    const deletion = ["EVAL", expire, "0", key, String(atMs + offsetMs), flags];
+    const deletion = ["EVAL", scripts().expire, "0", key, String(atMs + offsetMs), flags];
     await this.#admin.ask(deletion, ["CONFIG", "SET", name, flags]);
   }
 

@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import type { Run } from "../nodejs/runtime/run.ts";
 import { isExact, verbOf } from "./commands.ts";
-import { oneCommand, prelude } from "./prelude.ts";
 import type { Words } from "./resp.ts";
+import { scripts } from "./scripts.ts";
 
 export function hashOf(script: string): string {
   return createHash("sha1").update(script, "latin1").digest("hex");
@@ -36,7 +36,7 @@ export class Translator {
     const name = `${verb} ${verbOf(words.slice(1))}`;
     if (name === "SCRIPT LOAD") return [verb, "LOAD", ...rest.map((script) => this.#withPrelude(script))];
     if (name === "SCRIPT EXISTS") return words.map((word) => this.#serverHash(word));
-    return ["EVAL", prelude + oneCommand, ...this.#withClock(["0", ...words])];
+    return ["EVAL", scripts().command, ...this.#withClock(["0", ...words])];
   }
 
   /** Replaces the hashes in a reply that only the server knows. */
@@ -50,7 +50,7 @@ export class Translator {
 
   #withPrelude(script: string): string {
     // The flags of a script must stay on its first line.
-    const extended = script.replace(/^(#!.*\n)?/, (flags) => flags + prelude);
+    const extended = script.replace(/^(#!.*\n)?/, (flags) => flags + scripts().prelude);
     const serviceHash = hashOf(script);
     const serverHash = hashOf(extended);
     this.#serverHashes.set(serviceHash, serverHash);

@@ -1,38 +1,28 @@
-/**
- * The substitutes for the commands that use real time or real chance. Scripts call these commands too, so the
- * substitutes are written in Lua, and precede each script.
- *
- * The server stores each deadline as virtual time plus `offsetMs`, which its own clock never reaches. The substitutes
- * announce the deadline, and the simulator deletes the key when virtual time has passed it.
- *
- * The server accepts no delivery time of a stream's entry that lies in its future. So each one is *stamped*: replaced
- * by virtual time modulo 10^12 ms, which is before the year 2002. An entry with a later time has just been delivered.
- */
-import { exactCommands, idleForms } from "./commands.ts";
+-- The substitutes for the commands that use real time or real chance. Scripts call these commands too, so this file
+-- precedes each script. It returns the values of the globals that it hides. See src/redis/scripts.ts, which joins its
+-- lines, so a comment must have a line of its own.
+--
+-- The server stores each deadline as virtual time plus `offsetMs`, which its own clock never reaches. The substitutes
+-- announce the deadline, and the simulator deletes the key when virtual time has passed it.
+--
+-- The server accepts no delivery time of a stream's entry that lies in its future. So each one is *stamped*: replaced
+-- by virtual time modulo 10^12 ms, which is before the year 2002. An entry with a later time has just been delivered.
+local real, settings = ...
 
-export const offsetMs = 1e13;
-/** A shard channel, which no pattern of `PSUBSCRIBE` matches. A message is a refusal, or a deadline and its key. */
-export const channel = "quorate";
-/** Precedes the name of a refused command. */
-export const refusalMark = "Quorate cannot simulate ";
-/** A command that only the substitutes know. It has the arguments of an `XREADGROUP` that has just run. */
-export const stampVerb = "QUORATE.STAMP";
+-- The simulator appends the virtual time in microseconds and a seed to the arguments of each script.
+math.randomseed(tonumber(table.remove(ARGV)))
+local nowUs = tonumber(table.remove(ARGV))
+local now = math.floor(nowUs / 1000)
 
-/** The other fields of `INFO` are measurements, or differ between two starts of the server. */
-const infoFields =
-  "redis_version valkey_version server_name redis_mode server_mode loading role connected_slaves maxmemory " +
-  "maxmemory_policy aof_enabled cluster_enabled";
-
-/** `run` calls the server, and returns an error as a table. Each substitute gets the words of its command as `w`. */
-const substitutes = `
+-- `run` calls the server, and returns an error as a table. Each substitute gets the words of its command as `w`.
 local run, resp, substitutes = real.pcall, 2, {}
 local function define(verbs, substitute) for verb in verbs:gmatch('%S+') do substitutes[verb] = substitute end end
 local function failed(reply) return type(reply) == 'table' and reply.err end
 local function isInteger(word) return word == '0' or (word or ''):match('^%-?[1-9]%d*$') end
 local function digits(number) return string.format('%.0f', number) end
 local function refuse(name)
-  run('SPUBLISH', '${channel}', name)
-  error({ err = 'ERR ${refusalMark}' .. name .. ',' })
+  run('SPUBLISH', settings.channel, name)
+  error({ err = 'ERR ' .. settings.refusalMark .. name .. ',' })
 end
 
 local units = { EX = 1000, PX = 1, EXAT = 1000, PXAT = 1, SETEX = 1000, PSETEX = 1,
@@ -41,12 +31,12 @@ local units = { EX = 1000, PX = 1, EXAT = 1000, PXAT = 1, SETEX = 1000, PSETEX =
 local function deadline(unit, amount, least)
   if not isInteger(amount) or tonumber(amount) < least then return nil end
   local at = amount * units[unit] + (unit:sub(-2) == 'AT' and 0 or now)
-  if math.abs(at) + ${offsetMs} >= 2 ^ 63 then return nil end
-  return at <= now and '1' or digits(at + ${offsetMs})
+  if math.abs(at) + settings.offsetMs >= 2 ^ 63 then return nil end
+  return at <= now and '1' or digits(at + settings.offsetMs)
 end
 local function announce(reply, key, name)
   local at = not failed(reply) and run('PEXPIRETIME', key)
-  if at and at > 0 then run('SPUBLISH', '${channel}', digits(at - ${offsetMs}) .. ' ' .. (name or key)) end
+  if at and at > 0 then run('SPUBLISH', settings.channel, digits(at - settings.offsetMs) .. ' ' .. (name or key)) end
   return reply
 end
 define('SET GETEX', function(w)
@@ -61,7 +51,7 @@ define('SET GETEX', function(w)
   end
   local at = unit and deadline(unit, w[found[#found] + 1], 1)
   if not at then return run(unpack(w)) end
-  for _, i in ipairs(found) do w[i], w[i + 1] = 'PXAT', at end
+  for _, index in ipairs(found) do w[index], w[index + 1] = 'PXAT', at end
   return announce(run(unpack(w)), w[2])
 end)
 define('SETEX PSETEX', function(w)
@@ -77,7 +67,7 @@ define('COPY', function(w) return announce(run(unpack(w)), w[2], w[3]) end)
 define('TTL PTTL EXPIRETIME PEXPIRETIME', function(w)
   local at = run('PEXPIRETIME', unpack(w, 2))
   if failed(at) or at < 0 then return at end
-  local ms = math.max(0, at - ${offsetMs} - (w[1]:match('TTL') and now or 0))
+  local ms = math.max(0, at - settings.offsetMs - (w[1]:match('TTL') and now or 0))
   return w[1]:match('^P') and ms or math.floor((ms + 500) / 1000)
 end)
 define('TIME', function(w)
@@ -136,9 +126,9 @@ local function stampRead(w)
   end
   for at = i + 1, (i + #w) / 2 do stamp(w[at], group, 0) end
 end
-define('${stampVerb}', stampRead)
+define(settings.stampVerb, stampRead)
 define('XREADGROUP XINFO', function(w)
-  for _, form in ipairs({ ${idleForms.map((form) => `'${form}'`)} }) do
+  for _, form in ipairs(settings.idleForms) do
     if table.concat(w, ' '):upper():match(form) then refuse('a form of ' .. w[1] .. ' that reads idle times') end
   end
   local reply = run(unpack(w))
@@ -266,19 +256,22 @@ define('PUBSUB', function(w)
   if subject == 'SHARDCHANNELS' then refuse('PUBSUB ' .. subject) end
   return subject == 'CHANNELS' and listOf(reply) or reply
 end)
+-- The other fields of INFO are measurements, or differ between two starts of the server.
+local infoFields = ' redis_version valkey_version server_name redis_mode server_mode loading role connected_slaves' ..
+  ' maxmemory maxmemory_policy aof_enabled cluster_enabled '
 local figures = { used_memory = '1048576', used_memory_human = '1.00M', connected_clients = '1' }
 define('INFO', function(w)
   local reply = run(unpack(w))
-  local text = (reply.verbatim_string or { string = reply }).string:gsub('([^\\n:]+):[^\\n]*\\n', function(field)
-    if figures[field] then return field .. ':' .. figures[field] .. '\\r\\n' end
-    return not (' ${infoFields} '):find(' ' .. field .. ' ', 1, true) and ''
+  local text = (reply.verbatim_string or { string = reply }).string:gsub('([^\n:]+):[^\n]*\n', function(field)
+    if figures[field] then return field .. ':' .. figures[field] .. '\r\n' end
+    return not infoFields:find(' ' .. field .. ' ', 1, true) and ''
   end)
   return resp == 2 and text or { verbatim_string = { format = 'txt', string = text } }
 end)
 
 local function pcall_(...)
   local verb = string.upper(tostring((...)))
-  if type((...)) ~= 'string' or (' ${[...exactCommands].join(" ")} '):find(' ' .. verb .. ' ', 1, true) then
+  if type((...)) ~= 'string' or settings.exactCommands:find(' ' .. verb .. ' ', 1, true) then
     return run(...)
   end
   local w = { ... }
@@ -303,29 +296,4 @@ local function refusing(name)
   return setmetatable({}, { __index = use, __call = use })
 end
 local api = setmetatable({ call = call, pcall = pcall_, setresp = setresp }, { __index = real })
-return api, api, refusing('os'), refusing('_G'), refusing('load'), refusing('loadstring')`;
-
-/**
- * Takes the virtual time in µs and a seed from the end of `ARGV`. It hides the globals that lead to the real clock. It
- * is one line, so that the lines of the script keep their numbers.
- */
-export const prelude: string = `local redis, server, os, _G, load, loadstring = (function(real)
-math.randomseed(tonumber(table.remove(ARGV)))
-local nowUs = tonumber(table.remove(ARGV))
-local now = math.floor(nowUs / 1000)
-${substitutes}
-end)(redis);`.replace(/(\n\s*(-- .*)?)+/g, " ");
-
-/** Runs the command in `ARGV`. The server converts the reply for RESP2. In RESP3, a null would end a list of `SORT`. */
-export const oneCommand: string = `redis.setresp(ARGV[1]:upper():match('^SORT') and 2 or 3)
-return redis.pcall(unpack(ARGV))`;
-
-/** Deletes the key `ARGV[1]` wherever its deadline is `ARGV[2]`, and sends the notifications `ARGV[3]` of an expiry. */
-export const expire: string = `local key, flags = ARGV[1], ARGV[3]
-for db in redis.call('INFO', 'keyspace'):gmatch('db(%d+):') do
-  redis.call('SELECT', db)
-  if redis.call('PEXPIRETIME', key) == tonumber(ARGV[2]) and redis.call('DEL', key) and flags:find('[xA]') then
-    if flags:find('K') then redis.call('PUBLISH', '__keyspace@' .. db .. '__:' .. key, 'expired') end
-    if flags:find('E') then redis.call('PUBLISH', '__keyevent@' .. db .. '__:expired', key) end
-  end
-end`;
+return api, api, refusing('os'), refusing('_G'), refusing('load'), refusing('loadstring')
