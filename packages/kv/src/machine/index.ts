@@ -3,12 +3,13 @@
 export { userById } from "./access/forbidden.ts";
 export {
   aliasedSession,
+  changedAcquisitionOf,
+  closedSessionOf,
   denial,
   heldDenial,
   isLimited,
   isNarrowed,
   proposalDenial,
-  targetOf,
   userOf,
 } from "./access/permissions.ts";
 export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";

@@ -63,7 +63,10 @@ export function withdrawUrl({ local }: AssembledNode, parts: NodeParts, ports: U
   const check = (): void => {
     if (isStarted || !host.store.etcdUrls.has(node)) return;
     isStarted = true;
-    ports.clock.defer(() => void closed.then(publishUrl(parts, ports, "", execute)));
+    ports.clock.defer(() => {
+      const cancel = publishUrl(parts, ports, "", execute);
+      void closed.then(cancel);
+    });
   };
   host.observe({ applied: check, restored: check });
   check();

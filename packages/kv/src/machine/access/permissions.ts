@@ -73,24 +73,29 @@ export function proposalDenial(state: StoreState, user: User, proposal: Proposal
   const lacking =
     denial(state, user, origin.kind === "session" ? [{ kind: "own", session: origin.session }] : []) ??
     denial(state, user, typeof rule === "string" ? rule : rule(command));
-  const target = lacking === undefined ? targetOf(state, proposal) : undefined;
-  if (target === undefined) return lacking;
-  // A command needs permission for everything that it changes, even if it does not name it. Only a user who waits for
-  // leases may always stop waiting, because that takes nothing from anyone.
-  if ("keys" in target) return heldDenial(user, target, "close");
-  return command.kind === "cancelAcquire" && !target.claimed
-    ? undefined
-    : denial(state, user, target.names.map(mayWrite));
+  if (lacking !== undefined) return lacking;
+  // A command needs permission for everything that it changes, even if it does not name it.
+  const session = closedSessionOf(state, command);
+  if (session !== undefined) return heldDenial(user, session, "close");
+  const acquisition = changedAcquisitionOf(state, proposal);
+  if (acquisition === undefined) return undefined;
+  // A user who waits for leases may always stop waiting, because that takes nothing from anyone.
+  if (command.kind === "cancelAcquire" && !acquisition.claimed) return undefined;
+  return denial(state, user, acquisition.names.map(mayWrite));
 }
 
-/** Returns the existing session that a command ends, or the sender's acquisition that it ends or changes. */
-export function targetOf(
-  state: StoreState,
-  { origin, command }: Proposal,
-): SessionState | Acquisition | undefined {
+/** Returns the existing session that a command ends. */
+export function closedSessionOf(state: StoreState, command: Command): SessionState | undefined {
   if (command.kind === "closeSession" || command.kind === "forceCloseSession")
     return state.sessions.get(command.session);
-  if (command.kind === "closeAliasedSession") return aliasedSession(state, command.alias);
+  return command.kind === "closeAliasedSession" ? aliasedSession(state, command.alias) : undefined;
+}
+
+/** Returns the sender's acquisition that a command ends or changes. */
+export function changedAcquisitionOf(
+  state: StoreState,
+  { origin, command }: Proposal,
+): Acquisition | undefined {
   if (origin.kind !== "session") return undefined;
   if (command.kind === "cancelAcquire")
     return state.sessions.get(origin.session)?.acquisitions.get(command.sequence);

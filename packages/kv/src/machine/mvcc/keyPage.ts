@@ -140,11 +140,15 @@ function isPackable(record: PairRecord): boolean {
 /** Appends the record to `scratch`. */
 function pack(record: PairRecord): void {
   const offset = scratch.length;
-  for (let shift = -16; shift < 32; shift += 8) scratch.byte(shift < 0 ? 0 : record.hash >> shift);
+  // The size is not known yet.
+  scratch.byte(0);
+  scratch.byte(0);
+  for (let shift = 0; shift < 32; shift += 8) scratch.byte(record.hash >> shift);
   scratch.byteString(record.key);
   writeRecord(scratch, record);
-  scratch.bytes[offset] = scratch.length - offset;
-  scratch.bytes[offset + 1] = (scratch.length - offset) >> 8;
+  const size = scratch.length - offset;
+  scratch.bytes[offset] = size;
+  scratch.bytes[offset + 1] = size >> 8;
 }
 
 function packedBytesAt({ items, buffer }: KeyPage, at: number): number {

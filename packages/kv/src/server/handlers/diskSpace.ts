@@ -7,7 +7,7 @@
 import { QuorateError } from "@quorate/base";
 import type { Proposal } from "@quorate/protocol";
 import { hasQuorum, type LowDisk, type NodeStatus, nodeIdOf, type RaftNode } from "@quorate/raft";
-import { type StoreState, targetOf } from "../../machine/index.ts";
+import { changedAcquisitionOf, closedSessionOf, type StoreState } from "../../machine/index.ts";
 import { traitsOf } from "../costs/table.ts";
 
 /** A larger proposal is refused even if it adds nothing to the store, because it makes the log grow. */
@@ -33,7 +33,9 @@ export function diskRefusal(
   const { finishes, growth: growthOf } = traitsOf(command.kind);
   const exhausted = lowDisks.filter(({ level }) => level === "exhausted");
   if (exhausted.length > 0 && !hasQuorumWithout(node.status(), exhausted)) {
-    const target = finishes ? targetOf(store, proposal) : undefined;
+    const target = finishes
+      ? (closedSessionOf(store, command) ?? changedAcquisitionOf(store, proposal))
+      : undefined;
     const attempts = (target && finishingAttempts.get(target)) ?? 0;
     if (target === undefined || attempts >= maxFinishingAttempts)
       return new QuorateError("QUOTA_EXCEEDED", refusalMessage("all writes", exhausted, lastRemedy));
