@@ -327,7 +327,7 @@ const results = examples<CommandResult>({
   tooLarge: [{ reason: "r" }],
   limitsSet: [{ limits }],
   done: [{ revision }],
-  rejected: [{ reason: "compacted", revision }],
+  rejected: [{ reason: "compacted", bound: revision }],
   nothing: [{}],
   leaseGranted: [{ term }],
   leaseQueued: [{ ahead: 2 }, { ahead: 2, follows: 5 }],

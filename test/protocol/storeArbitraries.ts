@@ -214,7 +214,7 @@ export function storeResults(
     fc.record({
       kind: fc.constant("rejected" as const),
       reason: fc.constantFrom(...rejectionReasons),
-      revision: naturals,
+      bound: naturals,
     }),
     fc.record({ kind: fc.constant("tooLarge" as const), reason: fc.string() }),
     fc.record({

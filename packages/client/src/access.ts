@@ -18,7 +18,7 @@ import type { RequestOptions } from "./api/types.ts";
 import { refusePattern } from "./encoding.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
-import { unexpected, type Writer } from "./session/writer.ts";
+import { errorOfResult, type Writer } from "./session/writer.ts";
 
 interface AccessPorts extends RequestPorts {
   readonly writer: Writer;
@@ -127,7 +127,7 @@ async function change(
   const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
     ports.writer.execute(command, context),
   );
-  if (result.kind !== "accessChanged") throw unexpected(result, earlierUnanswered);
+  if (result.kind !== "accessChanged") throw errorOfResult(result, earlierUnanswered);
   return result.id;
 }
 

@@ -43,7 +43,7 @@ import {
   type SuccessBody,
   unexpectedResponse,
 } from "./rpc/retry.ts";
-import { executedOf, unexpected, type Writer } from "./session/writer.ts";
+import { errorOfResult, executedOf, type Writer } from "./session/writer.ts";
 
 const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
@@ -172,7 +172,7 @@ async function closeSession(
       retryable: true,
       outcome: reply.earlierUnanswered ? "unknown" : "none",
     });
-  if (result.kind !== "sessionClosed") throw unexpected(result, reply.earlierUnanswered);
+  if (result.kind !== "sessionClosed") throw errorOfResult(result, reply.earlierUnanswered);
   return result.existed || reply.earlierUnanswered;
 }
 
@@ -269,7 +269,7 @@ export function maintenanceMethods(ports: RequestPorts & { readonly writer: Writ
       ports.writer.execute(command, call),
     );
     if (result.kind === expected) return result as never;
-    throw unexpected(result, earlierUnanswered);
+    throw errorOfResult(result, earlierUnanswered);
   }
   return {
     async compact(revision, given = {}) {

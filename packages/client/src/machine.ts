@@ -31,7 +31,7 @@ import { losslessJson, requireShallowJson } from "./json.ts";
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
 import { checkOptions } from "./options.ts";
 import { awaitingChanges, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
-import { unexpected } from "./session/writer.ts";
+import { errorOfResult } from "./session/writer.ts";
 
 /** Makes a definition a type error if `apply` can only return values that are not JSON. */
 type JsonResult<Result> = [Result] extends [never]
@@ -168,7 +168,7 @@ function dataOf(
   outcome: Outcome,
   earlierUnanswered = false,
 ): Uint8Array {
-  if (result.kind !== "machineResult") throw unexpected(result, earlierUnanswered);
+  if (result.kind !== "machineResult") throw errorOfResult(result, earlierUnanswered);
   if (!result.failed) return result.data;
   const message = `The machine "${name}" failed: ${decoder.decode(result.data)}`;
   throw new QuorateError("STATE_MACHINE_FAILED", message, { outcome });

@@ -7,7 +7,7 @@ import type { QueueRequests } from "./recipes/queue/context.ts";
 import { type CallContext, callOptions } from "./rpc/context.ts";
 import { runCall, unexpectedResponse } from "./rpc/retry.ts";
 import type { SessionWriter } from "./session/sessionWriter.ts";
-import { unexpected } from "./session/writer.ts";
+import { errorOfResult } from "./session/writer.ts";
 
 const reading = { target: "leader", resend: "always", hasEffect: false } as const;
 
@@ -25,7 +25,7 @@ export function queueRequests(ports: WritePorts, sessions: SessionWriter | undef
     async execute(command, expected, options) {
       const { result, earlierUnanswered, clusterId } = await executeFenced(ports, command, options);
       if (result.kind === expected) return { clusterId, ...result } as never;
-      throw fullError(command, result) ?? unexpected(result, earlierUnanswered);
+      throw fullError(command, result) ?? errorOfResult(result, earlierUnanswered);
     },
     async request(request, expected, options) {
       const { body } = await (request.kind === "awaitMessages"

@@ -37,7 +37,7 @@ describe("an aliased session", () => {
         compares: [{ kind: "alias", key: "k", operator: "=", alias: wanted }],
       });
     expect(run(alias + 1n)).toMatchObject({ succeeded: false });
-    expect(run(alias)).toEqual({ kind: "rejected", reason: "aliasNotFound", revision: 1 });
+    expect(run(alias)).toEqual({ kind: "rejected", reason: "aliasNotFound", bound: 1 });
   });
 
   it("keeps a key only if a put asks for it", () => {

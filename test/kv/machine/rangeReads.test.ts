@@ -139,7 +139,7 @@ it("compaction keeps reads at its revision and the changes of that revision, als
   expect(log.run(txn({ ...list, revision: 2 }))).toEqual({
     kind: "rejected",
     reason: "compacted",
-    revision: 3,
+    bound: 3,
   });
   for (const state of [log.state, restoredCopy(log.state)]) {
     expect([2, 3].map((revision) => revisionStatus(state, revision).kind)).toEqual(["compacted", "kept"]);

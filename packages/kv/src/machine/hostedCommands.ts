@@ -21,7 +21,7 @@ export function runMachineCommand(
 ): CommandResult {
   const { state, index, sender } = context;
   const lowest = minVersion ?? state.machines.get(name)?.version ?? 1;
-  if (version < lowest) return rejected({ revision: lowest }, "outdatedMachine");
+  if (version < lowest) return rejected("outdatedMachine", lowest);
   const refusal = responseRefusal(context, maxResultBytes);
   if (refusal !== undefined) return refusal;
   const { session = 0, sequence = 0 } = sender ?? {};

@@ -27,9 +27,9 @@ export const maintenanceHandlers: Handlers<"startRevision" | "compact" | "raiseR
  * automatic compaction runs.
  */
 function compact(state: StoreState, revision: number): CommandResult {
-  if (revision > state.revision) return rejected(state, "futureRevision");
+  if (revision > state.revision) return rejected("futureRevision", state.revision);
   if (revision <= state.compactRevision)
-    return rejected({ revision: Math.max(state.compactRevision, state.history.oldestRevision) }, "compacted");
+    return rejected("compacted", Math.max(state.compactRevision, state.history.oldestRevision));
   state.compactRevision = revision;
   // Keep the changes of `revision` itself, because a watch that starts at that revision needs them.
   compactThrough(state.history, revision - 1);

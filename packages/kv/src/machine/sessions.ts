@@ -55,7 +55,7 @@ export const sessionHandlers: Handlers<Exclude<keyof typeof sessionCommands, "en
   },
   openAliasedSession: (context, { ttlMs, alias }) =>
     context.state.aliases.has(alias)
-      ? rejected(context.state, "aliasExists")
+      ? rejected("aliasExists", context.state.revision)
       : openSession(context, ttlMs, { alias }),
   closeAliasedSession: (context, { alias }) => closeAliasedSession(context, alias),
   expireSession,
@@ -106,7 +106,7 @@ function closeSession(context: ApplyContext, session: number): CommandResult {
 
 function closeAliasedSession(context: ApplyContext, alias: bigint): CommandResult {
   const session = context.state.aliases.get(alias);
-  if (session === undefined) return rejected(context.state, "aliasNotFound");
+  if (session === undefined) return rejected("aliasNotFound", context.state.revision);
   endSessions(context, [session], "closed");
   return { kind: "done", revision: context.state.revision };
 }

@@ -206,14 +206,17 @@ function refusalOf(plan: Plan): CommandResult | undefined {
 }
 
 function putRejection(state: StoreState, op: OpOf<"put">): CommandResult | undefined {
-  if ((op.keepValue || op.keepSession) && !state.pairs.has(op.key)) return rejected(state, "keyNotFound");
-  return op.alias === undefined || state.aliases.has(op.alias) ? undefined : rejected(state, "aliasNotFound");
+  if ((op.keepValue || op.keepSession) && !state.pairs.has(op.key))
+    return rejected("keyNotFound", state.revision);
+  return op.alias === undefined || state.aliases.has(op.alias)
+    ? undefined
+    : rejected("aliasNotFound", state.revision);
 }
 
 function revisionRejection(state: StoreState, revision: number): CommandResult | undefined {
   const status = revisionStatus(state, revision);
-  if (status.kind === "compacted") return rejected({ revision: status.oldestRevision }, "compacted");
-  return status.kind === "future" ? rejected(state, "futureRevision") : undefined;
+  if (status.kind === "compacted") return rejected("compacted", status.oldestRevision);
+  return status.kind === "future" ? rejected("futureRevision", state.revision) : undefined;
 }
 
 function selectBranch(plan: Plan, { compares, onSuccess, onFailure }: Transaction): Branch {

@@ -155,10 +155,10 @@ export const resultField = union({
   rejected: {
     reason: oneOf(rejectionReasons),
     /**
-     * If `reason` is `compacted`, this is the oldest readable revision. If it is `outdatedMachine`, this is the
-     * machine's lowest accepted version. For other reasons, it is the store revision.
+     * What the command has to stay within: the oldest readable revision for `compacted`, the machine's lowest accepted
+     * version for `outdatedMachine`, and otherwise the store's revision.
      */
-    revision: nonNegative,
+    bound: nonNegative,
   },
   sessionOpened: { session: positive },
   /** `existed` is false if the session had already ended. */
