@@ -89,7 +89,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
 const folderOrder: Readonly<Record<string, string>> = {
   "cli/src": "lease node sim cluster commands demo",
   "cli/src/commands": "cert import",
-  "client/src": "api supervision fencing rpc session lease kv recipes metrics",
+  "client/src": "api encoding supervision fencing rpc session lease kv recipes metrics",
   "client/src/recipes": "group queue schedule shards",
   "etcd/src": "wire services server",
   "kv/src": "machine server",
@@ -140,7 +140,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/iterators.ts",
       "packages/client/src/json.ts",
       "packages/client/src/options.ts",
-      "packages/client/src/encoding.ts",
+      "packages/client/src/encoding/",
       "packages/client/src/fencing/term.ts",
       "packages/client/src/session/deadline.ts",
       "packages/client/src/lease/options.ts",

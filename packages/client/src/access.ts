@@ -15,7 +15,7 @@ import {
 import { hashSecret } from "@quorate/transport/client";
 import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
 import type { RequestOptions } from "./api/types.ts";
-import { refusePattern } from "./encoding.ts";
+import { refusePattern } from "./encoding/keys.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { errorOfResult, type Writer } from "./session/writer.ts";

@@ -31,7 +31,7 @@ import type {
   TransferResult,
 } from "./api/cluster.ts";
 import type { RequestOptions } from "./api/types.ts";
-import { requireRevision } from "./encoding.ts";
+import { requireRevision } from "./encoding/lists.ts";
 import { checkOptions } from "./options.ts";
 import type { BoundOptions } from "./rpc/context.ts";
 import {

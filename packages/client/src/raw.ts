@@ -8,7 +8,7 @@ import {
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
-import { prefixBytes } from "./encoding.ts";
+import { prefixBytes } from "./encoding/keys.ts";
 import { type RequestPorts, runCall, type SuccessBody, unexpectedResponse } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
 import type { Writer } from "./session/writer.ts";

@@ -21,7 +21,8 @@ import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protoc
 import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
-import { copyKey, formatKey, keyBytes, prefixBytes, refusingConversion, refusingPairs } from "../encoding.ts";
+import { refusingConversion, refusingPairs } from "../encoding/habits.ts";
+import { copyKey, formatKey, keyBytes, prefixBytes } from "../encoding/keys.ts";
 import { deepFreeze } from "../json.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";

@@ -44,16 +44,10 @@ import type {
   TxnTouch,
 } from "../api/kv.ts";
 import type { Fence, Key, KeySet, Value } from "../api/types.ts";
-import {
-  encodeValue,
-  keyBytes,
-  keyTtl,
-  keyValueOf,
-  rangeOf,
-  refusingPairs,
-  requireListOptions,
-  selectionOf,
-} from "../encoding.ts";
+import { refusingPairs } from "../encoding/habits.ts";
+import { keyBytes, keyTtl, rangeOf } from "../encoding/keys.ts";
+import { requireListOptions, selectionOf } from "../encoding/lists.ts";
+import { encodeValue, keyValueOf } from "../encoding/values.ts";
 import { leaseRefOf } from "../lease/fencedCalls.ts";
 import { anyNumber, fence as fenceOption, filters } from "../options.ts";
 

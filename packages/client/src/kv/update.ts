@@ -12,7 +12,8 @@ import {
 } from "@quorate/base";
 import type { KeyValueStore, PutOptions, UnconditionalPutOptions, Updated, Updater } from "../api/kv.ts";
 import type { Key, KeyValue, Value } from "../api/types.ts";
-import { copyKey, decodeValue, formatKey, keyBytes } from "../encoding.ts";
+import { copyKey, formatKey, keyBytes } from "../encoding/keys.ts";
+import { decodeValue } from "../encoding/values.ts";
 import { ConflictError } from "../errors.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 

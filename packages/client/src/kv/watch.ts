@@ -34,7 +34,9 @@ import {
 } from "@quorate/protocol";
 import type { KeySet } from "../api/types.ts";
 import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
-import { keyValueOf, rangeOf, refusingEventNames } from "../encoding.ts";
+import { refusingEventNames } from "../encoding/habits.ts";
+import { rangeOf } from "../encoding/keys.ts";
+import { keyValueOf } from "../encoding/values.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import type { Connection } from "../rpc/connection.ts";

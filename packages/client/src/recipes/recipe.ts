@@ -15,7 +15,7 @@ import { recipeSeparator } from "@quorate/protocol";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease } from "../api/lease.ts";
 import type { FencedOptions, RequestOptions } from "../api/types.ts";
-import { keyBytes } from "../encoding.ts";
+import { keyBytes } from "../encoding/keys.ts";
 import type { RecipeLeaseStore } from "../lease/options.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";

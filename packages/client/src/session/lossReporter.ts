@@ -17,7 +17,7 @@ import {
   textOfByteString,
 } from "@quorate/protocol";
 import type { SessionLostEvent } from "../api/cluster.ts";
-import { formatKey } from "../encoding.ts";
+import { formatKey } from "../encoding/keys.ts";
 import type { Warn } from "../supervision/warnings.ts";
 
 /** How long `health()` warns about a lost session. The warning stays longer while `#missing` contains any key. */

@@ -11,7 +11,7 @@ import {
 } from "@quorate/protocol";
 import type { QueueOptions } from "../../api/queue.ts";
 import type { FencedOptions, RequestOptions } from "../../api/types.ts";
-import { refusingNames } from "../../encoding.ts";
+import { refusingNames } from "../../encoding/habits.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
 import type { RecipePorts } from "../recipe.ts";
 import type { DroppedSends } from "./droppedSends.ts";

@@ -17,7 +17,7 @@ import {
 import type { LeaseCheck } from "../../api/lease.ts";
 import type { DelayOptions, NackOptions, QueueMessage } from "../../api/queue.ts";
 import type { RequestOptions } from "../../api/types.ts";
-import { decodeValue } from "../../encoding.ts";
+import { decodeValue } from "../../encoding/values.ts";
 import { LeaseLostError, type LossReason } from "../../errors.ts";
 import { StaleTermError } from "../../fencing/term.ts";
 import { checkOptions } from "../../options.ts";

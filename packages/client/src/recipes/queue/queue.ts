@@ -31,7 +31,9 @@ import type {
   SentMessage,
 } from "../../api/queue.ts";
 import type { FencedOptions, LimitOptions, RequestOptions, Value } from "../../api/types.ts";
-import { decodeValue, encodeValue, keyBytes, refusingNames } from "../../encoding.ts";
+import { refusingNames } from "../../encoding/habits.ts";
+import { keyBytes } from "../../encoding/keys.ts";
+import { decodeValue, encodeValue } from "../../encoding/values.ts";
 import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
 import { CloseHooks, type RecipePorts, requireRecipeName } from "../recipe.ts";

@@ -5,7 +5,7 @@ import type { StoredRun } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ScheduleRun } from "../../api/schedule.ts";
 import type { Value } from "../../api/types.ts";
-import { copyValue, encodeValue } from "../../encoding.ts";
+import { copyValue, encodeValue } from "../../encoding/values.ts";
 import { checkOptions } from "../../options.ts";
 import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.ts";
 import { innocentAfterMs, maxCrashes, waitAfterCrash } from "../../supervision/crashRule.ts";

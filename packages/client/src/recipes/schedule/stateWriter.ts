@@ -26,7 +26,7 @@ import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
 import type { RequestOptions, Value } from "../../api/types.ts";
-import { copyValue, encodeValue } from "../../encoding.ts";
+import { copyValue, encodeValue } from "../../encoding/values.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { withStartLimit } from "../../supervision/startLimit.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";

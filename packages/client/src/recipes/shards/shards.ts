@@ -5,7 +5,7 @@ import { maxLeaseCapacity } from "@quorate/protocol";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { FencedOptions, RequestOptions } from "../../api/types.ts";
-import { encodeValue } from "../../encoding.ts";
+import { encodeValue } from "../../encoding/values.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, maxShardsPerWorker } from "../../options.ts";

@@ -1,0 +1,67 @@
+/** Validates the options of a list, and encodes its cursor. */
+import { invalidArgument, showValue } from "@quorate/base";
+import {
+  type ByteString,
+  byteStringOf,
+  bytesOf,
+  isKey,
+  type KeyRange,
+  keyAfter,
+  revisionFilters,
+  type Selection,
+  sortTargets,
+} from "@quorate/protocol";
+import type { ListSelection } from "../api/kv.ts";
+
+export type Order = "ascending" | "descending";
+
+const ascendingMark = "\x01a";
+const descendingMark = "\x01d";
+
+/** Validates list options, so that a typo does not silently select the opposite behaviour. */
+export function requireListOptions(order: unknown, keysOnly: unknown): void {
+  if (order !== "ascending" && order !== "descending")
+    throw invalidArgument(`order must be "ascending" or "descending", not ${showValue(order)}.`);
+  if (typeof keysOnly === "boolean") return;
+  throw invalidArgument(`keysOnly must be true or false, not ${showValue(keysOnly)}.`);
+}
+
+export function requireRevision(name: string, revision: number): number {
+  if (Number.isSafeInteger(revision) && revision >= 1) return revision;
+  throw invalidArgument(`${name} is ${showValue(revision)}; it must be a positive integer.`);
+}
+
+/** Validates the sort target and the filters of a list. */
+export function selectionOf(options: ListSelection): Selection {
+  const { sortBy = "key" } = options;
+  if (sortBy !== "key" && !sortTargets.includes(sortBy))
+    throw invalidArgument(`sortBy must be one of key, ${sortTargets.join(", ")}, not ${showValue(sortBy)}.`);
+  const filters = revisionFilters.flatMap((name) =>
+    options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]],
+  );
+  return { ...(sortBy !== "key" && { sortBy }), ...Object.fromEntries(filters) };
+}
+
+/** Encodes the cluster id, order and last key in base64url. Any node of that cluster can serve the next page. */
+export function cursorAfter(lastKey: ByteString, order: Order, clusterId: string): string {
+  const mark = order === "ascending" ? ascendingMark : descendingMark;
+  return Buffer.from(bytesOf(clusterId + mark + lastKey)).toString("base64url");
+}
+
+/** Returns the part of `range` that follows `cursor`, and the cluster that issued the cursor. */
+export function rangeFrom(
+  range: KeyRange,
+  cursor: string,
+  order: Order,
+): { readonly range: KeyRange; readonly clusterId: string } {
+  const mark = order === "ascending" ? ascendingMark : descendingMark;
+  const bytes = /^[A-Za-z0-9_-]+$/.test(cursor) ? byteStringOf(Buffer.from(cursor, "base64url")) : "";
+  const clusterId = /^[0-9a-f]*/.exec(bytes)?.[0] ?? "";
+  const lastKey = bytes.slice(clusterId.length + mark.length);
+  const isInRange = lastKey >= range.from && (range.to === "" || lastKey < range.to);
+  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange)
+    throw invalidArgument("Invalid cursor. Use a cursor from a list call with the same keys and order.");
+  const rest =
+    order === "ascending" ? { from: keyAfter(lastKey), to: range.to } : { from: range.from, to: lastKey };
+  return { range: rest, clusterId };
+}
