@@ -99,13 +99,27 @@ const renamed: Readonly<Record<string, string>> = {
 };
 
 function flagRows(): string[] {
-  const derived = settings.flatMap(({ path, schema: { setting } }) => {
+  const fields = settings.flatMap(({ path, schema: { setting } }) => {
     const name = path.join(".");
     const field = renamed[name] ?? name;
-    if (configFields.entries[field.split(".")[0] as string] === undefined) return [];
-    const about = setting?.help || described.get(name) || `See ${guides[path[0]]}`;
-    return [row(code(setting?.flag), code(field), withGuide(name, about))];
+    return configFields.entries[field.split(".")[0] as string] === undefined
+      ? []
+      : [{ name, field, setting }];
   });
+  const derived = fields.flatMap(({ name, field, setting }) => {
+    if (setting?.flag === undefined) return [];
+    return [
+      row(code(setting.flag), code(field), withGuide(name, setting.help || (described.get(name) ?? ""))),
+    ];
+  });
+  const withoutFlag = fields
+    .filter(({ setting }) => setting?.flag === undefined)
+    .map(({ field }) => code(field));
+  const rest = row(
+    "",
+    withoutFlag.join(", "),
+    `See [Options](options.md#joinoptions) and ${guides.autopilot}`,
+  );
   const own = (["leave-on-stop", "log-level", "config"] as const).map((name) => {
     const { value, about } = optionTable[name];
     const field = name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
@@ -115,7 +129,7 @@ function flagRows(): string[] {
       about,
     );
   });
-  return [...derived, ...own].map((line) =>
+  return [...derived, ...own, rest].map((line) =>
     line.replace(/(?<=\| )[a-z](?=[^|]*\|$)(?!s:|ebug)/, (first) => first.toUpperCase()),
   );
 }
