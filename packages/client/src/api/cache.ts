@@ -26,6 +26,8 @@ export interface CacheChange<T> {
  * unreachable, `revision` falls behind the store's current revision. After a compaction or a restore, the cache reloads
  * and reports the differences to its `onChange` listeners.
  *
+ * The copy can lag behind even this client's own writes. To read those, first await `waitFor()`.
+ *
  * All readers share the cached values, so objects and arrays are deeply frozen. Bytes cannot be frozen, so each reader
  * gets a copy. Once the cache has failed or is closed, reads throw instead of returning outdated data.
  */
@@ -55,7 +57,7 @@ export interface KeyValueCache<T = unknown> extends Iterable<[string, T]>, Async
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
   /**
    * Resolves when the cache has every write that was acknowledged before the call, to any client. This takes up to two
-   * reads. Rejects with `TIMED_OUT` if the timeout elapses first.
+   * reads of the whole prefix on the node. Rejects with `TIMED_OUT` if the timeout elapses first.
    */
   waitFor(options?: RequestOptions): Promise<void>;
   /** Resolves when the cache has reached a revision, such as that of your own `put`. This sends no request. */

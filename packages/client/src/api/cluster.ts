@@ -232,9 +232,10 @@ export interface StoreSnapshot {
 export interface Namespace {
   /**
    * Returns a view that adds `prefix` to every key, lease name and recipe name. The names in returned entries, events
-   * and `LeaseInfo` objects omit the prefix. The `name` of an acquired `Lease` includes the prefix, so that the lease
-   * can also fence resources outside the namespace. Throws `INVALID_ARGUMENT` unless the prefix ends with a separator,
-   * as `tenant1/` does. A separator is any character other than a letter or digit.
+   * and `LeaseInfo` objects omit the prefix. The `name` of a handle, such as a `Lock` or a `Queue`, includes it. So
+   * does that of an acquired `Lease`, so that the lease can also fence resources outside the namespace. Throws
+   * `INVALID_ARGUMENT` unless the prefix ends with a separator, as `tenant1/` does. A separator is any character other
+   * than a letter or digit.
    */
   namespace(prefix: string): Namespace;
   readonly kv: KeyValueStore;
@@ -324,6 +325,9 @@ export interface Namespace {
   /**
    * Runs `work` and stores its result under `key`. For `retentionMs`, later calls with that key return the stored
    * result. If the process dies after the work but before the result is stored, the next call runs it again.
+   *
+   * The result is stored under `quorate/once/` followed by the namespace and `key`. To run the work again, delete that
+   * record outside any namespace. Deleting `key` itself does not do that.
    *
    * As an idempotency key, use `lease.name`, because other namespaces can have the same `key`. It is the same in every
    * run of the work, also after `retentionMs` or a restore from a backup.

@@ -40,7 +40,7 @@ export interface LeaseOptions extends RequestOptions {
    * `sessionTtlMs`, the client opens a dedicated session, which is a separate session for this lease alone.
    *
    * The TTL does not limit how long the lease is held, because the client renews it until it is released. To hold it
-   * for at most `ttlMs`, also set `renewIntervalMs: Infinity`.
+   * for at most `ttlMs`, also set `renewIntervalMs: Infinity`. Closing the client still releases it.
    *
    * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can end such
    * a lease.
