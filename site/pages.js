@@ -95,13 +95,20 @@ function withSiteLinks(markdown, path) {
   return markdown.replace(codeOrLink, (code, link) => (link ? `](${linkFrom(path, link)})` : code));
 }
 
+function exampleOf(path, heading) {
+  const [, section = ""] = read(path).split(`# ${heading}\n`);
+  const example = /^```[jt]s[\s\S]*?^```/m.exec(section);
+  if (example === null) throw new Error(`${path} has no program below the heading "${heading}".`);
+  return example[0];
+}
+
 /**
- * Replaces `<!-- example: PATH -->` with the first TypeScript block of that file, which the tests run, and
- * `<!-- mutants -->` with the table of mutants.
+ * Replaces `<!-- example: PATH#HEADING -->` with the first program below that heading, which the tests run,
+ * and `<!-- mutants -->` with the table of mutants.
  */
 function withIncludes(markdown) {
   return markdown
-    .replace(/<!-- example: (\S+) -->/g, (_, path) => /^```[jt]s[\s\S]*?^```/m.exec(read(path))[0])
+    .replace(/<!-- example: (\S+)#(.+) -->/g, (_, path, heading) => exampleOf(path, heading))
     .replace(mutantsMarker, () => mutantTable);
 }
 
