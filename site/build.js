@@ -14,8 +14,9 @@ cpSync(`${root}packages/node/src/dashboard/browser/icon.svg`, `${pagesFolder}/pu
 
 const guides = guideSidebar();
 guides[0].items.unshift({ text: "Overview", link: "/overview.md" });
-const sidebar = { "/": guides, ...(await writeReference()) };
+const { sidebars, properties } = await writeReference();
+const sidebar = { "/": guides, ...sidebars };
 // The configuration is loaded separately, also by `vitepress preview`.
-writePage("site.json", JSON.stringify({ base: `/${base}/`.replace(/\/+/g, "/"), sidebar }));
+writePage("site.json", JSON.stringify({ base: `/${base}/`.replace(/\/+/g, "/"), sidebar, properties }));
 await build(`${root}site`);
 console.log("The site is in site/dist/html. To view it, run `pnpm --dir site preview`.");

@@ -100,7 +100,15 @@ function purposeOf({ name, comment }) {
   return Comment.combineDisplayParts(comment.getShortSummary(true)).replaceAll("\n", " ");
 }
 
-/** Writes the pages, and returns a sidebar for each entry point. */
+/** Returns the names of a cluster's properties by their types, such as `kv` for `KeyValueStore`. */
+function clusterPropertiesOf(project) {
+  const properties = project
+    .getChildByName(["quorate", "NodeCluster"])
+    .getChildrenByKind(ReflectionKind.Property);
+  return Object.fromEntries(properties.map(({ name, type }) => [type.name, name]));
+}
+
+/** Writes the pages. Returns a sidebar for each entry point, and a cluster's properties for the search. */
 export async function writeReference() {
   const app = await Application.bootstrapWithPlugins(options);
   const { project, unexported } = await convert(app);
@@ -140,5 +148,5 @@ export async function writeReference() {
       .map((group) => ({ ...group, collapsed: group.items.length > 12 }));
     sidebars[links.get(module).link.replace("index.md", "")] = [overview, ...groups];
   }
-  return sidebars;
+  return { sidebars, properties: clusterPropertiesOf(project) };
 }

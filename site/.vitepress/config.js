@@ -1,7 +1,8 @@
 import { readFileSync } from "node:fs";
 import { defineConfig } from "vitepress";
+import { miniSearchOptions } from "./search.js";
 
-const { base, sidebar } = JSON.parse(
+const { base, sidebar, properties } = JSON.parse(
   readFileSync(new URL("../dist/pages/site.json", import.meta.url), "utf8"),
 );
 
@@ -60,17 +61,7 @@ export default defineConfig({
     outline: [2, 3],
     search: {
       provider: "local",
-      options: {
-        detailedView: true,
-        miniSearch: {
-          searchOptions: {
-            combineWith: "AND",
-            // Ranks guides above all other pages, and the start of a page above its sections.
-            boostDocument: (id, _term, { titles }) =>
-              (id.includes("/guide/") ? 3 : 1) * (titles.length ? 1 : 3),
-          },
-        },
-      },
+      options: { detailedView: true, miniSearch: miniSearchOptions(properties) },
     },
     footer: { message: "Licensed under Apache-2.0." },
   },

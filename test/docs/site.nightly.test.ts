@@ -175,6 +175,36 @@ describe("the site in Chromium", () => {
     expect(problems).toEqual([]);
   });
 
+  it("finds the API entry of a method by the way that a program calls it", async ({ skip }) => {
+    if (missing !== undefined) skip(missing);
+    const { page, problems } = await openSite(1_440);
+    await page.goto("./", { waitUntil: "networkidle" });
+    await page.getByRole("button", { name: "Search" }).click();
+    const first = page.locator("#localsearch-list > li:first-child > a");
+    for (const [query, entry] of [
+      ["kv.delete", "KeyValueStore.html#delete"],
+      ["kv.count()", "KeyValueStore.html#count"],
+      ["cluster.kv.put()", "KeyValueStore.html#put"],
+      ["deleteRange", "KeyValueStore.html#deleterange"],
+      ["lock.run", "Lock.html#run"],
+      ["queue.send", "Queue.html#send"],
+      ["message.ack", "QueueMessage.html#ack"],
+      ["tryAcquire", ".html#tryacquire"],
+      ["cluster.close", "/Cluster.html#close"],
+      ["election.lead", "Election.html#lead"],
+      ["setLimits", "Cluster.html#setlimits"],
+      ["cluster.lease.break", "LeaseStore.html#break"],
+      ["checkSafety", "checkSafety.html#checksafety"],
+      ["connect", "connect.html#connect"],
+    ] as const) {
+      await page.locator("#localsearch-input").fill(query);
+      await expect
+        .poll(() => first.getAttribute("href"), { message: query, timeout: 20_000 })
+        .toMatch(new RegExp(`^${base}api/.*${entry}$`));
+    }
+    expect(problems).toEqual([]);
+  });
+
   it.for(["light", "dark"] as const)(
     "draws legible %s diagrams on a phone",
     async (colorScheme, { skip }) => {
