@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { defineConfig } from "vitepress";
 import { miniSearchOptions } from "./search.js";
+import { labelWideTables } from "./tables.js";
 
 const { base, sidebar, properties } = JSON.parse(
   readFileSync(new URL("../dist/pages/site.json", import.meta.url), "utf8"),
@@ -30,6 +31,7 @@ export default defineConfig({
     },
     attrs: { disable: true },
     config(markdown) {
+      markdown.core.ruler.push("label-wide-tables", labelWideTables);
       const { fence } = markdown.renderer.rules;
       markdown.renderer.rules.fence = (tokens, at, ...rest) =>
         tokens[at].info === "mermaid"

@@ -240,4 +240,25 @@ describe("the site in Chromium", () => {
     }
     expect(problems).toEqual([]);
   });
+
+  it("shows every table on a phone without sideways scrolling", async ({ skip }) => {
+    if (missing !== undefined) skip(missing);
+    const { page } = await openSite(375);
+    // One page shows the tables of all pages, because loading each of them would take minutes.
+    const tables = [...pages].flatMap(([path, html]) =>
+      captures(html, /<table(.*?<\/table>)/gs).map((rest) => `<table title="${path}"${rest}`),
+    );
+    // The page's scripts would replace its content again.
+    await page.route("**/*.js", (route) => route.abort());
+    await page.goto("overview.html");
+    const shown = await page.evaluate<{ path: string; fits: boolean }[]>(`(async () => {
+      document.querySelector(".vp-doc").innerHTML = ${JSON.stringify(tables.join(""))};
+      document.body.getBoundingClientRect(); // The layout starts to load the fonts.
+      await document.fonts.ready;
+      return [...document.querySelectorAll(".vp-doc table")]
+        .map((table) => ({ path: table.title, fits: table.scrollWidth <= table.clientWidth }));
+    })()`);
+    expect(shown.length).toBeGreaterThan(100);
+    expect(shown.filter(({ fits }) => !fits).map(({ path }) => path)).toEqual([]);
+  });
 });
