@@ -13,7 +13,7 @@ const junkValues: readonly unknown[] = [
   -1,
   0.5,
   Number.NaN,
-  Number.POSITIVE_INFINITY,
+  Infinity,
   1n,
   symbol,
   "",

@@ -109,7 +109,7 @@ describe("a command under a lease", () => {
 
   it("has not ended until its process group is empty", async () => {
     const argv = shell(`(sleep 0.3; touch ${folder}/done) & exit 4`);
-    const result = await runGuarded(holding(Number.POSITIVE_INFINITY), { argv, environment, graceMs: 100 });
+    const result = await runGuarded(holding(Infinity), { argv, environment, graceMs: 100 });
     expect([result, existsSync(join(folder, "done"))]).toEqual([{ kind: "exited", code: 4 }, true]);
   });
 

@@ -142,9 +142,9 @@ describe("an acquire with an infinite TTL", () => {
       nodes.elect("b");
       return "hang up";
     };
-    const acquired = cluster.lease.acquire("x", { ttlMs: Number.POSITIVE_INFINITY });
+    const acquired = cluster.lease.acquire("x", { ttlMs: Infinity });
     const lease = await advance(nodes.clock, 2_000, acquired);
-    expect(lease.check().remainingMs).toBe(Number.POSITIVE_INFINITY);
+    expect(lease.check().remainingMs).toBe(Infinity);
     await lease.release();
   });
 });

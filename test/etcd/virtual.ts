@@ -56,7 +56,7 @@ export class VirtualCall<Name extends Method> implements Call<Name> {
   isEnded = false;
   error: EtcdError | undefined;
   /** The stream is full once it has this many responses. */
-  room = Number.POSITIVE_INFINITY;
+  room = Infinity;
   readonly #services: Services;
   readonly #method: Name;
   #handler: Handler<Name> | undefined;

@@ -106,7 +106,7 @@ export function normalise(core: RaftState): void {
   leaderState.quorumCheckMs = startMs + electionMs;
   for (const peer of leaderState.peers.values()) {
     peer.lastContactMs = startMs;
-    if (peer.lastResponseMs > Number.NEGATIVE_INFINITY) peer.lastResponseMs = startMs;
+    if (peer.lastResponseMs > -Infinity) peer.lastResponseMs = startMs;
     peer.loadSentMs = startMs;
     peer.inflight = peer.inflight.map((append) => ({
       ...append,

@@ -117,11 +117,7 @@ export const commandExamples = examples<Command>({
       ],
     },
   ],
-  openSession: [
-    { ttlMs: 1_200 },
-    { ttlMs: 1_200, lifeline: "12-ab", clientId: "cd" },
-    { ttlMs: Number.POSITIVE_INFINITY },
-  ],
+  openSession: [{ ttlMs: 1_200 }, { ttlMs: 1_200, lifeline: "12-ab", clientId: "cd" }, { ttlMs: Infinity }],
   closeSession: [{ session }],
   forceCloseSession: [{ session }],
   endDeadSessions: [{ end: "crashed", detectorId: "12-ab", sessions: [session] }],

@@ -43,7 +43,7 @@ export function virtualClock(): VirtualClock {
       const endMs = nowMs + durationMs;
       await settle();
       for (;;) {
-        let nextMs = Number.POSITIVE_INFINITY;
+        let nextMs = Infinity;
         for (const { dueMs } of timers) nextMs = Math.min(nextMs, dueMs);
         if (nextMs > endMs) break;
         nowMs = Math.max(nowMs, nextMs);

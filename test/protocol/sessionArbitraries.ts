@@ -11,10 +11,7 @@ const spans = {
   consistency: fc.constantFrom("linearizable" as const, "local" as const),
 };
 
-export const timesToLive = fc.oneof(
-  fc.integer({ min: 1, max: 86_400_000 }),
-  fc.constant(Number.POSITIVE_INFINITY),
-);
+export const timesToLive = fc.oneof(fc.integer({ min: 1, max: 86_400_000 }), fc.constant(Infinity));
 
 /** Generates acquires, with optional preemption. */
 export function eager(acquires: fc.Arbitrary<Acquire>): fc.Arbitrary<Acquire> {

@@ -211,11 +211,7 @@ function* everyCrash(history: History, from = 0): Generator<Case> {
 }
 
 /** Combines each crash with each of `faults`, and with the loss of each subset of the last `losable` batches. */
-function* everyCase(
-  history: History,
-  faults = superblockFaults,
-  losable = Number.POSITIVE_INFINITY,
-): Generator<Case> {
+function* everyCase(history: History, faults = superblockFaults, losable = Infinity): Generator<Case> {
   for (const crash of everyCrash(history)) {
     const batches = batchesIn(survivorsOf(crash));
     const oldest = 1 << Math.max(0, batches - losable);

@@ -22,7 +22,7 @@ export interface LinkPolicy {
   readonly bytesPerSecond: number;
 }
 
-export const openPolicy: LinkPolicy = { mode: "open", delayMs: 0, bytesPerSecond: Number.POSITIVE_INFINITY };
+export const openPolicy: LinkPolicy = { mode: "open", delayMs: 0, bytesPerSecond: Infinity };
 
 /** The caller name for every connection that does not come from a node. */
 export const clientName = "client";

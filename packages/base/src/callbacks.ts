@@ -99,7 +99,7 @@ export function asStopReason(error: unknown): QuorateError {
 export function limitLogger(logger: Logger, clock: Pick<Clock, "nowMs">): Logger {
   const limited = (level: keyof Logger): Logger["info"] => {
     let count = 0;
-    let endMs = Number.NEGATIVE_INFINITY;
+    let endMs = -Infinity;
     return (fields, message) => {
       let omitted = 0;
       if (clock.nowMs() >= endMs) [omitted, count, endMs] = [count - 20, 0, clock.nowMs() + 10_000];

@@ -230,16 +230,16 @@ export function oneOf<const Choice extends string | number>(choices: readonly Ch
 }
 
 function range(min: number, max: number): string {
-  return max === Number.POSITIVE_INFINITY ? `of at least ${min}` : `from ${min} to ${max}`;
+  return max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
 }
 
 /** Rejects NaN. Accepts Infinity unless `max` is given. */
-export function number(min: number, max: number = Number.POSITIVE_INFINITY): Schema<number> {
+export function number(min: number, max: number = Infinity): Schema<number> {
   const isValid = (value: unknown): boolean => typeof value === "number" && value >= min && value <= max;
   return satisfying(`a number ${range(min, max)}`, isValid);
 }
 
-export function integer(min: number, max: number = Number.POSITIVE_INFINITY): Schema<number> {
+export function integer(min: number, max: number = Infinity): Schema<number> {
   const isValid = (value: unknown): boolean =>
     Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
   return {
@@ -252,11 +252,7 @@ export function commaSeparated(value: string): string[] {
   return value.split(",").map((item) => item.trim());
 }
 
-export function listOf<Item>(
-  item: Schema<Item>,
-  min = 0,
-  max: number = Number.POSITIVE_INFINITY,
-): Schema<readonly Item[]> {
+export function listOf<Item>(item: Schema<Item>, min = 0, max: number = Infinity): Schema<readonly Item[]> {
   const length = `a list with a length ${range(min, max)}`;
   return {
     ...v.pipe(v.array(item, "a list"), v.minLength(min, length), v.maxLength(max, length)),

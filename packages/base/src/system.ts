@@ -59,7 +59,7 @@ function bootTime(sources: TimeSources): () => number {
   const startMs = sources.monotonicMs();
   const startUptimeMs = sources.uptimeMs();
   let suspendedMs = 0;
-  let checkedMs = Number.NEGATIVE_INFINITY;
+  let checkedMs = -Infinity;
   let checkedWallMs: number | undefined;
   return () => {
     // Reading the uptime takes several system calls. Skip it if the monotonic and wall clocks have both advanced by

@@ -11,7 +11,7 @@ export function escapeControls(text: string): string {
 export function textTable(
   header: readonly string[],
   rows: readonly (readonly string[])[],
-  width: number = Number.POSITIVE_INFINITY,
+  width: number = Infinity,
 ): readonly string[] {
   const all = [header, ...rows.map((row) => row.map(escapeControls))];
   const widths = header.map((_, column) => Math.max(...all.map((row) => (row[column] ?? "").length)));

@@ -170,7 +170,7 @@ export function isKey(key: string): boolean {
 
 /** Accepts `Infinity`, for a session that does not expire. */
 export function isSessionTtl(ttlMs: number): boolean {
-  return isFiniteTtl(ttlMs) || ttlMs === Number.POSITIVE_INFINITY;
+  return isFiniteTtl(ttlMs) || ttlMs === Infinity;
 }
 
 export function isFiniteTtl(ttlMs: number): boolean {

@@ -50,8 +50,8 @@ export const aliasField = where(int64, (alias, name) => (alias === 0n ? `${name}
 /** The TTL of a session. An infinite TTL is encoded as 0. */
 export const ttlField = convert(
   nonNegative,
-  (ttlMs: number) => (ttlMs === Number.POSITIVE_INFINITY ? 0 : ttlMs),
-  (encoded) => (encoded === 0 ? Number.POSITIVE_INFINITY : encoded),
+  (ttlMs: number) => (ttlMs === Infinity ? 0 : ttlMs),
+  (encoded) => (encoded === 0 ? Infinity : encoded),
 );
 
 export interface StoredKeyValue {

@@ -2,13 +2,13 @@ import type { Cluster } from "@quorate/client";
 import { describe, expect, it } from "vitest";
 import { killLeader, ttlMs, withLeases } from "../../harness/simulated/leases.ts";
 
-const infinite = { ttlMs: Number.POSITIVE_INFINITY };
+const infinite = { ttlMs: Infinity };
 
 describe("a lease with an infinite TTL", () => {
   it("survives an unreachable holder and a leader change, until it is released", () =>
     withLeases({ seed: 71, withinMs: 60_000 }, async ({ world, a, b }) => {
       const held = await a.lease.acquire("x", infinite);
-      expect(held.check().remainingMs).toBe(Number.POSITIVE_INFINITY);
+      expect(held.check().remainingMs).toBe(Infinity);
       const next = b.lease.acquire("x");
       world.partition(["a"]);
       await world.sleep(10 * ttlMs);
@@ -54,7 +54,7 @@ describe("a lease with an infinite TTL", () => {
       await third;
       await world.sleep(2 * ttlMs);
       const sessions = await c.sessions.list();
-      expect(sessions.filter((session) => session.ttlMs === Number.POSITIVE_INFINITY)).toEqual([]);
+      expect(sessions.filter((session) => session.ttlMs === Infinity)).toEqual([]);
     }));
 
   it("is reported as revoked after a forced break", () =>
@@ -90,11 +90,11 @@ describe("a lease with an infinite TTL", () => {
     withLeases({ seed: 77 }, async ({ a }) => {
       await a.lease.acquire("x", infinite);
       const remaining = a.metrics().sessions.open.map(({ remainingMs }) => remainingMs);
-      expect(remaining).toEqual([expect.any(Number), Number.POSITIVE_INFINITY]);
+      expect(remaining).toEqual([expect.any(Number), Infinity]);
       expect(await a.health()).toMatchObject({ isHealthy: true });
     }));
 
-  it.each([{ progressMs: 100 }, { renewDeadlineMs: 100 }, { renewIntervalMs: Number.POSITIVE_INFINITY }])(
+  it.each([{ progressMs: 100 }, { renewDeadlineMs: 100 }, { renewIntervalMs: Infinity }])(
     "rejects the options %j",
     (options) =>
       withLeases({ seed: 75 }, async ({ a }) => {

@@ -213,7 +213,7 @@ describe("the deadline of a holder", () => {
     const lease = heldOn(clock);
     const deadlineMs = clock.bootMs() + allowanceMs;
     lease.renewed(clock.bootMs(), named);
-    let abortedMs = Number.POSITIVE_INFINITY;
+    let abortedMs = Infinity;
     lease.signal.addEventListener("abort", () => {
       abortedMs = clock.bootMs();
     });

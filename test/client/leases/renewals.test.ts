@@ -52,7 +52,7 @@ describe("a manually renewed lease", () => {
   it("can wait in the queue, and expires when renewals stop", () =>
     withLeases({ seed: 64 }, async ({ world, a, b }) => {
       const first = await b.lease.acquire("x");
-      const waiting = a.lease.acquire("x", { renewIntervalMs: Number.POSITIVE_INFINITY });
+      const waiting = a.lease.acquire("x", { renewIntervalMs: Infinity });
       await world.sleep(3 * ttlMs);
       await first.release();
       const held = await waiting;

@@ -270,7 +270,7 @@ scenario("rejects invalid arguments at the call", async ({ cluster }) => {
 itUnderFaults(
   "workers finish every message, in the order of its key, although one fails everything",
   async ({ world, random, observer, progress }) => {
-    const options = { visibilityTimeoutMs: 1_000, maxAttempts: Number.POSITIVE_INFINITY };
+    const options = { visibilityTimeoutMs: 1_000, maxAttempts: Infinity };
     const queue = observer.queue<number>("q", options);
     const finished = [-1, -1, -1];
     const violations: number[] = [];

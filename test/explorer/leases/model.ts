@@ -79,7 +79,7 @@ export function createModel(subject: Subject, bound: LeaseBound, broken?: Broken
     ],
     probes: new Set(),
     trackers,
-    previousTermMs: bound.hasShortTerms ? 0 : Number.POSITIVE_INFINITY,
+    previousTermMs: bound.hasShortTerms ? 0 : Infinity,
     countsUnconfirmed: trackers.begin(trackers.create(1, 0), 0, "failed", 0).result,
     breaks: (rule) => rule === broken,
   };

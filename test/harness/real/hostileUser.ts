@@ -100,7 +100,7 @@ export class HostileUser implements Disposable {
   }
 
   async connections(): Promise<void> {
-    await this.#partialFrames(Number.POSITIVE_INFINITY, 12_000);
+    await this.#partialFrames(Infinity, 12_000);
   }
 
   async partialBytes(): Promise<void> {

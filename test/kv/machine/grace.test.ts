@@ -162,7 +162,7 @@ describe("the length of the grace period", () => {
     new TestSession(old, 2_000);
     expect(requiredGraceMs(old.state)).toBe(15_000);
     new TestSession(old, 60_000);
-    new TestSession(old, Number.POSITIVE_INFINITY);
+    new TestSession(old, Infinity);
     expect(requiredGraceMs(old.state)).toBe(60_000);
   });
 

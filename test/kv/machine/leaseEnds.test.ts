@@ -171,7 +171,7 @@ describe("a break", () => {
 
 describe("a session with an infinite TTL", () => {
   it("ignores expiries and progress records, and ends when its last lease is broken by force", () => {
-    const endless = new TestSession(log, Number.POSITIVE_INFINITY);
+    const endless = new TestSession(log, Infinity);
     endless.acquire("x");
     endless.acquire("y");
     endless.run({ ...put("here", "1"), attached: true } as Command);

@@ -209,9 +209,9 @@ describe("many waiters at the end of the grace period", () => {
     scope?.abort();
     beginGrace(host.store, 20_000);
     lead(1);
-    commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
+    commit({ kind: "openSession", ttlMs: Infinity });
     for (let n = 0; n < crowd; n += 1) {
-      if (n % 1_000 === 0) commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
+      if (n % 1_000 === 0) commit({ kind: "openSession", ttlMs: Infinity });
       const names = [`name ${n}`, ...(n % 2 === 0 ? [`other ${n}`] : [])];
       const session = host.store.sessions.maxKey();
       const origin: Origin = {

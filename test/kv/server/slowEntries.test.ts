@@ -58,7 +58,7 @@ it("a forced break runs in steps if it ends a session with many keys", () => {
       data: encodeProposal({ origin, command }),
     } as const;
   };
-  machine.apply(entryOf({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY }));
+  machine.apply(entryOf({ kind: "openSession", ttlMs: Infinity }));
   machine.apply(entryOf(acquireCommand(["x"], "a")));
   for (let n = 0; n < 1_000; n += 1) machine.apply(entryOf({ ...put(`k${n}`), attached: true }));
   expect(

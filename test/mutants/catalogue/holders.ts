@@ -27,7 +27,7 @@ export const holders: readonly Mutant[] = [
     source: "kubernetes#23731, consul#18271",
     file: "packages/client/src/lease/lease.ts",
     find: "    const endMs = this.#deadlineMs - leadMs;\n",
-    replace: "    const endMs = Number.POSITIVE_INFINITY;\n",
+    replace: "    const endMs = Infinity;\n",
     killedBy: scenarios,
     search,
   },

@@ -87,7 +87,7 @@ export const leaseRaces: readonly Mutant[] = [
     id: "idle-before-term",
     name: "a new leader counts idle time from before its term",
     file: tracker,
-    find: "return Math.max(tracker.sinceMs ?? Number.POSITIVE_INFINITY, tracker.lastSeenMs.get(session) ?? 0);",
+    find: "return Math.max(tracker.sinceMs ?? Infinity, tracker.lastSeenMs.get(session) ?? 0);",
     replace: "return Math.max(0, tracker.lastSeenMs.get(session) ?? 0);",
     explorer: { within: 0, finds: earlyExpiry },
   },

@@ -101,7 +101,7 @@ export const leases: readonly Mutant[] = [
     name: "an expiry ends a session whose later renewal was logged",
     source: "etcd#14758",
     file: "packages/kv/src/machine/sessions.ts",
-    find: "return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;",
+    find: "return found?.renewals === renewals && effectiveTtlMs(found) < Infinity;",
     replace: "return found !== undefined && renewals >= 0;",
     killedBy: ends,
     search: unsearched("the check is redundant: a leader proposes no expiry while a renewal is in flight"),

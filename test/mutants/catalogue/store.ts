@@ -116,7 +116,7 @@ export const keyValueStore: readonly Mutant[] = [
     name: "a new leader counts idle time from before its election",
     source: "etcd#2660",
     file: "packages/kv/src/server/tasks/sessionTracker.ts",
-    find: "return Math.max(tracker.sinceMs ?? Number.POSITIVE_INFINITY, tracker.lastSeenMs.get(session) ?? 0);",
+    find: "return Math.max(tracker.sinceMs ?? Infinity, tracker.lastSeenMs.get(session) ?? 0);",
     replace: "return Math.max(0, tracker.lastSeenMs.get(session) ?? 0);",
     killedBy: sessionExpirer,
     search: { ...leaseRuns, as: ["lease exclusion"] },

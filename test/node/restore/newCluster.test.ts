@@ -110,7 +110,7 @@ describe("a restored cluster", () => {
   });
 
   it("can skip the grace period, and reports sessions with an infinite TTL", async () => {
-    const { made, found } = await madeOf(oldStore(Number.POSITIVE_INFINITY), true);
+    const { made, found } = await madeOf(oldStore(Infinity), true);
     expect(made).toMatchObject({ graceMs: 0, infiniteSessionsEnded: 1 });
     expect(found.store.graceMs).toBe(0);
     expect(getLease(found.store, "x")).toMatchObject({ state: "free", transitions: 1 });

@@ -80,7 +80,7 @@ describe("a restored cluster", () => {
         const lease = await within(world, holderTtlMs, next);
         expect(world.nowMs - startedMs).toBeGreaterThanOrEqual(holderTtlMs);
         expect(world.nowMs - startedMs).toBeLessThan(holderTtlMs + 2_000);
-        expect(lease.term).toBeGreaterThan(held?.lease.term ?? Number.POSITIVE_INFINITY);
+        expect(lease.term).toBeGreaterThan(held?.lease.term ?? Infinity);
         await world.sleep(2_000);
         expect(lease.remainingMs()).toBeGreaterThan(0);
       });

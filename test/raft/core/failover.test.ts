@@ -37,7 +37,7 @@ function lose(cluster: Cluster, name: string, peer: string): void {
 function timeToLeader(cluster: Cluster, of: readonly string[], withinMs: number): number {
   const startMs = cluster.nowMs;
   while (!of.some((name) => nodeOf(cluster, name).state.role === "leader")) {
-    if (cluster.nowMs - startMs >= withinMs) return Number.POSITIVE_INFINITY;
+    if (cluster.nowMs - startMs >= withinMs) return Infinity;
     advance(cluster, 1, 1);
   }
   return cluster.nowMs - startMs;

@@ -248,7 +248,7 @@ describe("the log", () => {
           }
           const first = firstCachedIndex(log);
           expect(first).toBeLessThanOrEqual(Math.min(disk.durableIndex, node.state.commitIndex) + 1);
-          const held = cachedEntries(node.state, first, log.lastIndex, Number.POSITIVE_INFINITY);
+          const held = cachedEntries(node.state, first, log.lastIndex, Infinity);
           expect(held).toEqual(model.slice(first - 1));
           expect(log.tailBytes).toBe(
             held!.reduce((sum, { data }) => sum + entryOverheadBytes + data.length, 0),

@@ -73,7 +73,7 @@ describe("a cluster of three nodes", () => {
     expect(first.result).toBe(1);
     for (const { node, applied } of nodes) {
       const point = await node.readIndex();
-      expect(point.index).toBeGreaterThanOrEqual(others[1]?.index ?? Number.POSITIVE_INFINITY);
+      expect(point.index).toBeGreaterThanOrEqual(others[1]?.index ?? Infinity);
       expect(applied).toEqual(["one", "two", "three"]);
       expect(point.asLeader).toBe(node === leader.node);
     }

@@ -187,7 +187,7 @@ async function* sessionPages(cluster: Cluster, user: string | undefined): AsyncG
 }
 
 async function listSessions(cluster: Cluster, options: ParsedOptions): Promise<number> {
-  const maxCount = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? Number.POSITIVE_INFINITY;
+  const maxCount = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? Infinity;
   const found: SessionInfo[] = [];
   for await (const page of sessionPages(cluster, textOption(options, "user")))
     if (found.push(...page.slice(0, maxCount - found.length)) === maxCount) break;
@@ -240,7 +240,7 @@ function sessionLines(sessions: readonly SessionInfo[]): readonly string[] {
   const rows = sessions.map(({ session, user, ttlMs, idleMs, held, waiting, keys, holder }) => [
     String(session),
     user || "-",
-    ttlMs === Number.POSITIVE_INFINITY ? "none" : `${ttlMs / 1_000}s`,
+    ttlMs === Infinity ? "none" : `${ttlMs / 1_000}s`,
     idleMs === 0 ? "-" : `${idleMs / 1_000}s`,
     String(held),
     String(waiting),

@@ -180,7 +180,7 @@ class DeadlineWatch {
    * The deadline that applied when the lease first became at risk. Later renewals do not extend this deadline, because
    * the command is already stopping.
    */
-  #killAtMs: number = Number.POSITIVE_INFINITY;
+  #killAtMs: number = Infinity;
 
   constructor(
     holding: GuardedLease,

@@ -23,7 +23,7 @@ export class StallMonitor {
   readonly #clock: Clock;
   #lateChanges: Run | undefined;
   #silences: Run | undefined;
-  #movedMs = Number.NEGATIVE_INFINITY;
+  #movedMs = -Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;

@@ -15,7 +15,7 @@ export type Age = "recent" | "late" | "unknown";
 export class LagDetector {
   readonly #clock: Clock;
   readonly #sendProbe: () => void;
-  #sentMs = Number.NEGATIVE_INFINITY;
+  #sentMs = -Infinity;
   /** The answer to the last probe, or undefined while that is pending. */
   #recentRevision: number | undefined = 0;
   /** The answer to the probe before it. */

@@ -130,7 +130,7 @@ export class Retrier {
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
-      const sentMs = policy.skipsSendTime ? Number.NEGATIVE_INFINITY : this.#router.clock.bootMs();
+      const sentMs = policy.skipsSendTime ? -Infinity : this.#router.clock.bootMs();
       const attempt = await connection.request(request, context);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
         this.#router.servedBy(connection, "revision" in attempt.body ? attempt.body.revision : 0);

@@ -86,7 +86,7 @@ const maxWarmConnections = 8;
 export class Router {
   readonly endpointSet: EndpointSet;
   /** When the client last recovered from an outage or switched to another cluster. */
-  reconnectedMs: number = Number.NEGATIVE_INFINITY;
+  reconnectedMs: number = -Infinity;
   /** When the search for a home node began, if no request has succeeded since. */
   #disconnectedMs: number | undefined;
   readonly #ports: RouterPorts;
@@ -104,7 +104,7 @@ export class Router {
   #needsSurvey: boolean;
   #hasSeenOtherCluster = false;
   /** When the member list becomes outdated. A closed connection or a new configuration makes it outdated at once. */
-  #membersExpireMs: number = Number.NEGATIVE_INFINITY;
+  #membersExpireMs: number = -Infinity;
 
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
@@ -587,7 +587,7 @@ export class Router {
   }
 
   #membersChanged(): void {
-    this.#membersExpireMs = Number.NEGATIVE_INFINITY;
+    this.#membersExpireMs = -Infinity;
     this.#warmConnections.check();
   }
 

@@ -138,7 +138,7 @@ export class HomeRoute {
     // node that is still connected could otherwise be chosen every time.
     const rankOf = (endpoint: string): number => {
       if (first.includes(endpoint)) return -1;
-      const failedAtMs = this.#failedAtMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
+      const failedAtMs = this.#failedAtMs.get(endpoint) ?? -Infinity;
       return nowMs - failedAtMs < penaltyMs ? failedAtMs : 0;
     };
     return candidatesAfter(first).sort((a, b) => rankOf(a) - rankOf(b));

@@ -20,7 +20,7 @@ export function marginMs(ttlMs: number, { bootLagMs = 0 }: Pick<Clock, "bootLagM
 
 /** Returns how long a session is guaranteed to live, measured from the send time of a confirmed renewal. */
 export function guaranteedMs(ttlMs: number, clock: Pick<Clock, "bootLagMs">): number {
-  if (ttlMs === Number.POSITIVE_INFINITY) return ttlMs;
+  if (ttlMs === Infinity) return ttlMs;
   return ttlMs * (1 - clockDrift) - marginMs(ttlMs, clock);
 }
 
@@ -31,9 +31,9 @@ export function guaranteedMs(ttlMs: number, clock: Pick<Clock, "bootLagMs">): nu
 export function allowanceMs(
   ttlMs: number,
   clock: Pick<Clock, "bootLagMs">,
-  renewDeadlineMs: number = Number.POSITIVE_INFINITY,
+  renewDeadlineMs: number = Infinity,
 ): number {
-  if (ttlMs === Number.POSITIVE_INFINITY) return ttlMs;
+  if (ttlMs === Infinity) return ttlMs;
   const marginOfTtlMs = marginMs(ttlMs, clock);
   const allowance = ttlMs * (1 - clockDrift) - marginOfTtlMs;
   if (allowance >= ttlMs / 4) return Math.min(allowance, renewDeadlineMs);

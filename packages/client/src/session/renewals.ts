@@ -49,7 +49,7 @@ export class Renewals {
   readonly #instants: number[] = [];
   readonly #inFlight: TaskSet = new TaskSet();
   #cancel: Cancel | undefined;
-  #armedMs: number = Number.POSITIVE_INFINITY;
+  #armedMs: number = Infinity;
 
   constructor(ports: RenewalPorts) {
     this.#ports = ports;
@@ -94,19 +94,19 @@ export class Renewals {
   }
 
   #arm(): void {
-    const nextMs = this.#instants.at(-1) ?? Number.POSITIVE_INFINITY;
+    const nextMs = this.#instants.at(-1) ?? Infinity;
     if (nextMs === this.#armedMs) return;
     this.#cancel?.();
     this.#cancel = undefined;
     this.#armedMs = nextMs;
-    if (nextMs === Number.POSITIVE_INFINITY) return;
+    if (nextMs === Infinity) return;
     const { clock } = this.#ports;
     this.#cancel = clock.after(Math.max(0, nextMs - clock.nowMs()), () => this.#run());
   }
 
   #run(): void {
     this.#cancel = undefined;
-    this.#armedMs = Number.POSITIVE_INFINITY;
+    this.#armedMs = Infinity;
     const nowMs = this.#ports.clock.nowMs();
     const due: Renewable[] = [];
     for (

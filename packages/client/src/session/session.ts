@@ -146,7 +146,7 @@ export class ClientSession implements Renewable {
   }
 
   get hasInfiniteTtl(): boolean {
-    return this.options.ttlMs === Number.POSITIVE_INFINITY;
+    return this.options.ttlMs === Infinity;
   }
 
   /** How much longer the session is guaranteed to live. 0 means that it may have expired. */

@@ -41,7 +41,7 @@ export class AttemptLog {
   readonly #task: SupervisedTask<string>;
   /** The store may not have this verdict yet. */
   #last: { readonly term: number; readonly verdict: Verdict } | undefined;
-  #dueMs = Number.NEGATIVE_INFINITY;
+  #dueMs = -Infinity;
   #isWorking = false;
   #cancelTimer: Cancel | undefined;
 

@@ -118,7 +118,7 @@ export class SupervisedTask<Context = never> {
   #attempts = 0;
   readonly #startedMs: number;
   #isClosing = false;
-  #attemptEndMs = Number.NEGATIVE_INFINITY;
+  #attemptEndMs = -Infinity;
 
   constructor(supervisor: TaskOwner, options: TaskOptions<Context>) {
     this.options = options;
@@ -339,7 +339,7 @@ export class SupervisedTask<Context = never> {
   #report(event: string, summary: string, error: unknown, context: Context | undefined): void {
     const nowMs = this.clock.nowMs();
     const isHeard = this.notify(event, error, context);
-    if (nowMs - (this.#warnedMs.get(event) ?? Number.NEGATIVE_INFINITY) < remindAfterMs) return;
+    if (nowMs - (this.#warnedMs.get(event) ?? -Infinity) < remindAfterMs) return;
     this.#warnedMs.set(event, nowMs);
     this.#supervisor.ports.logger.warn({ err: error }, `${summary}.`);
     if (!isHeard) this.#supervisor.ports.warn(failingCode, `${summary}: ${errorText(error)}`);

@@ -23,7 +23,7 @@ const refreshMs = 20;
 export class Identity {
   readonly #backend: Backend;
   #fields: Message<"ResponseHeader"> = {};
-  #readAtMs = Number.NEGATIVE_INFINITY;
+  #readAtMs = -Infinity;
 
   constructor(backend: Backend) {
     this.#backend = backend;

@@ -17,7 +17,7 @@ import type { ApplyContext, StoreState } from "./state.ts";
 export function requiredGraceMs(state: StoreState): number {
   let longestMs = Math.max(defaultSessionTtlMs, state.graceMs);
   for (const { ttlMs, alias } of state.sessions.values()) {
-    if (alias === undefined && ttlMs < Number.POSITIVE_INFINITY) longestMs = Math.max(longestMs, ttlMs);
+    if (alias === undefined && ttlMs < Infinity) longestMs = Math.max(longestMs, ttlMs);
   }
   return longestMs;
 }

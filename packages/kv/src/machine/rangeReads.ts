@@ -73,7 +73,7 @@ export function* readRange(
   read: RangeRead,
   meter: Meter = { visits: 0 },
 ): Steps<RangeResult> {
-  const { range, revision = Number.POSITIVE_INFINITY } = read;
+  const { range, revision = Infinity } = read;
   if (range.to === keyAfter(range.from)) {
     const pair = yield* pairAt(view, range.from, revision);
     const page = pageOf(pair !== undefined && read.limit > 0 && passes(read, pair) ? [pair] : [], read);

@@ -137,7 +137,7 @@ export function listLeases(
   state: StoreState,
   range: KeyRange,
   limit: number,
-  maxBytes: number = Number.POSITIVE_INFINITY,
+  maxBytes: number = Infinity,
 ): { readonly leases: readonly LeaseReport[]; readonly more: boolean } {
   const leases: LeaseReport[] = [];
   let bytes = 0;

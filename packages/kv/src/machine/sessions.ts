@@ -46,7 +46,7 @@ const nothing: CommandResult = { kind: "nothing" };
 export const sessionHandlers: Handlers<Exclude<keyof typeof sessionCommands, "endDeadSessions">> = {
   openSession: (context, { ttlMs, lifeline, clientId }) =>
     // A session with an infinite TTL is meant to outlive its process.
-    openSession(context, ttlMs, ttlMs < Number.POSITIVE_INFINITY ? { lifeline, clientId } : {}),
+    openSession(context, ttlMs, ttlMs < Infinity ? { lifeline, clientId } : {}),
   closeSession: (context, { session }) => closeSession(context, session),
   forceCloseSession(context, { session }) {
     const existed = context.state.sessions.has(session);
@@ -150,7 +150,7 @@ export function* endDeadSessions(context: ApplyContext, command: Death): Steps {
  * would never end.
  */
 export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): number {
-  if (ttlMs < Number.POSITIVE_INFINITY || keys.size > 0) return ttlMs;
+  if (ttlMs < Infinity || keys.size > 0) return ttlMs;
   for (const { claimed } of acquisitions.values()) if (claimed) return ttlMs;
   return emptySessionTtlMs;
 }
@@ -176,7 +176,7 @@ function renewSessions({ state }: ApplyContext, sessions: readonly number[]): vo
 /** Returns whether the session can expire and has not been renewed since the command was proposed. */
 function canExpire(state: StoreState, { session, renewals }: SessionRef): boolean {
   const found = state.sessions.get(session);
-  return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;
+  return found?.renewals === renewals && effectiveTtlMs(found) < Infinity;
 }
 
 /**
@@ -185,7 +185,7 @@ function canExpire(state: StoreState, { session, renewals }: SessionRef): boolea
  */
 export function endIfUnused(context: ApplyContext, session: number): void {
   const found = context.state.sessions.get(session);
-  if (found?.ttlMs === Number.POSITIVE_INFINITY && found.acquisitions.size === 0) {
+  if (found?.ttlMs === Infinity && found.acquisitions.size === 0) {
     endSessions(context, [session], "forced");
   }
 }

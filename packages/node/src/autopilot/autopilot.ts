@@ -282,7 +282,7 @@ export class Autopilot {
           return {
             unreachableMs: 0,
             stalledMs: 0,
-            healthyMs: Number.POSITIVE_INFINITY,
+            healthyMs: Infinity,
             isStopping: hasAnnounced,
             isVolatile: own.isVolatile === true,
             rank: rankOf(id, own),

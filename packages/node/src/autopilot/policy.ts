@@ -192,7 +192,7 @@ export function admit(
   view: ClusterView,
   member: Member,
   votes: boolean,
-  { replaceAfterMs, maxSpares, deadAfterMs = Number.POSITIVE_INFINITY, bootstrapsWith }: AdmissionRules,
+  { replaceAfterMs, maxSpares, deadAfterMs = Infinity, bootstrapsWith }: AdmissionRules,
 ): Admission {
   const { configuration, healthOf } = view;
   const { directives = noDirectives, voters, learners } = configuration;

@@ -98,7 +98,7 @@ export async function loadMachines(
   sources: readonly MachineSource[],
   logger: Logger,
   clock: Pick<Clock, "nowMs">,
-  longPauseMs: number = Number.POSITIVE_INFINITY,
+  longPauseMs: number = Infinity,
 ): Promise<ReadonlyMap<string, MachineCode>> {
   if (!Array.isArray(sources)) throw invalidArgument("machines must be an array.");
   if (sources.length > maxFeatures)

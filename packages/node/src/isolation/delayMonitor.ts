@@ -43,9 +43,9 @@ export class DelayMonitor {
   readonly #options: DelayOptions;
   #current = emptyWindows();
   #previous = emptyWindows();
-  #windowEndMs = Number.NEGATIVE_INFINITY;
+  #windowEndMs = -Infinity;
   /** When a timer last fired. */
-  #firedMs = Number.NEGATIVE_INFINITY;
+  #firedMs = -Infinity;
   #isRunning = false;
   #cancelTick: Cancel | undefined;
   #cancelProbe: Cancel | undefined;

@@ -15,7 +15,7 @@ export function heapLimitMiB(): number {
 
 /** Returns the memory of the container, or else of the machine. */
 export function memoryLimitBytes(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
 }
 
 /** Returns the peak memory of a node with a full quota. See docs/guide/memory.md for the measurements. */

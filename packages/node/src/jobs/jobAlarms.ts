@@ -192,9 +192,9 @@ export class AlarmScan {
   readonly #clock: Clock;
   #findings = new Map<ByteString, Finding>();
   #pass: Generator<unknown, void> | undefined;
-  #nextPassMs = Number.NEGATIVE_INFINITY;
+  #nextPassMs = -Infinity;
   /** The start of the last pass that checked every job. */
-  #checkedMs = Number.NEGATIVE_INFINITY;
+  #checkedMs = -Infinity;
 
   constructor({ host, clock }: { readonly host: MachineHost; readonly clock: Clock }) {
     this.#host = host;

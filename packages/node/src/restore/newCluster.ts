@@ -118,7 +118,7 @@ export async function bootstrapFromStore(
     member,
     revision: store.revision,
     sessionsEnded: ttls.length,
-    infiniteSessionsEnded: ttls.filter((ttlMs) => ttlMs === Number.POSITIVE_INFINITY).length,
+    infiniteSessionsEnded: ttls.filter((ttlMs) => ttlMs === Infinity).length,
     graceMs: store.graceMs,
     lastIncluded,
   };

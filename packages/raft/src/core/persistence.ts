@@ -93,7 +93,7 @@ export function nextWrite({
 }
 
 function unwritten(log: LogState, from: Index): readonly Entry[] {
-  const entries = cachedFrom(log, from, log.lastIndex, Number.POSITIVE_INFINITY);
+  const entries = cachedFrom(log, from, log.lastIndex, Infinity);
   invariant(entries !== undefined, "entries stay in memory until they are durable", { from });
   return entries;
 }

@@ -101,7 +101,7 @@ export function createProgress(id: MemberId, epoch: number, next: Index, nowMs: 
     roundEnd: asIndex(next),
     roundStartMs: nowMs,
     lastContactMs: nowMs,
-    lastResponseMs: Number.NEGATIVE_INFINITY,
+    lastResponseMs: -Infinity,
     token: 0,
   };
 }

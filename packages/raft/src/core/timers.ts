@@ -35,7 +35,7 @@ export function hasLiveLeader(state: RaftState, requester: MemberId): boolean {
 /** Returns when the leader loses its quorum, unless it hears from its peers again. */
 export function quorumLostMs({ log, options }: RaftState, { peers }: LeaderState, nowMs: number): number {
   const lastContactMs = reachedByQuorum(configurationOf(log), (id) =>
-    id === options.self ? nowMs : (peers.get(id)?.lastContactMs ?? Number.NEGATIVE_INFINITY),
+    id === options.self ? nowMs : (peers.get(id)?.lastContactMs ?? -Infinity),
   );
   return lastContactMs + options.electionTimeoutMaxMs;
 }
@@ -75,15 +75,11 @@ export function restartTimers(state: RaftState): void {
 export function nextDeadlineMs(state: RaftState): number {
   const { leaderState } = state;
   if (leaderState !== undefined) {
-    const transferMs = leaderState.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY;
+    const transferMs = leaderState.transfer?.deadlineMs ?? Infinity;
     const due = Math.min(leaderState.heartbeatDueMs, leaderState.quorumCheckMs, transferMs);
     return Math.min(due, nextUploadMs(leaderState));
   }
-  const forwarded = state.forwarding.rounds[0]?.deadlineMs ?? Number.POSITIVE_INFINITY;
+  const forwarded = state.forwarding.rounds[0]?.deadlineMs ?? Infinity;
   const { deadlineMs, leaderExpectedUntilMs, pending } = state.election;
-  return Math.min(
-    deadlineMs,
-    forwarded,
-    pending.items.length > 0 ? leaderExpectedUntilMs : Number.POSITIVE_INFINITY,
-  );
+  return Math.min(deadlineMs, forwarded, pending.items.length > 0 ? leaderExpectedUntilMs : Infinity);
 }

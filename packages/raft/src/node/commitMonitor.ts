@@ -13,7 +13,7 @@ const checksPerLimit = 5;
 export class CommitMonitor {
   readonly #state: RaftState;
   readonly #limitMs: number;
-  #nextCheckMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = -Infinity;
   /** The end of the log at each recent check as the leader, newest first. */
   #lastIndexes: readonly number[] = [];
   #isStalled = false;

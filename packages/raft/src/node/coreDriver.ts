@@ -87,13 +87,13 @@ export class CoreDriver<Result> {
   #turnDue = false;
   #stopped = false;
   /** The last write of the log store, and the turn that first saw it. */
-  #stored = { sequence: 0, atMs: Number.NEGATIVE_INFINITY };
+  #stored = { sequence: 0, atMs: -Infinity };
   #cancelCheckpoint: Cancel | undefined;
   #cancelTimer: Cancel | undefined;
   /** When the current timer fires. Never later than the deadline. */
-  #timerAtMs = Number.POSITIVE_INFINITY;
+  #timerAtMs = Infinity;
   /** When the core needs its next tick. */
-  #deadlineMs = Number.POSITIVE_INFINITY;
+  #deadlineMs = Infinity;
   #reportedAppliedIndex: Index;
   readonly #runTurn = (): void => {
     this.#turnDue = false;

@@ -60,8 +60,8 @@ export class DiskMonitor {
   #isStale = false;
   #hasFailed = false;
   #isStopped = false;
-  #reportedAtMs = Number.NEGATIVE_INFINITY;
-  #stateMeasuredAtMs = Number.NEGATIVE_INFINITY;
+  #reportedAtMs = -Infinity;
+  #stateMeasuredAtMs = -Infinity;
   #cancelTimer: Cancel | undefined;
 
   constructor(ports: DiskPorts) {

@@ -209,7 +209,7 @@ const maxLag = 1_024;
 export class PriorityTransfer {
   readonly #ports: PriorityPorts;
   #waitMs = firstWaitMs;
-  #handedOverMs = Number.NEGATIVE_INFINITY;
+  #handedOverMs = -Infinity;
   /** The target of the last transfer. The back-off resets when that node is no longer a voter. */
   #lastTarget: MemberId | undefined;
   #cancelWait: Cancel | undefined;

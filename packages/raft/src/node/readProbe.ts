@@ -56,8 +56,8 @@ export class ReadProbe {
   #isLagging = false;
   #isDue = false;
   #isReading = false;
-  #nextCheckMs = Number.NEGATIVE_INFINITY;
-  #lastReadMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = -Infinity;
+  #lastReadMs = -Infinity;
   #checksSinceRead = 0;
 
   constructor(ports: ProbePorts) {

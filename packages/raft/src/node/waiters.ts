@@ -57,7 +57,7 @@ export class Waiters<Result> {
   /** Reads that wait for their read index to be applied. The list is unsorted, because it is short. */
   #confirmed: ConfirmedRead[] = [];
   /** No read has an earlier deadline. */
-  #nextExpiryMs = Number.POSITIVE_INFINITY;
+  #nextExpiryMs = Infinity;
 
   /** Number of pending requests. */
   get size(): number {
@@ -76,7 +76,7 @@ export class Waiters<Result> {
   read(
     signal: AbortSignal | undefined,
     start: (id: number) => void,
-    deadlineMs: number = Number.POSITIVE_INFINITY,
+    deadlineMs: number = Infinity,
   ): Promise<ReadPoint> {
     const id = this.#nextId++;
     this.#nextExpiryMs = Math.min(this.#nextExpiryMs, deadlineMs);
@@ -151,7 +151,7 @@ export class Waiters<Result> {
   /** Rejects the reads whose deadline has passed, so that their callers can ask another node. */
   expireReads(nowMs: number): void {
     if (nowMs < this.#nextExpiryMs) return;
-    this.#nextExpiryMs = Number.POSITIVE_INFINITY;
+    this.#nextExpiryMs = Infinity;
     let error: QuorateError | undefined;
     const expire = ({ waiter, deadlineMs }: PendingRead): boolean => {
       if (deadlineMs > nowMs) {

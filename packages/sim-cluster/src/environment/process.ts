@@ -310,7 +310,7 @@ const allowedDrift = 0.0099;
 export class ClockBound {
   readonly #scheduler: Scheduler;
   readonly #off = new Set<object>();
-  #lastOffMs = Number.NEGATIVE_INFINITY;
+  #lastOffMs = -Infinity;
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;

@@ -205,7 +205,7 @@ function recordUnsent(
   };
   while (from > 0 && linkBefore() === undefined) from -= 1;
   let link = linkBefore();
-  const entries = cachedEntries(state, asIndex(from), asIndex(index), Number.POSITIVE_INFINITY) ?? [];
+  const entries = cachedEntries(state, asIndex(from), asIndex(index), Infinity) ?? [];
   for (const entry of entries) {
     if (link !== undefined) link = history.recordEntry(link, entry, member.member, "leads");
   }

@@ -120,7 +120,5 @@ export function withoutPrototypes(text: string): string {
 }
 
 function oneLine(value: unknown): string {
-  return withoutPrototypes(
-    inspect(value, { breakLength: Number.POSITIVE_INFINITY, compact: true, depth: 4 }),
-  );
+  return withoutPrototypes(inspect(value, { breakLength: Infinity, compact: true, depth: 4 }));
 }

@@ -24,7 +24,7 @@ export async function runSafetyPhase(
   else arrangeFaults(simulation, given);
   if (given?.operations === undefined) generateWorkload(simulation, operations);
   else arrangeOperations(simulation, given.operations, operations);
-  const maxEvents = settings.maxEvents ?? Number.POSITIVE_INFINITY;
+  const maxEvents = settings.maxEvents ?? Infinity;
   const untilMs = world.scheduler.nowMs + (settings.durationMs ?? 8_000);
   const isOver = (): boolean => world.events >= maxEvents || cluster.isLost;
   const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, isOver);

@@ -205,7 +205,7 @@ class Search {
     };
     const small = await minimize(this.found.schedule, fails, {
       maxRuns: left,
-      maxMs: Number.POSITIVE_INFINITY,
+      maxMs: Infinity,
       maxSeeds: seedsForEach,
       signal: this.#signal,
     });

@@ -174,10 +174,10 @@ export class CheckedInstances {
 /** Formats a value on one line without truncation, so that values can be compared as strings. */
 export function formatValue(value: unknown): string {
   return inspect(value, {
-    depth: Number.POSITIVE_INFINITY,
-    maxArrayLength: Number.POSITIVE_INFINITY,
-    maxStringLength: Number.POSITIVE_INFINITY,
-    breakLength: Number.POSITIVE_INFINITY,
+    depth: Infinity,
+    maxArrayLength: Infinity,
+    maxStringLength: Infinity,
+    breakLength: Infinity,
     compact: true,
   });
 }

@@ -196,5 +196,5 @@ function readDescriptorLimit(): number {
     const report = process.report.getReport() as { userLimits?: Record<string, { soft: unknown }> };
     limit = report.userLimits?.open_files?.soft;
   }
-  return Number(limit) || Number.POSITIVE_INFINITY;
+  return Number(limit) || Infinity;
 }

@@ -154,7 +154,7 @@ function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory>
     const open: Proposal = { origin: { kind: "anonymous" }, command: { kind: "openSession", ttlMs: 5_000 } };
     const endless: Proposal = {
       ...open,
-      command: { kind: "openSession", ttlMs: Number.POSITIVE_INFINITY },
+      command: { kind: "openSession", ttlMs: Infinity },
     };
     const raise: Proposal = {
       ...open,

@@ -288,12 +288,12 @@ export class LeaseModel {
     const holds =
       this.acquires.some((acquire) => acquire.session === session && acquire.claimed) ||
       [...this.attached.values()].includes(session);
-    return found?.renewals === renewals && (found.ttlMs !== Number.POSITIVE_INFINITY || !holds);
+    return found?.renewals === renewals && (found.ttlMs !== Infinity || !holds);
   }
 
   #endIfUnused(session: number): void {
     if (this.acquires.some((acquire) => acquire.session === session)) return;
-    if (this.sessions.get(session)?.ttlMs === Number.POSITIVE_INFINITY) this.#end([session], "forced");
+    if (this.sessions.get(session)?.ttlMs === Infinity) this.#end([session], "forced");
   }
 
   #due(what: string, name: string, term: number): void {

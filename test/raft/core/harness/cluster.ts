@@ -243,12 +243,7 @@ export function turn(cluster: Cluster, name: string, ...events: Event[]): Effect
 }
 
 /** Completes a load with up to `limit` entries. */
-export function answerLoad(
-  cluster: Cluster,
-  name: string,
-  load: Load,
-  limit = Number.POSITIVE_INFINITY,
-): Effects {
+export function answerLoad(cluster: Cluster, name: string, load: Load, limit = Infinity): Effects {
   const entries = nodeOf(cluster, name).disk.entries.slice(
     load.from - 1,
     Math.min(load.to, load.from - 1 + limit),

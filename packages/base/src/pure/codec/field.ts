@@ -41,7 +41,7 @@ export interface Source {
 
 /** Rejects input that a later release may understand. */
 export function failAsUnknown(source: Source, problem: string): void {
-  if (source.problem === undefined) source.version = Number.POSITIVE_INFINITY;
+  if (source.problem === undefined) source.version = Infinity;
   source.fail(problem);
 }
 

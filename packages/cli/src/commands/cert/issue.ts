@@ -61,9 +61,7 @@ async function issue(
     subject,
     issuer: issuer?.subjectName ?? subject,
     notBefore: new Date(Date.now() - backdateMs),
-    notAfter: new Date(
-      Math.min(Date.now() + days * dayMs, issuer?.notAfter.getTime() ?? Number.POSITIVE_INFINITY),
-    ),
+    notAfter: new Date(Math.min(Date.now() + days * dayMs, issuer?.notAfter.getTime() ?? Infinity)),
     publicKey,
     signingKey: authority === undefined ? privateKey : await importKey(authority.key),
     signingAlgorithm: algorithm,

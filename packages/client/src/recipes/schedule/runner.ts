@@ -182,7 +182,7 @@ class Runner {
     const { ports, plan, writer } = this.#context;
     const { overlap } = plan;
     const nowMs = ports.clock.wallMs();
-    const dueMs = writer.state.nextMs ?? Number.POSITIVE_INFINITY;
+    const dueMs = writer.state.nextMs ?? Infinity;
     if (!writer.follows(this.#requests.expression)) return this.#adoptExpression();
     const rewind = this.#request(rewindKey(plan.name));
     if (rewind !== undefined) return this.#rewind(rewind, nowMs);

@@ -156,7 +156,7 @@ export class Accounts {
       get limit() {
         return limits[resources[name][1]];
       },
-      portLimit: Number.POSITIVE_INFINITY,
+      portLimit: Infinity,
       used: 0,
       greedy: new Set(),
     }));

@@ -209,7 +209,7 @@ function infiniteSessions({ leases, sessions }: StoreState, name: ByteString, te
   return (leases.get(name)?.grants ?? [])
     .filter((grant) => term === undefined || grant.term === term)
     .map(({ session }) => session)
-    .filter((id) => sessions.get(id)?.ttlMs === Number.POSITIVE_INFINITY);
+    .filter((id) => sessions.get(id)?.ttlMs === Infinity);
 }
 
 function sum<Item>(items: readonly Item[], amountOf: (item: Item) => number): number {

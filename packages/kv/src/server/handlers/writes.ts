@@ -184,7 +184,7 @@ export class WriteRequests {
     const stamped = needsTime(command) ? this.#stamp(proposal) : bytes;
     this.#batcher.add(
       guard.principal === undefined ? stamped : asPrincipal(stamped, guard.principal),
-      isBatchable(command) ? cost.weight : Number.POSITIVE_INFINITY,
+      isBatchable(command) ? cost.weight : Infinity,
       command.kind === "machineCommand"
         ? (outcome) => this.#machines.complete(command.name, outcome, settle)
         : settle,

@@ -12,7 +12,7 @@ export class ClockJumps {
   readonly #clock: Clock;
   #offsetMs: number;
   #largest: { readonly fromMs: number; readonly byMs: number } | undefined;
-  #untilMs = Number.NEGATIVE_INFINITY;
+  #untilMs = -Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;

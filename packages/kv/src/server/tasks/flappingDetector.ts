@@ -37,7 +37,7 @@ export class FlappingDetector {
   #current: Map<ByteString, readonly number[]> = new Map();
   /** The entries that `#current` held at `#rotatedMs`. */
   #previous: Map<ByteString, readonly number[]> = new Map();
-  #rotatedMs = Number.NEGATIVE_INFINITY;
+  #rotatedMs = -Infinity;
   /** The names of the leases that were found to be flapping. Some of them may have stopped flapping since then. */
   readonly #flapping: Set<ByteString> = new Set();
 

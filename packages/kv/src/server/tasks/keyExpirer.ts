@@ -82,9 +82,9 @@ export class KeyExpirer {
   schedule(): void {
     if (this.#scope.ended || this.#isProposing) return;
     const { clock, store } = this.#ports;
-    const checkMs = store.queues.delayed.size > 0 ? clock.bootMs() + wallCheckMs : Number.POSITIVE_INFINITY;
+    const checkMs = store.queues.delayed.size > 0 ? clock.bootMs() + wallCheckMs : Infinity;
     const dueMs = Math.min(checkMs, this.#nextReadingMs());
-    if (dueMs >= (this.#timer?.dueMs ?? Number.POSITIVE_INFINITY)) return;
+    if (dueMs >= (this.#timer?.dueMs ?? Infinity)) return;
     this.#timer?.cancel();
     const cancel = this.#scope.after(Math.max(1, dueMs - clock.bootMs()), () => {
       this.#timer = undefined;
@@ -126,7 +126,7 @@ export class KeyExpirer {
     const startMs = this.#startMs;
     const lastMs = this.#lastMs;
     const { running, clockMs } = this.#ports.store.keyTimers;
-    const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
+    const dueMs = running.minKey()?.dueMs ?? Infinity;
     if (this.#isBehind()) return lastMs;
     const pendingMs = lastMs + Math.max(resolutionMs, this.#startWithinMs());
     if (!Number.isFinite(dueMs)) return pendingMs;
@@ -139,7 +139,7 @@ export class KeyExpirer {
   #startWithinMs(): number {
     const { revision, keyTimers } = this.#ports.store;
     const { pending } = keyTimers;
-    if (pending.size === 0) return Number.POSITIVE_INFINITY;
+    if (pending.size === 0) return Infinity;
     if (this.#hasFailed) return 0;
     const known = this.#startWithin;
     let timer = pending.maxKey();

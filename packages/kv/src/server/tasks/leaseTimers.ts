@@ -67,11 +67,11 @@ export class LeaseTimers {
   readonly #timers: Map<ByteString, readonly Timer[]> = new Map();
   readonly #scope: TermScope;
   #cancel: Cancel | undefined;
-  #armedMs: number = Number.POSITIVE_INFINITY;
+  #armedMs: number = Infinity;
   /** True while a batch is proposed but not yet applied. */
   #isProposing = false;
   /** The end of the grace period, or Infinity if there is none. */
-  #graceEndMs: number = Number.POSITIVE_INFINITY;
+  #graceEndMs: number = Infinity;
   #graceRecordMs = 0;
   readonly #termStartMs: number;
 
@@ -102,9 +102,9 @@ export class LeaseTimers {
   /** Must be called synchronously after each applied entry, with the names of the leases that it changed. */
   applied(changed: ReadonlySet<ByteString>): void {
     if (changed.size > 0) this.#update(changed);
-    if (this.#graceEndMs === Number.POSITIVE_INFINITY || this.#ports.store.graceMs > 0) return;
-    this.#graceEndMs = Number.POSITIVE_INFINITY;
-    this.#updateAll(Number.POSITIVE_INFINITY);
+    if (this.#graceEndMs === Infinity || this.#ports.store.graceMs > 0) return;
+    this.#graceEndMs = Infinity;
+    this.#updateAll(Infinity);
   }
 
   /**
@@ -130,7 +130,7 @@ export class LeaseTimers {
     for (const name of names) {
       const lease = this.#ports.store.leases.get(name);
       if (lease === undefined) this.#timers.delete(name);
-      else this.#updateTimers(lease, nowMs, Number.POSITIVE_INFINITY);
+      else this.#updateTimers(lease, nowMs, Infinity);
     }
   }
 
@@ -148,7 +148,7 @@ export class LeaseTimers {
       // An unrelated change must not restart a running timer. A second `breakLease` command may shorten the timer, but
       // never extends it.
       if (before !== undefined && (next.what !== "revoke" || before.dueMs <= next.dueMs)) return before;
-      const remainingMs = recorded.get(keyOf(next)) ?? Number.POSITIVE_INFINITY;
+      const remainingMs = recorded.get(keyOf(next)) ?? Infinity;
       const dueMs = Math.min(next.dueMs, nowMs + remainingMs);
       this.#armBy(Math.min(dueMs, recordMs));
       return { ...next, name, dueMs, recordMs };
@@ -166,7 +166,7 @@ export class LeaseTimers {
     const needed: NeededTimer[] = this.#awaitsGrant(lease) ? [{ what: "grant", term, dueMs: nowMs }] : [];
     for (const grant of grants) {
       const timer = grant.names[0] === name ? this.#timerOf(grant, nowMs) : undefined;
-      if (timer !== undefined && timer.dueMs < Number.POSITIVE_INFINITY) needed.push(timer);
+      if (timer !== undefined && timer.dueMs < Infinity) needed.push(timer);
     }
     return needed;
   }
@@ -208,7 +208,7 @@ export class LeaseTimers {
   }
 
   #run(): void {
-    this.#armedMs = Number.POSITIVE_INFINITY;
+    this.#armedMs = Infinity;
     const { clock } = this.#ports;
     const { leaderTerm } = this.#scope;
     if (this.#scope.ended || this.#isProposing) return;
@@ -226,7 +226,7 @@ export class LeaseTimers {
         due.push({ what, name, term: Math.max(1, term) });
         // Schedule a retry. If the command is applied, the lease changes and this timer is removed.
         timer.dueMs = nowMs + this.#options.retryMs;
-        timer.recordMs = Number.POSITIVE_INFINITY;
+        timer.recordMs = Infinity;
       }
       nextMs = Math.min(nextMs, dueMs, timer.recordMs);
     }
@@ -273,7 +273,7 @@ export class LeaseTimers {
    */
   #endGraceBy(leaderTerm: number, nowMs: number): number {
     const { graceMs } = this.#ports.store;
-    if (graceMs === 0) return Number.POSITIVE_INFINITY;
+    if (graceMs === 0) return Infinity;
     if (nowMs < this.#graceEndMs) {
       if (nowMs >= this.#graceRecordMs) {
         const remainingMs = Math.ceil(this.#graceEndMs - nowMs);

@@ -58,7 +58,7 @@ export class MachineImages {
       (need === "now" ? 1 : Math.max(host.store.thresholds.imageIntervalBytes, logged.bytes))
     )
       return;
-    if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? Number.NEGATIVE_INFINITY)) return;
+    if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? -Infinity)) return;
     // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;
     void this.#take(name, run, offset);
@@ -66,7 +66,7 @@ export class MachineImages {
 
   async #take(name: string, run: MachineRun, offset: number): Promise<void> {
     const { host, clock } = this.#ports;
-    this.#notBeforeMs.set(name, Number.POSITIVE_INFINITY);
+    this.#notBeforeMs.set(name, Infinity);
     await run.takeImage();
     const image = host.store.machines.get(name)?.base;
     if (image !== undefined && image.offset >= offset) await this.#write(name, image);

@@ -62,7 +62,7 @@ export class SessionExpirer {
   readonly #renewing: PendingKeepAlive[] = [];
   #cancelTimer: Cancel | undefined;
   /** When the timer is due. */
-  #dueMs: number = Number.POSITIVE_INFINITY;
+  #dueMs: number = Infinity;
   #isSweeping = false;
   #isPruning = false;
   /** A delay that is shared by concurrent batches of expiries. */
@@ -248,7 +248,7 @@ export class SessionExpirer {
     this.#pruneEnded();
     const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
     this.#isSweeping = true;
-    this.#dueMs = Number.POSITIVE_INFINITY;
+    this.#dueMs = Infinity;
     this.#scan(
       (batch) => {
         for (const [session, state] of batch) {
@@ -278,7 +278,7 @@ export class SessionExpirer {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.#dueMs = dueMs;
-    if (dueMs === Number.POSITIVE_INFINITY) return;
+    if (dueMs === Infinity) return;
     const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
     this.#cancelTimer = this.#ports.clock.after(delayMs, () => {
       this.#cancelTimer = undefined;

@@ -229,7 +229,7 @@ export function finishAction(
 }
 
 export function idleSinceMs(tracker: SessionTracker, session: number): number {
-  return Math.max(tracker.sinceMs ?? Number.POSITIVE_INFINITY, tracker.lastSeenMs.get(session) ?? 0);
+  return Math.max(tracker.sinceMs ?? Infinity, tracker.lastSeenMs.get(session) ?? 0);
 }
 
 /** Returns the earliest time at which the session may expire. */
@@ -244,7 +244,7 @@ function totalIdleMs(tracker: SessionTracker, session: number, nowMs: number): n
 
 /** Returns the time at which the session's idle time should next be recorded in the log. */
 export function recordMs(tracker: SessionTracker, session: number, ttlMs: number): number {
-  if (tracker.recording.has(session) || ttlMs === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY;
+  if (tracker.recording.has(session) || ttlMs === Infinity) return Infinity;
   const sinceMs = idleSinceMs(tracker, session);
   const lastMs = Math.max(sinceMs, tracker.recordedMs.get(session) ?? 0);
   if (recordsEarly(tracker, session, ttlMs)) return nextRecordMs(sinceMs, lastMs);

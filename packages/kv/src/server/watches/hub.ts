@@ -210,7 +210,7 @@ export class WatchHub {
   *#catchUpWaiting(): Steps {
     const walk = this.#behind;
     while (this.#waiting.size > 0) {
-      walk.at = Number.POSITIVE_INFINITY;
+      walk.at = Infinity;
       for (const watch of this.#waiting) {
         this.#waiting.delete(watch);
         walk.watches.add(watch);

@@ -125,7 +125,7 @@ function lanesOf(grants: readonly Grant[], span: Span): Grant[][] {
   const lanes: Grant[][] = [];
   for (const grant of grants.toSorted((a, b) => a.term - b.term)) {
     if ((grant.toMs ?? span.toMs) < span.fromMs) continue;
-    const lane = lanes.find((each) => (each.at(-1)?.toMs ?? Number.POSITIVE_INFINITY) <= grant.fromMs);
+    const lane = lanes.find((each) => (each.at(-1)?.toMs ?? Infinity) <= grant.fromMs);
     if (lane === undefined) lanes.push([grant]);
     else lane.push(grant);
   }

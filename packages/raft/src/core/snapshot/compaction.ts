@@ -40,7 +40,7 @@ export function onSnapshotTaken(
   state: RaftState,
   header: SnapshotHeader,
   compactableTo: Index | undefined,
-  maxTailBytes: number = Number.POSITIVE_INFINITY,
+  maxTailBytes: number = Infinity,
 ): void {
   const { snapshots, log, options, leaderState } = state;
   if (header.lastIncluded.index < log.lastIncluded.index) return;

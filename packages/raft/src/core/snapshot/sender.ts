@@ -220,7 +220,7 @@ function reportProgress(
 }
 
 export function nextUploadMs(leaderState: LeaderState): number {
-  let dueMs = Number.POSITIVE_INFINITY;
+  let dueMs = Infinity;
   for (const { upload } of leaderState.peers.values()) {
     if (upload !== undefined && upload.dueMs < dueMs) dueMs = upload.dueMs;
   }

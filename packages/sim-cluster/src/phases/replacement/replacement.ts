@@ -96,7 +96,7 @@ class ReplacementPhase {
       number: (this.#generation?.number ?? 0) + 1,
       hasGracePeriod: kind !== "wipeCluster" && random.happens(0.2),
       keepsTermOrder: kind !== "wipeCluster" || random.happens(0.3),
-      destroyedMs: Number.POSITIVE_INFINITY,
+      destroyedMs: Infinity,
     };
     this.#generation = generation;
     this.#create(kind, generation).catch((error: unknown) => this.#stopped(error));

@@ -168,7 +168,7 @@ function drawIndexes(scene: Scene, node: number): void {
 
 /** Returns the range of log indexes to plot. All nodes share one range, so that their curves can be compared. */
 function indexRange({ index, scale }: Scene): readonly [number, number] {
-  let low = Number.POSITIVE_INFINITY;
+  let low = Infinity;
   let high = 0;
   index.recording.nodes.forEach((_, node) => {
     const first = index.stateAt(node, scale.fromMs);

@@ -202,7 +202,7 @@ export class LeaseClients implements LeaseLiveness {
       sessionTtlMs,
       honoursHandover: this.#random.happens(0.7),
       rate,
-      sentMs: Number.NEGATIVE_INFINITY,
+      sentMs: -Infinity,
       inFlight: 0,
       last: undefined,
     };
