@@ -95,12 +95,13 @@ function dependencyFields(folder) {
   const installed = (name) => readJson(`${root}packages/${folder}/node_modules/${name}/package.json`).version;
   const rangeOf = (name) => `${acceptsUpdates.includes(name) ? "^" : ""}${installed(name)}`;
   const ranges = (names) => Object.fromEntries(names.map((name) => [name, rangeOf(name)]));
-  if (folder !== "quorate")
+  if (folder !== "quorate") {
     return {
       dependencies: ranges(Object.keys(own).filter((name) => !isPrivate(name))),
       peerDependencies: { ...peerDependencies, quorate: version },
       peerDependenciesMeta,
     };
+  }
   return {
     bin: { quorate: "dist/bin.js" },
     dependencies: ranges(dependencies),
@@ -170,9 +171,11 @@ export async function bundlePackage(folder, target) {
   const manifest = distributedManifest(folder);
   const externals = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
   const input = Object.fromEntries(entryPoints(folder).map(({ name, file }) => [name, file]));
-  if (folder === "quorate")
-    for (const [name, from] of Object.entries(scripts))
+  if (folder === "quorate") {
+    for (const [name, from] of Object.entries(scripts)) {
       input[name] = `${root}packages/${from}/dist/${name}.js`;
+    }
+  }
   const plugin = {
     name: "quorate",
     resolveId(id) {

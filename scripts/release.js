@@ -15,8 +15,9 @@ const packages = readdirSync("packages").map((name) => {
 
 function replace(paths, pattern, text) {
   const files = execFileSync("git", ["ls-files", "-z", "--", ...paths], { encoding: "utf8" });
-  for (const file of files.split("\0").filter(Boolean))
+  for (const file of files.split("\0").filter(Boolean)) {
     writeFileSync(file, read(file).replace(pattern, text));
+  }
 }
 
 /** Makes the instructions install from the registry. The files in `deploy` keep using a tarball of the checkout. */
@@ -40,8 +41,9 @@ function replaceVersion(version) {
 
 function prepare(version, url) {
   if (!/^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$/.test(version)) throw new Error(`Invalid version "${version}".`);
-  if (url !== undefined && !url.startsWith("https://"))
+  if (url !== undefined && !url.startsWith("https://")) {
     throw new Error("The repository must be an https:// URL.");
+  }
   const changelog = read("CHANGELOG.md");
   const unreleased = /^## .*unreleased$/im;
   if (!unreleased.test(changelog)) throw new Error("CHANGELOG.md has no unreleased section.");
@@ -127,9 +129,11 @@ function release(isDryRun) {
   } finally {
     rmSync(clone, { recursive: true, force: true });
   }
-  if (isDryRun)
+  if (isDryRun) {
     console.log(`Dry run of ${version}: nothing was published.${problems && ` Fix first:${problems}`}`);
-  else console.log(`Published ${version}. Now run: git tag v${version} && git push origin v${version}`);
+  } else {
+    console.log(`Published ${version}. Now run: git tag v${version} && git push origin v${version}`);
+  }
 }
 
 try {

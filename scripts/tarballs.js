@@ -35,11 +35,12 @@ function copyDeclarations(folder, target) {
       const isRelative = specifier.startsWith(".");
       if (specifier in libraryTypes) {
         const [user, copies] = libraryTypes[specifier];
-        for (const [to, from] of Object.entries(copies))
+        for (const [to, from] of Object.entries(copies)) {
           cpSync(
             `${root}packages/${user}/node_modules/${specifier}/${from}`,
             `${target}/types/${specifier}/${to}`,
           );
+        }
         return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}/index.js`);
       }
       if (folder !== "quorate" && isInQuorate(specifier)) return internalSpecifier(specifier);

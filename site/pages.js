@@ -55,8 +55,9 @@ function destinationOf(path) {
     };
     return { page: renamed[path] ?? name.toLowerCase(), write: (page) => writePage(page, text()) };
   }
-  if (/\.(png|svg)$/.test(path))
+  if (/\.(png|svg)$/.test(path)) {
     return { page: path, write: (page) => cpSync(root + path, `${pagesFolder}/public/${page}`) };
+  }
   if (/^(examples|deploy)\//.test(path)) {
     const extension = path.split(/[./]/).at(-1);
     const code = `\`\`\`\`${languages[extension] ?? extension}\n${read(path)}\`\`\`\`\n`;
@@ -85,8 +86,9 @@ function linkFrom(path, link) {
   if (/^([a-z]+:|#|\/)/.test(link)) return link;
   const [file, anchor] = link.split("#");
   const target = posix.join(posix.dirname(path), file).replace(/\/$/, "");
-  if (target.startsWith("..") || !existsSync(root + target))
+  if (target.startsWith("..") || !existsSync(root + target)) {
     throw new Error(`${path} links to ${link}, which is not in the repository.`);
+  }
   return publish(target) + (anchor === undefined ? "" : `#${anchor}`);
 }
 

@@ -73,15 +73,17 @@ async function convert(app) {
   const mentioned = new Set(JSON.stringify(json).match(/(?<="target":)\d+/g));
   const unexported = new Set(membersOf(project).filter(({ id }) => !ids.has(id)));
   for (const module of project.children) {
-    for (const group of module.groups)
+    for (const group of module.groups) {
       group.children = group.children
         .filter(({ id }) => ids.has(id))
         .sort((a, b) => a.name.localeCompare(b.name, "en"));
+    }
     module.groups = module.groups.filter(({ children }) => children.length > 0);
   }
   const types = ReflectionKind.Interface | ReflectionKind.TypeAlias;
-  for (const member of unexported)
+  for (const member of unexported) {
     if (!member.kindOf(types) || !mentioned.has(String(member.id))) project.removeReflection(member);
+  }
   return { project, unexported };
 }
 

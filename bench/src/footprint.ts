@@ -49,8 +49,9 @@ async function cluster(server: ServerKind, checkout: string, settings?: typeof t
       // writes are sent one at a time, so that the log's cache holds entries of the same size as at that rate.
       async fill() {
         // Short jobs stay within their timeout on a slow machine.
-        for (let sent = 0; sent < 30_000; sent += 200)
+        for (let sent = 0; sent < 30_000; sent += 200) {
           await peer.run({ ...load, rate: 0, callers: sent < 20_000 ? 16 : 1, count: 200 });
+        }
         await peer.disconnect();
       },
       write: (seconds) =>
@@ -125,8 +126,9 @@ async function measure(
     sleep(settleSeconds * 1_000).then(() => Promise.all(system.pids.map((pid) => usage(pid, seconds)))),
     write?.(settleSeconds + seconds),
   ]);
-  if ((await system.leader()) !== leader)
+  if ((await system.leader()) !== leader) {
     console.log(`The leader of ${name} changed, so its rows mix the roles. Repeat on an idle machine.`);
+  }
   const cells = (rows: number[][]): string[] => {
     const column = (at: number, digits = 0) => mean(rows.map((row) => row[at] as number)).toFixed(digits);
     return [`${column(0)} (${column(1)})`, column(2, 1), column(3)];
@@ -149,18 +151,22 @@ const { values, positionals } = parseArgs({
 });
 const [duration = "30", ...names] = positionals;
 const known = systems(values.baseline);
-if (process.platform !== "linux")
+if (process.platform !== "linux") {
   fail(`This benchmark reads /proc, so it needs Linux, not ${process.platform}.`);
-if (!/^[1-9]\d*$/.test(duration) || names.some((name) => !Object.hasOwn(known, name)))
+}
+if (!/^[1-9]\d*$/.test(duration) || names.some((name) => !Object.hasOwn(known, name))) {
   fail(`Expected a number of seconds, followed by any of ${Object.keys(known).join(", ")}.`);
+}
 const seconds = Number(duration);
 
 const running: [string, System][] = [];
 for (const [name, start] of Object.entries(known)) {
   if (names.length > 0 && !names.includes(name)) continue;
-  if (name === "etcd" && spawnSync("etcd", ["--version"]).error)
+  if (name === "etcd" && spawnSync("etcd", ["--version"]).error) {
     console.log("etcd: skipped, because etcd is not installed.");
-  else running.push([name, await start()]);
+  } else {
+    running.push([name, await start()]);
+  }
 }
 const stores = running.flatMap(([name, system]) => (system.store ? [{ name, system, ...system.store }] : []));
 

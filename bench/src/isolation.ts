@@ -21,8 +21,9 @@ async function putsPerSecond(cluster: Cluster, callers: number, seconds: number)
   const startMs = performance.now();
   let puts = 0;
   const call = async (): Promise<void> => {
-    while (performance.now() < startMs + seconds * 1_000)
+    while (performance.now() < startMs + seconds * 1_000) {
       await cluster.kv.put(`key/${puts++ % 1_000}`, value);
+    }
   };
   await Promise.all(Array.from({ length: callers }, call));
   return (puts * 1_000) / (performance.now() - startMs);
@@ -92,8 +93,9 @@ function medians(rows: readonly Row[]): Row {
 async function main(seconds: string, rounds: number): Promise<void> {
   const rows: Record<Isolation, Row[]> = { inline: [], worker: [], process: [] };
   for (let round = 0; round < rounds; round += 1) {
-    for (const [isolation, results] of Object.entries(rows))
+    for (const [isolation, results] of Object.entries(rows)) {
       results.push(await measure(isolation as Isolation, seconds));
+    }
   }
   const inline = medians(rows.inline);
   const worker = medians(rows.worker);

@@ -259,11 +259,12 @@ export const loads: Readonly<Record<string, Load>> = {
     const names = (n: number): string[] =>
       times(maxNamesPerAcquire, (m) => keyOf(n * maxNamesPerAcquire + m));
     const sessions = await openSessions(client, 2);
-    for (const session of sessions)
+    for (const session of sessions) {
       await prepare(
         client,
         times(count, (n) => inSession(session, n, acquire(names(n)))),
       );
+    }
     const [session = 0] = sessions;
     // The second session never claims its grants, so they time out on the leader.
     return () =>
@@ -297,8 +298,9 @@ export const loads: Readonly<Record<string, Load>> = {
     const get: RequestBody = { kind: "get", key: "k", consistency };
     const slow = await Promise.all(times(100, () => dial(false)));
     return async () => {
-      for (const [n, reader] of slow.entries())
+      for (const [n, reader] of slow.entries()) {
         void reader.request(times(64, () => (n % 2 === 0 ? get : { ...watch, from: 1 })));
+      }
       for (let n = 0; n < 40; n += 1) await Promise.all([client.request([get]), sleep(100)]);
     };
   },

@@ -44,8 +44,9 @@ async function applyLoad(name: string, endpoint: string): Promise<void> {
       .then((response) => response.arrayBuffer().then(() => `HTTP ${response.status}`))
       .then(count, () => count("disconnected"));
   const load = await loads[name]?.({ client: await dial(), dial, http });
-  if (load === undefined)
+  if (load === undefined) {
     throw new Error(`Unknown load "${name}". Choose from ${Object.keys(loads).join(", ")}.`);
+  }
   outcomes.clear();
   await Promise.race([load(), sleep(loadMs)]);
   process.send?.([...outcomes].map(([outcome, times]) => `${times} ${outcome}`).join(", "));

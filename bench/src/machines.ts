@@ -18,8 +18,9 @@ import { LoopPauses, type WorstPauses } from "./loopPauses.ts";
 type Items = Map<string, { name: string; stock: number; warehouse: string }>;
 
 function store(items: Items, { from, count }: { from: number; count: number }): void {
-  for (let at = from; at < from + count; at += 1)
+  for (let at = from; at < from + count; at += 1) {
     items.set(`sku-${at}`, { name: `Item ${at}`, stock: 100, warehouse: `w${at % 20}` });
+  }
 }
 
 function total(items: Items, warehouse: string): number {
@@ -36,8 +37,9 @@ const inventory = defineMachine({
 });
 
 async function fill(cluster: Cluster, records: number): Promise<void> {
-  for (let from = 0; from < records; from += 1_000)
+  for (let from = 0; from < records; from += 1_000) {
     await cluster.machine(inventory).propose({ from, count: Math.min(1_000, records - from) });
+  }
 }
 
 async function durationMs(call: () => unknown): Promise<number> {
@@ -146,8 +148,9 @@ async function countElections(records: number, seconds: number): Promise<void> {
   const scan = () => client.machine(inventory).query("total", "w3");
   const snapshot = async (): Promise<void> => {
     const before = await report();
-    while ((await report()).some(({ snapshotIndex }, at) => snapshotIndex === before[at]?.snapshotIndex))
+    while ((await report()).some(({ snapshotIndex }, at) => snapshotIndex === before[at]?.snapshotIndex)) {
       await client.kv.put("filler", new Uint8Array(100_000));
+    }
   };
   const backup = async (): Promise<void> => {
     for await (const _ of (await client.snapshot()).content());

@@ -66,8 +66,9 @@ const command: Command = new Command("pnpm bench")
 
 function listNames(): string {
   const groups: Record<string, string> = {};
-  for (const { group, id } of scenarios(command.opts<Options>()))
+  for (const { group, id } of scenarios(command.opts<Options>())) {
     groups[group] = `${groups[group] ?? `  ${group}:`} ${id}`;
+  }
   return `Groups and scenarios:\n${Object.values(groups).join("\n")}\nStandalone, followed by its arguments: ${standalone.join(" ")}`;
 }
 
@@ -78,11 +79,13 @@ const [names, args] = standalone.includes(first) ? [[first], rest] : [[first, ..
 const isChosen = (...aliases: string[]): boolean => ["all", ...aliases].some((name) => names.includes(name));
 const known = scenarios(options);
 for (const name of names) {
-  if (!["all", "report", ...standalone, ...known.flatMap(({ id, group }) => [id, group])].includes(name))
+  if (!["all", "report", ...standalone, ...known.flatMap(({ id, group }) => [id, group])].includes(name)) {
     command.error(`Unknown name "${name}". ${listNames()}`);
+  }
 }
-if (options.baseline && !existsSync(`${options.baseline}/packages/cli/dist`))
+if (options.baseline && !existsSync(`${options.baseline}/packages/cli/dist`)) {
   command.error(`${options.baseline} is not a built checkout of Quorate.`);
+}
 const specs = peerSpecs(options.baseline && resolve(options.baseline));
 const peers = (options.peers?.split(",") ?? Object.keys(specs)).map((name) => [
   name,
@@ -91,8 +94,9 @@ const peers = (options.peers?.split(",") ?? Object.keys(specs)).map((name) => [
 
 const file = `${options.out}/results.json`;
 const results: Results = {};
-for (const path of [...(existsSync(file) ? [file] : []), ...(options.merge ?? [])])
+for (const path of [...(existsSync(file) ? [file] : []), ...(options.merge ?? [])]) {
   Object.assign(results, JSON.parse(readFileSync(path, "utf8")));
+}
 const save = (): void => writeFileSync(file, `${JSON.stringify(results, undefined, 2)}\n`);
 mkdirSync(options.out, { recursive: true });
 save();
@@ -111,8 +115,9 @@ for (const [index, scenario] of chosen.entries()) {
   results[id] = result;
   save();
   console.error();
-  for (const peer of Object.keys({ ...result.samples, ...result.problems }))
+  for (const peer of Object.keys({ ...result.samples, ...result.problems })) {
     console.error(`  ${peer.padEnd(16)}${result.problems[peer] ?? cell(result, peer).replaceAll("*", "")}`);
+  }
   const warmUps = Object.entries(result.warmUpSeconds).map(([peer, seconds]) => `${peer} ${seconds} s`);
   if (warmUps.length > 0) console.error(`  Warm-up: ${warmUps.join(", ")}`);
 }

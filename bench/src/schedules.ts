@@ -44,8 +44,9 @@ async function measure(children: readonly ChildProcess[], count: number): Promis
   const received = (text: string, times: number, from: readonly ChildProcess[]) =>
     new Promise<void>((resolve) => {
       let left = times;
-      for (const child of from)
+      for (const child of from) {
         child.on("message", (message) => message === text && --left === 0 && resolve());
+      }
     });
   const start = async (child: ChildProcess, dueMs: number): Promise<number> => {
     const startMs = Date.now();
@@ -68,8 +69,9 @@ async function measure(children: readonly ChildProcess[], count: number): Promis
   const without = await idle();
   const figures: Record<string, number> = {};
   let dueMs = soon() + idleSeconds * 1_000;
-  for (const [at, child] of children.entries())
+  for (const [at, child] of children.entries()) {
     figures[`start of replica ${at + 1}, ms`] = await start(child, dueMs);
+  }
   for (const [at, { cores, mb }] of (await idle()).entries()) {
     figures[`idle CPU of replica ${at + 1}, % more`] = 100 * (cores - Number(without[at]?.cores));
     figures[`memory of replica ${at + 1}, MB more`] = mb - Number(without[at]?.mb);

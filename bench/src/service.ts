@@ -47,8 +47,9 @@ function summary(searches: readonly Search[]): string {
 const [seeds = "10", ...names] = process.argv.slice(2);
 const known = readdirSync(new URL("checks", entries));
 const files = known.filter((file) => names.length === 0 || names.some((name) => file.startsWith(name)));
-if (!/^[1-9]\d*$/.test(seeds) || files.length === 0)
+if (!/^[1-9]\d*$/.test(seeds) || files.length === 0) {
   throw new Error(`Expected a number of seeds, followed by any of ${known.join(", ")}.`);
+}
 execFileSync("npm", ["install", "--no-package-lock", "--ignore-scripts", "--no-audit"], { cwd: entries });
 const requirements = [
   ["POSTGRES_URL", Boolean(process.env.POSTGRES_URL)],

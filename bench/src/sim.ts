@@ -27,8 +27,9 @@ async function measure(layer: Layer, seeds: number): Promise<void> {
   for (let seed = 1; seed <= seeds; seed += 1) {
     const result = await simulate({ seed, nodes: 5, layer });
     const [violation] = result.violations;
-    if (violation !== undefined)
+    if (violation !== undefined) {
       throw new Error(`Seed ${seed}: ${violation.invariant}, ${violation.message}`);
+    }
     events += result.events;
     if (seed === coldSeeds) cold = { events, cpuS: usedCpuS() };
   }
@@ -64,8 +65,9 @@ const requested = seeds === undefined && first !== undefined ? [first, ...others
 const names = requested.length === 0 ? Object.keys(seedsByDefault) : requested;
 const [only, ...more] = names;
 if (only !== undefined && more.length === 0) {
-  if (!isLayer(only))
+  if (!isLayer(only)) {
     throw new Error(`Unknown layer ${only}. Choose from ${Object.keys(seedsByDefault).join(", ")}.`);
+  }
   await measure(only, seeds ?? seedsByDefault[only]);
 } else {
   const program = fileURLToPath(import.meta.url);

@@ -71,8 +71,9 @@ function start(id: string, place: Record<string, unknown>): Running {
 async function until(what: string, withinS: number, isTrue: () => boolean): Promise<number> {
   const beganMs = nowMs();
   while (!isTrue()) {
-    if (nowMs() - beganMs > withinS * 1_000)
+    if (nowMs() - beganMs > withinS * 1_000) {
       throw new Error(`Timed out after ${withinS} s waiting for the ${what}.`);
+    }
     await sleep(20);
   }
   return nowMs() - beganMs;

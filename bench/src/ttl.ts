@@ -12,8 +12,9 @@ import { shareOfOneCore } from "./cpuTime.ts";
 import { startNodes } from "./localNodes.ts";
 
 const seeds = Number(process.argv[2] ?? 10);
-if (!Number.isInteger(seeds) || seeds < 1)
+if (!Number.isInteger(seeds) || seeds < 1) {
   throw new Error(`The number of seeds is ${process.argv[2]}. Pass a positive integer.`);
+}
 const ttlsMs = [5_000, 15_000];
 const longestTtlMs = Math.max(...ttlsMs);
 const replicas = ["n1", "n2", "n3"];

@@ -8,8 +8,9 @@ export default defineMachine({
   /** Moves `amount` between two accounts, or deposits it if there is no `from`. */
   apply(state, { from, to, amount }) {
     const { balances } = state;
-    if (typeof to !== "string" || !Number.isSafeInteger(amount) || amount <= 0)
+    if (typeof to !== "string" || !Number.isSafeInteger(amount) || amount <= 0) {
       return { ok: false, reason: "invalid transfer" };
+    }
     if (from === undefined) state.deposited += amount;
     else if (balances.get(from) >= amount) balances.set(from, balances.get(from) - amount);
     else return { ok: false, reason: "insufficient funds" };

@@ -37,10 +37,11 @@ const { runs, faults } = await checkService({
   setup: () =>
     db.query("CREATE TABLE users (id text PRIMARY KEY); CREATE TABLE outbox (id text PRIMARY KEY)"),
   async load({ fetch, signal }) {
-    for (let id = 1; !signal.aborted; id += 1, await sleep(2_000))
+    for (let id = 1; !signal.aborted; id += 1, await sleep(2_000)) {
       await Promise.allSettled(
         [`a${id}`, `b${id}`].map((user) => fetch(`/users/${user}`, { method: "PUT" })),
       );
+    }
   },
   eventually: {
     "every user has a mail": async ({ mailed }) =>

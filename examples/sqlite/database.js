@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 
 const { backup, DatabaseSync } = process.getBuiltinModule("node:sqlite") ?? {};
-if (backup === undefined)
+if (backup === undefined) {
   throw new Error(`This example needs Node.js 22.16 or later, not ${process.version}.`);
+}
 
 // Commits need no sync, because the node applies the commands again that a power failure takes back.
 const schema = `
@@ -34,8 +35,9 @@ export class Database {
   apply({ data, position }) {
     const command = JSON.parse(data);
     // The node must stop, because the nodes of a later release apply this command.
-    if (command.kind !== "change")
+    if (command.kind !== "change") {
       throw new Error(`The command ${command.kind} is unknown. Start a later release`);
+    }
     this.#db.exec("BEGIN");
     const result = this.#change(command);
     this.#db.prepare("REPLACE INTO raft VALUES (1, ?)").run(position);

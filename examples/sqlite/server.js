@@ -50,9 +50,11 @@ export async function serve(database, { id, peers, dataDir, joinUrl }) {
       send(result.error ? 400 : 200, result);
     } catch ({ code, message, outcome }) {
       const { leaderAddress } = node.status();
-      if (code === "NOT_LEADER" && leaderAddress)
+      if (code === "NOT_LEADER" && leaderAddress) {
         send(307, {}, { location: new URL(request.url, httpUrl(leaderAddress)) });
-      else send(outcome ? 503 : 400, { error: message, outcome });
+      } else {
+        send(outcome ? 503 : 400, { error: message, outcome });
+      }
     }
   });
   server.listen(httpUrl(peers[id]).port, "127.0.0.1", () => console.log(`Serving ${httpUrl(peers[id])}`));

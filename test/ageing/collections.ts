@@ -107,9 +107,11 @@ export async function measureCollections(
         names = [isInstance ? heap.nameOf(node) : `(${file.split("/").slice(-2).join("/")})`];
         takesNames = true;
         path = `${path}${holder} > `.slice(-maxPathLength);
-      } else if (file !== undefined && (type === "closure" || !/^node:|\/node_modules\//.test(file)))
+      } else if (file !== undefined && (type === "closure" || !/^node:|\/node_modules\//.test(file))) {
         continue;
-      else if (file !== undefined || entries.has(node) || names.length > maxNames) takesNames = false;
+      } else if (file !== undefined || entries.has(node) || names.length > maxNames) {
+        takesNames = false;
+      }
       for (const edge of heap.edgesOf(node)) {
         if (seen.has(edge.to) || !heap.isData(node, edge)) continue;
         seen.add(edge.to);
@@ -161,10 +163,12 @@ class Heap {
     const { node_fields, location_fields } = snapshot.meta;
     this.#data = data;
     this.#width = node_fields.length;
-    for (let at = node_fields.indexOf("edge_count"); at < nodes.length; at += this.#width)
+    for (let at = node_fields.indexOf("edge_count"); at < nodes.length; at += this.#width) {
       this.#firstEdges.push(this.#firstEdges.at(-1)! + 3 * nodes[at]!);
-    for (let at = 0; at < locations.length; at += location_fields.length)
+    }
+    for (let at = 0; at < locations.length; at += location_fields.length) {
       this.scripts.set(locations[at]!, locations[at + location_fields.indexOf("script_id")]!);
+    }
   }
 
   typeOf(node: number): string {
@@ -190,8 +194,9 @@ class Heap {
   isData(from: number, { type, name, to }: Edge): boolean {
     // The value in a `WeakMap` has an edge from the table and from the key, but only the key keeps it.
     if (name.includes("pair in WeakMap") && !["object", "closure"].includes(this.typeOf(from))) return false;
-    if (type === "weak" || (skippedEdges.has(name) && (type === "internal" || name.includes("proto"))))
+    if (type === "weak" || (skippedEdges.has(name) && (type === "internal" || name.includes("proto")))) {
       return false;
+    }
     return (
       ["object", "closure", "array", "hidden"].includes(this.typeOf(to)) &&
       !skippedNodes.test(this.nameOf(to))

@@ -41,8 +41,9 @@ it("a node exports an election at once, a lock once its name has lasted, and nei
 it("no number of other leases displaces an election", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
     const { lease, election } = world.connect("a");
-    for (let set = 0; set < 33; set += 1)
+    for (let set = 0; set < 33; set += 1) {
       await lease.acquire(Array.from({ length: 32 }, (_, n) => `a/${set}/${n}`));
+    }
     await election("outbox").campaign();
     await world.sleep(60_000);
     expect(namesOfNode(world).slice(1_000)).toEqual(["outbox"]);

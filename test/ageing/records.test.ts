@@ -165,8 +165,9 @@ it.each<[string, (cluster: Cluster, n: number) => Promise<unknown>]>([
     };
     const error = await fill().catch((reason: Error) => reason);
     const { warnings } = await world.node("n1").health();
-    for (const message of [error.message, warnings.join()])
+    for (const message of [error.message, warnings.join()]) {
       expect(/largest uses are: \d+ bytes for (.*?) \(\w/.exec(message)?.[1]).toBe(subject);
+    }
   });
 });
 

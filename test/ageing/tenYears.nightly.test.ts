@@ -50,8 +50,9 @@ async function expectLevel(deployment: Deployment): Promise<Measurement> {
   expect.soft(grownCollections(five, ten, deployment.nodes)).toEqual([]);
 
   expect(five.leaseNames, "the idle lease names are at their limit").toBeGreaterThan(maxIdleLeases);
-  for (const work of ["daily", "monthly", "failing", "later message", "dead message", "event", "change"])
+  for (const work of ["daily", "monthly", "failing", "later message", "dead message", "event", "change"]) {
     expect(ten.counts[work], `"${work}" still runs`).toBeGreaterThan(1.9 * five.counts[work]!);
+  }
   return ten;
 }
 

@@ -84,8 +84,9 @@ export const uses: Record<string, (a: Cluster, b: Cluster, name: string) => Prom
       ignored,
     );
     await schedule.info();
-    for (const status of ["failed", "completed"])
+    for (const status of ["failed", "completed"]) {
       expect(await b.schedule(name).trigger({ wait: true })).toMatchObject({ status });
+    }
     await b.schedule(name).pause();
     await b.schedule(name).remove();
   },
@@ -96,8 +97,9 @@ export const uses: Record<string, (a: Cluster, b: Cluster, name: string) => Prom
       if (message.body === "dead") return message.fail("It stays as a dead letter.");
       if (message.body === "retried") return message.attempt === 1 ? fail() : retried.resolve();
     }, ignored);
-    for (const body of ["dead", "done", "retried"])
+    for (const body of ["dead", "done", "retried"]) {
       await b.queue(name).send(body, { deduplicationId: body, orderingKey: name });
+    }
     await retried.promise;
     await b.queue(name).send("cancelled", { deduplicationId: name, delayMs: dayMs });
     await b.queue(name).cancel({ deduplicationId: name });

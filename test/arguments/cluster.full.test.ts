@@ -231,8 +231,9 @@ covers("the members", (client) => client.members, {
 covers("the sessions", (client) => client.sessions, { list: [o], close: [1, o] });
 async function withUser(client: Q.Cluster): Promise<Q.Cluster> {
   if (!(await client.roles.list()).some(({ name }) => name === "a")) await client.roles.add("a");
-  if (!(await client.users.list()).some(({ name }) => name === "a"))
+  if (!(await client.users.list()).some(({ name }) => name === "a")) {
     await client.users.add("a", { roles: ["a"] });
+  }
   return client;
 }
 

@@ -26,8 +26,9 @@ beforeAll(async () => {
   });
   await bundle.close();
   const own = runInContext("Object.getOwnPropertyNames(globalThis)", context);
-  for (const name of Object.getOwnPropertyNames(globalThis))
+  for (const name of Object.getOwnPropertyNames(globalThis)) {
     if (!own.includes(name)) context[name] = Reflect.get(globalThis, name);
+  }
   // Node.js 20 defines these symbols only in the main realm.
   const symbols = runInContext("Symbol", context);
   symbols.dispose ??= Symbol.dispose;

@@ -179,19 +179,22 @@ async function walkCall(subject: Subject<object>, method: string, valid: readonl
     await subject.open(async (scope) => {
       const refusal = String(errorOf(await call(scope, [...path, "qqqq"], 1)));
       const isOptions = subject.endsWithOptions && String(path) === String(valid.length - 1);
-      if (isOptions && !refusal.includes("Unknown option qqqq"))
+      if (isOptions && !refusal.includes("Unknown option qqqq")) {
         problems.set(String(path), `${method}: ${path} accepts an unknown option`);
+      }
       const names = /valid options are ([\w, ]+)/.exec(refusal)?.[1]?.split(", ") ?? [];
-      for (const name of names)
+      for (const name of names) {
         if (!(name in (part as object))) cases.push(...casesAt([...path, name], undefined));
+      }
     });
   }
   let current = cases[0];
   const report = (problem: string): void => {
     const where = `${method}: ${current?.path.join(".")}`;
     const key = `${where} ${problem.slice(0, 12)}`;
-    if (!problems.has(key))
+    if (!problems.has(key)) {
       problems.set(key, `${where} = ${inspect(current?.junk)} ${problem.slice(0, 160)}`);
+    }
   };
   const onRejection = (error: unknown): void => report(`leaves a rejection unhandled: ${String(error)}`);
   process.on("unhandledRejection", onRejection);
@@ -208,8 +211,9 @@ async function walkCall(subject: Subject<object>, method: string, valid: readonl
     });
     await opened.catch((error: unknown) => {
       if (cases.length === left) throw error;
-      if (!(error instanceof QuorateError) || accident.test(error.message))
+      if (!(error instanceof QuorateError) || accident.test(error.message)) {
         report(`fails later with ${String(error)}`);
+      }
     });
   }
   process.off("unhandledRejection", onRejection);
@@ -224,13 +228,15 @@ export async function walk<T extends object>(typed: Subject<T>): Promise<string[
   await subject.open(async ({ target }) => {
     for (const [name, member] of Object.entries(target)) {
       const isMethod = typeof member === "function" && !/^[A-Z]/.test(name);
-      if (isMethod && !(name in calls) && !subject.except?.includes(name))
+      if (isMethod && !(name in calls) && !subject.except?.includes(name)) {
         problems.push(`${name}: not covered`);
+      }
     }
   });
   for (const [method, call] of Object.entries(calls)) {
-    for (const valid of "each" in call ? call.each : [call])
+    for (const valid of "each" in call ? call.each : [call]) {
       problems.push(...(await walkCall(subject, method, valid)));
+    }
   }
   return problems;
 }

@@ -53,8 +53,9 @@ describe("a table", () => {
 
 describe("a field", () => {
   it("keeps the extreme integers", () => {
-    for (const value of [Number.MIN_SAFE_INTEGER, 0, Number.MAX_SAFE_INTEGER])
+    for (const value of [Number.MIN_SAFE_INTEGER, 0, Number.MAX_SAFE_INTEGER]) {
       expectRoundTrip(signedInteger(), value);
+    }
     for (const value of [-(2n ** 63n), -1n, 0n, 2n ** 63n - 1n]) expectRoundTrip(int64, value);
   });
 

@@ -29,8 +29,9 @@ describe("the timeline", () => {
   it("fits the width and prefers a refused write if two writes share a column", () => {
     const crowded = story.map((event) => ({ ...event, atMs: event.atMs * 100 }));
     for (const width of [32, 60, 100]) {
-      for (const line of timelineLines(crowded, ["A", "B"], width))
+      for (const line of timelineLines(crowded, ["A", "B"], width)) {
         expect(line.length).toBeLessThanOrEqual(width);
+      }
     }
     const both: TimelineEvent[] = [
       { scheduler: "A", atMs: 10, kind: "refused" },

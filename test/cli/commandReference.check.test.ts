@@ -14,8 +14,9 @@ const page: string = readFileSync(
 
 describe("the command's reference page", () => {
   it("has a section or a line for every command", () => {
-    for (const name of commandTable.map(({ usage }) => usage.split(" ")[0]))
+    for (const name of commandTable.map(({ usage }) => usage.split(" ")[0])) {
       expect(page).toMatch(new RegExp(`^\\| \\[\`${name}\\b`, "m"));
+    }
   });
 
   it("documents exactly the options that exist", () => {

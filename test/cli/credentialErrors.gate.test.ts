@@ -52,14 +52,23 @@ describe.each(Object.entries(calls))("%s()", (name, call) => {
 
   it.each(files)("names %s and the error code, but not the value", async (option) => {
     await expectHidden(() => call(setting(option, pem)), new RegExp(`${option} .*ENOENT.*path`));
-    for (const value of [`${hidden}\0`, hidden.repeat(1_000), Number(hidden), [hidden], Buffer.from(hidden)])
+    for (const value of [
+      `${hidden}\0`,
+      hidden.repeat(1_000),
+      Number(hidden),
+      [hidden],
+      Buffer.from(hidden),
+    ]) {
       await expectHidden(() => call(setting(option, value)), new RegExp(`${option} .*path`));
+    }
   });
 
   it("hides an invalid credential", async () => {
-    for (const option of files.map((file) => file.replace("File", "")))
-      for (const value of [`${hidden} x`, Number(hidden), { hidden }])
+    for (const option of files.map((file) => file.replace("File", ""))) {
+      for (const value of [`${hidden} x`, Number(hidden), { hidden }]) {
         await expectHidden(() => call(setting(option, value)));
+      }
+    }
     await expectHidden(() => call({ tls: pem }), "tls");
   });
 

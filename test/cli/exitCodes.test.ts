@@ -49,10 +49,12 @@ describe("exit codes", () => {
   });
 
   it("are never 0 for an error", () => {
-    for (const code of errorCodes)
+    for (const code of errorCodes) {
       expect(exitCodeOf(new QuorateError(code, "Something."))).toBeGreaterThan(0);
-    for (const error of [new Error("x"), new TypeError("x"), undefined, "text"])
+    }
+    for (const error of [new Error("x"), new TypeError("x"), undefined, "text"]) {
       expect(exitCodeOf(error)).toBe(1);
+    }
     expect(exitCodeOf(new UsageError("x"))).toBe(2);
     expect(exitCodeOf(new CommandFailure(5, "x"))).toBe(5);
   });

@@ -24,10 +24,11 @@ async function takePorts(): Promise<number[]> {
     child.stdin.end();
     expect(await exited).toEqual([0, null]);
   });
-  for await (const line of createInterface(child.stdout))
+  for await (const line of createInterface(child.stdout)) {
     return (JSON.parse(line) as number[]).flatMap((first) =>
       Array.from({ length: size }, (_, at) => first + at),
     );
+  }
   return [];
 }
 

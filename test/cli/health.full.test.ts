@@ -9,8 +9,9 @@ const ask = (node: NodeProcess, ...args: string[]) => quorate(...args, "--endpoi
 
 async function exitCodesAt(node: NodeProcess, ...flags: string[]): Promise<number[]> {
   const codes: number[] = [];
-  for (const command of ["status", "health", "ok-to-stop"])
+  for (const command of ["status", "health", "ok-to-stop"]) {
     codes.push((await ask(node, command, "--timeout", "3s", ...flags)).code);
+  }
   return codes;
 }
 
@@ -45,8 +46,9 @@ it("a full store fails status and health, but no probe and no restart", async ()
   await client.setLimits({ quotaBytes: 100_000 });
   expect((await ask(a, "put", "small", "1")).stderr).toContain("quota");
   expect(await exitCodesAt(a)).toEqual([1, 1, 0]);
-  for (const path of ["healthz", "readyz"])
+  for (const path of ["healthz", "readyz"]) {
     expect((await fetch(`${a.spec.listen.replace("ws", "http")}/${path}`)).status).toBe(200);
+  }
   await kv.delete("large");
   expect(await exitCodesAt(a)).toEqual([0, 0, 0]);
 });

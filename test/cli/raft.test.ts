@@ -88,21 +88,24 @@ it("rejects invalid commands and changes, and keeps running", async () => {
   });
   await expect.poll(() => node.status().role, { timeout: 20_000 }).toBe("leader");
   const invalid = { code: "INVALID_ARGUMENT" };
-  for (const data of ["text", Uint16Array.of(300), {}, undefined])
+  for (const data of ["text", Uint16Array.of(300), {}, undefined]) {
     await expect(node.propose(data as never)).rejects.toMatchObject(invalid);
+  }
   await expect(node.propose(Uint8Array.of(1), { timeoutMs: 1 } as never)).rejects.toMatchObject(invalid);
   const member = { id: "b.0123456789abcdef", address: "ws://b:1" };
   const additions = [{ id: "b" }, { address: undefined }, { address: `ws://${"b".repeat(3_000)}:1` }].map(
     (wrong) => ({ kind: "add", member: { ...member, ...wrong }, promotes: false }),
   );
-  for (const change of [...additions, { kind: "add", member }, { kind: "setDirectives" }, undefined])
+  for (const change of [...additions, { kind: "add", member }, { kind: "setDirectives" }, undefined]) {
     await expect(node.changeMembers([change as never])).rejects.toMatchObject(invalid);
+  }
   await expect(node.changeMembers([], { ifIndex: undefined } as never)).rejects.toThrow(
     "ifIndex is undefined",
   );
   await expect(node.changeMembers([], { prevIndex: 1 } as never)).rejects.toThrow("Unknown option prevIndex");
-  for (const target of ["b", { id: "b" }])
+  for (const target of ["b", { id: "b" }]) {
     await expect(node.transferLeadership(target as never)).rejects.toMatchObject(invalid);
+  }
   expect(() => node.observe("roleChanged" as never)).toThrow("must be a function");
   await expect(node.propose(Uint8Array.of(1, 2))).rejects.toMatchObject({ code: "TOO_LARGE" });
   const data = Uint8Array.of(1);

@@ -25,8 +25,9 @@ const restore = (file: string, dataDir: string) =>
 beforeEach(({ skip }) => skip(process.geteuid?.() !== 0, "needs root to change the owner of files"));
 
 function giveToOwner(directory: string): string {
-  for (const name of ["", ...readdirSync(directory, { recursive: true })])
+  for (const name of ["", ...readdirSync(directory, { recursive: true })]) {
     lchownSync(`${directory}/${name}`, owner, owner);
+  }
   return directory;
 }
 
@@ -98,8 +99,9 @@ it("follows no link of another user on the way to a directory of root", async ()
   const ofRoot = temporaryDirectory();
   plantLink(ofRoot, `${folder}/planted`);
   symlinkSync("planted", `${folder}/indirect`);
-  for (const name of ["planted", "planted/data", "indirect"])
+  for (const name of ["planted", "planted/data", "indirect"]) {
     expect((await restore(file, `${folder}/${name}`)).stderr).toContain(`sudo -u '#${owner}' `);
+  }
   expect(readdirSync(ofRoot)).toEqual([]);
 });
 

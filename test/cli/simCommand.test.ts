@@ -186,8 +186,9 @@ describe("many seeds", () => {
 describe("quorate sim --list", () => {
   it("lists profiles, faults, invariants and probes", () => {
     const text = listLines(sim, false, true).join("\n");
-    for (const word of ["swarm", "election safety", "leader crashed", "snapshot sent", "lease failover"])
+    for (const word of ["swarm", "election safety", "leader crashed", "snapshot sent", "lease failover"]) {
       expect(text).toContain(word);
+    }
     const [json] = listLines(sim, true, true);
     expect(Object.keys(JSON.parse(json ?? ""))).toEqual([
       "profiles",

@@ -74,8 +74,9 @@ describe("the store's commands", () => {
       { orderingKey: "a" },
       {},
       { delayMs: 1e6 },
-    ])
+    ]) {
       await mail.send(1, options);
+    }
     await mail.receive();
     expect((await quorate(cluster, ["delete", "--prefix", "quorate/once/"])).stdout).toBe("140800\n");
     expect((await quorate(cluster, ["queue", "purge", "mail", "all"])).stdout).toBe("5\n");

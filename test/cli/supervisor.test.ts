@@ -186,8 +186,9 @@ describe("a cluster that starts", () => {
     expect(world.of("warning")).toEqual([
       { kind: "warning", id: "c", code: "RECOVERING", message: "Entries 5 to 7 are gone." },
     ]);
-    for (const id of ["a", "c"])
+    for (const id of ["a", "c"]) {
       world.send(id, { kind: "status", summary: { ...follower, raftTerm: 4, leader: "a" } });
+    }
     world.send("b", { kind: "status", summary: follower });
     expect(world.of("leader")).toEqual([{ kind: "leader", id: "a", raftTerm: 4 }]);
   });

@@ -159,8 +159,9 @@ describe("quorate put", () => {
 
   it("reports a conflict before a value that does not fit", async () => {
     const { revision } = await cluster.kv.put("conflict", 1);
-    for (const options of [{ "if-revision": String(revision + 1) }, { "if-absent": true } as const])
+    for (const options of [{ "if-revision": String(revision + 1) }, { "if-absent": true } as const]) {
       await expect(run(runPut, ["conflict", "x"], options)).rejects.toMatchObject({ code: "CONFLICT" });
+    }
   });
 
   it("uses the format of a write that comes between its read and its write", async () => {
@@ -224,8 +225,9 @@ it("quorate list prints every key, and delete prints their number", async () => 
   await Promise.all(Array.from({ length: 1_001 }, (_, at) => cluster.kv.put(`many/${at}`, at)));
   expect(String(await run(runList, ["many/"])).match(/\n/g)).toHaveLength(1_001);
   expect(String(await run(runDelete, ["many/0"]))).toBe("1\n");
-  for (const count of ["1000\n", "0\n"])
+  for (const count of ["1000\n", "0\n"]) {
     expect(String(await run(runDelete, [], { prefix: "many/" }))).toBe(count);
+  }
 });
 
 it("a command says if it did less than it seems to", async () => {

@@ -85,10 +85,12 @@ describe.each([
       { key: "k", version: 0, modRevision: missing },
       { key: "k", value: undefined },
     ];
-    for (const compare of compares)
+    for (const compare of compares) {
       await expect(scope().kv.txn({ if: [compare as never] })).rejects.toMatchObject(invalid(""));
-    for (const nested of [missing, new Array(1), ...compares.map((compare) => [compare])])
+    }
+    for (const nested of [missing, new Array(1), ...compares.map((compare) => [compare])]) {
       await expect(commit({ if: nested, then: [put] })).rejects.toMatchObject(invalid(""));
+    }
     for (const keys of [
       missing,
       { prefix: missing },

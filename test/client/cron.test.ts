@@ -110,8 +110,9 @@ describe("a cron expression", () => {
       let ms = nextAfter(Date.UTC(2027, 0) - 1);
       Number(ms) < Date.UTC(2028, 0);
       ms = nextAfter(Number(ms))
-    )
+    ) {
       count += 1;
+    }
     expect(count).toBe(expected);
   });
 });

@@ -160,7 +160,8 @@ describe("kv.cache", () => {
     await cluster.close();
     expect(await waiting).toMatchObject([{ reason: { code: "CLOSED" } }]);
     await closed.closed;
-    for (const read of [() => closed.list(), () => closed.size, () => new Map(closed)])
+    for (const read of [() => closed.list(), () => closed.size, () => new Map(closed)]) {
       expect(read).toThrow(expect.objectContaining({ code: "CLOSED" }));
+    }
   });
 });

@@ -97,8 +97,9 @@ describe("a client with default options", () => {
       () => client.lease.acquire("job"),
       () => client.kv.watch({ key: "k" }).started(),
     ];
-    for (const call of calls)
+    for (const call of calls) {
       expect(await advance(fake.clock, 1_000, errorFrom(call()))).toMatchObject(wrong);
+    }
     expect(other.commands()).toBe(0);
     fake.store.revision += 1_000;
     await restartAs(fake, successorId("e".repeat(32), own), "c");
@@ -151,8 +152,9 @@ describe("a new client", () => {
       fake.node("a").seesOtherCluster = isReported;
       expectWarnings(/QUORATE_OTHER_CLUSTER/);
       const client = fake.connect();
-      for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)])
+      for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)]) {
         expect(await advance(fake.clock, 2_000, errorFrom(call()))).toMatchObject({ code: "WRONG_CLUSTER" });
+      }
       for (const id of "ab") await fake.node(id).stop();
       fake.elect("c");
       await advance(fake.clock, 2_000, client.kv.put("k", 1));
@@ -165,8 +167,9 @@ describe("a new client", () => {
     const client = fake.connect();
     await advance(fake.clock, 1_000, errorFrom(client.kv.get("k")));
     await fake.node("c").stop();
-    for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)])
+    for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)]) {
       expect((await advance(fake.clock, 6_000, errorFrom(call()))).message).toContain("the outdated cluster");
+    }
     fake.store.revision += 2_000;
     await advance(fake.clock, 4_000, client.kv.put("k", 1));
   });

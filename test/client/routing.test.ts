@@ -382,8 +382,9 @@ describe("a client", () => {
     await cluster.kv.get("n");
     await nodes.clock.pass(150);
     nodes.node("a").handler = () => "silence";
-    for (let count = 0; count < 4; count += 1)
+    for (let count = 0; count < 4; count += 1) {
       await errorFrom(advance(nodes.clock, 300, cluster.kv.get("n")));
+    }
     expect(nodes.node("a").dials).toBe(2);
   });
 

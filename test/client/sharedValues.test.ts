@@ -74,8 +74,9 @@ describe.each([
     const lists: unknown[] = [cache.list(), (await kv.list({ prefix })).entries];
     const { results } = await kv.txn({ then: [{ list: { prefix } }, { delete: { prefix }, prevKv: true }] });
     lists.push(propertiesOf(results[0]).entries, propertiesOf(results[1]).previous);
-    for (const list of lists as [string, unknown][][])
+    for (const list of lists as [string, unknown][][]) {
       expect(() => Object.fromEntries(list)).toThrow("not a [key, value] pair");
+    }
   });
 
   it("no reader or listener can change a cache", async () => {

@@ -112,8 +112,9 @@ function withLoad(script: (world: VirtualWorld, load: Load) => Promise<void>): P
 const slowdowns: Record<string, (world: VirtualWorld) => Promise<void>> = {
   "hardly gets the processor": async (world) => {
     const leader = world.leader!;
-    for (const untilMs = world.nowMs + slowMs; world.nowMs < untilMs; await world.sleep(96))
+    for (const untilMs = world.nowMs + slowMs; world.nowMs < untilMs; await world.sleep(96)) {
       world.pause(leader, 95);
+    }
   },
   "waits seconds for the disks": async (world) => {
     for (let round = 0; round < 2; round += 1) {

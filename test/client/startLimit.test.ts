@@ -17,8 +17,9 @@ function refuseWhileSickHolds(world: VirtualWorld, lease: string, call: string):
   spy.mockImplementation(function (this: RequestHandler, body, context) {
     sickGuard ??= context.guard;
     const kind = body.kind === "execute" ? peekCommandKind(body.proposal) : body.kind;
-    if (kind !== call || context.guard !== sickGuard || !leases.get(lease)?.grants.length)
+    if (kind !== call || context.guard !== sickGuard || !leases.get(lease)?.grants.length) {
       return handle.call(this, body, context);
+    }
     context.respond(this.failed(new QuorateError("OVERLOADED", "Not now.", { retryable: true })));
     return undefined;
   });

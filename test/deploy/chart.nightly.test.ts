@@ -56,15 +56,17 @@ it("passes the values for scheduling and security to the pods that they concern"
   );
   const kindsWith = (part: string): (string | undefined)[] =>
     text.split("\n---\n").flatMap((one) => (one.includes(part) ? [/^kind: (\w+)/m.exec(one)?.[1]] : []));
-  for (const part of ['{"pool":1}', '"fsGroup":7', '"runAsNonRoot":true', '"readOnlyRootFilesystem":false'])
+  for (const part of ['{"pool":1}', '"fsGroup":7', '"runAsNonRoot":true', '"readOnlyRootFilesystem":false']) {
     expect(kindsWith(part), part).toEqual(["Deployment", "StatefulSet", "CronJob"]);
+  }
   const ownNodes = '"app.kubernetes.io/name":"quorate"}},"topologyKey":"rack"}';
   for (const part of [
     '{"apart":1}',
     'priorityClassName: "high"',
     ownNodes,
     '{"labelSelector":{},"topologyKey":"row"}',
-  ])
+  ]) {
     expect(kindsWith(part), part).toEqual(["StatefulSet"]);
+  }
   expect(text).not.toMatch(/runAsUser|runAsGroup|limits|topology.kubernetes.io/);
 });

@@ -5,8 +5,9 @@ import { root } from "../tidy/repoFiles.ts";
 const read = (file: string): string => readFileSync(`${root}/${file}`, "utf8");
 
 it("git ignores credentials in every directory, and the Docker build gets only the tarballs", () => {
-  for (const pattern of ["certs", "*.key", "*.token", "*.secret", "secret", ".env"])
+  for (const pattern of ["certs", "*.key", "*.token", "*.secret", "secret", ".env"]) {
     expect(read(".gitignore").split(/\/?\n/)).toContain(pattern);
+  }
   expect(read("deploy/Dockerfile.dockerignore")).toBe("*\n!tarballs/*.tgz\n");
 });
 

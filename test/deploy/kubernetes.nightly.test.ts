@@ -104,8 +104,9 @@ beforeEach(async ({ skip }) => {
 
 afterEach(async ({ task }) => {
   if (starting === undefined) return;
-  if (task.result?.state === "fail")
+  if (task.result?.state === "fail") {
     console.log(await host.run("kubectl get pods,pvc; kubectl logs --selector '!none' --prefix || true"));
+  }
   await host.run(`helm uninstall quorate --ignore-not-found
     kubectl delete statefulsets,jobs,pods,pvc,secrets,pdb,networkpolicies --all
     rm -rf certs backup.snapshot`);

@@ -12,8 +12,9 @@ const path = [`${root}/node_modules/.bin`, ...programs, process.env.PATH].join("
 const nodeOfImage = `${runtimes}/node${baseImage.major}/bin/node`;
 
 function copyDeployFiles(directory: string): void {
-  for (const folder of ["deploy", "examples/service"])
+  for (const folder of ["deploy", "examples/service"]) {
     cpSync(`${root}/${folder}`, `${directory}/${folder}`, { recursive: true });
+  }
 }
 
 /** Returns the reason to skip a test, or undefined if this machine can run the cluster. */

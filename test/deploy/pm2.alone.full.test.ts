@@ -89,8 +89,9 @@ it.each(["restart service", "restart service --parallel 3", "reload service", "r
       for (let round = 0; round <= rounds; round += 1) {
         if (round > 0) await pm2.run(...command.split(" "));
         await until("all replicas have started", () => recorded("start").length >= 3 * (round + 1), patient);
-        for (const [kind, count] of kinds.map((each) => [each, recorded(each).length] as const))
+        for (const [kind, count] of kinds.map((each) => [each, recorded(each).length] as const)) {
           await until(`a ${kind} ends in round ${round}`, () => recorded(kind).length > count, patient);
+        }
       }
     } finally {
       isSending = false;
@@ -103,8 +104,9 @@ it.each(["restart service", "restart service --parallel 3", "reload service", "r
     await cluster.close();
     await pm2.run("stop", "service");
 
-    for (const kind of kinds)
+    for (const kind of kinds) {
       expect.soft(faultsOf(recorded(kind).map(Number)), kind).toEqual({ repeated: [], dropped: [] });
+    }
     expect.soft(new Set(recorded("message")).size).toBe(sent);
     expect.soft(new Set(recorded("drained")), "the work in flight at a stop").toEqual(new Set(kinds));
     expect.soft(recorded("rejection"), "unhandled rejections").toEqual([]);

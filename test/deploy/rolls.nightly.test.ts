@@ -264,10 +264,11 @@ it("passes the probes of two replicas while the third is frozen", async () => {
     // Kubernetes probes at most once a second, and waits one second for the response.
     for (let second = 0; second < 20; second += 1) {
       await pause(1_000);
-      for (const pod of others)
+      for (const pod of others) {
         await platform
           .call(pod, "/ready", { timeoutMs: 1_000 })
           .catch((error) => failures.push(`${pod.id}: ${error}`));
+      }
     }
     frozen.child.kill("SIGCONT");
     await platform.untilReady(frozen);

@@ -44,8 +44,9 @@ beforeEach(({ skip }) => {
 it.each(blocks)("block $at of $heading stops at whichever step fails", async ({ text }) => {
   const { status, calls } = await runBlock(text, 0);
   expect(status).toBe(0);
-  for (const call of calls.filter((one) => one.includes("--selector")))
+  for (const call of calls.filter((one) => one.includes("--selector"))) {
     expect(call).toContain("--selector app.kubernetes.io/name=quorate,app.kubernetes.io/instance=quorate,");
+  }
   for (let failing = 1; failing <= calls.length; failing += 1) {
     const failed = await runBlock(text, failing);
     expect(failed.calls).toHaveLength(failing);

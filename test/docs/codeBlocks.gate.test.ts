@@ -40,8 +40,9 @@ beforeAll(async () => {
   basePort = await freePortBlock(3);
   supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
   ({ folder } = await compile(programs));
-  for (const { file, text } of blocks)
+  for (const { file, text } of blocks) {
     if (file !== undefined) await writeFile(join(folder, "out", file), text);
+  }
   await supervisor.ready();
 }, 60_000);
 
@@ -57,7 +58,7 @@ describe("the code in the documentation", () => {
     expect(blocks.filter((block) => block.language === "sh" && block.run).length).toBeGreaterThan(1);
   });
 
-  for (const block of blocks.filter(({ language, run }) => ["ts", "js"].includes(language) && run))
+  for (const block of blocks.filter(({ language, run }) => ["ts", "js"].includes(language) && run)) {
     it(`runs and exits: ${block.place}`, optionsOf(block), async ({ skip }) => {
       const missing = block.text.includes("redis()")
         ? missingRequirement(["redis-server"], false)
@@ -79,6 +80,7 @@ describe("the code in the documentation", () => {
       const unnamed = (text: string): string => text.replace(/[\w-]+\.(ts:|html)/g, "$1");
       if (next?.isOutput) expect(unnamed(stdout)).toBe(unnamed(next.text));
     });
+  }
 
   it.each(examples.map(({ path, text }) => [path, text] as const))(
     "runs the example %s",
@@ -90,7 +92,7 @@ describe("the code in the documentation", () => {
     },
   );
 
-  for (const block of blocks.filter(({ language, run }) => language === "sh" && run))
+  for (const block of blocks.filter(({ language, run }) => language === "sh" && run)) {
     it(`runs in a shell: ${block.place}`, optionsOf(block), async () => {
       const endpoints = [0, 1, 2].map((i) => `ws://127.0.0.1:${basePort + i}`).join(",");
       const environment = { ...process.env, QUORATE_ENDPOINTS: endpoints };
@@ -103,4 +105,5 @@ describe("the code in the documentation", () => {
       const next = blocks[blocks.indexOf(block) + 1];
       if (next?.isExcerpt) expect(stdout).toContain(next.text);
     });
+  }
 });

@@ -78,8 +78,9 @@ export function examplesOf(path: string, source: string): DocstringExample[] {
     const place = `${path}:${index + 1}`;
     const example = /^@example\n```js\n(.*?\n)```\n.*?\*\/\s*(?:(?:export|async|function) )*(\w+)/s;
     const [, text, of] = example.exec(lines.slice(index).join("\n")) ?? [];
-    if (text === undefined || of === undefined)
+    if (text === undefined || of === undefined) {
       throw new Error(`${place}: an @example must be a js code block`);
+    }
     return {
       place,
       language: "js",

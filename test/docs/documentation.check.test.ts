@@ -91,8 +91,9 @@ describe("the documentation", () => {
     const rows = [...text.matchAll(/^\|[^|]+\| (\d+) \| `(\w+)` \|$/gm)];
     expect(rows.length).toBeGreaterThan(5);
     const constants: Readonly<Record<string, unknown>> = protocol;
-    for (const [, number, name] of rows)
+    for (const [, number, name] of rows) {
       expect([name, constants[name as string]]).toEqual([name, Number(number)]);
+    }
   });
 });
 

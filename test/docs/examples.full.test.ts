@@ -46,8 +46,9 @@ describe("the bank example", () => {
     const ledger = client.machine(bank);
     const balances: number[] = [];
     const deposit = async (): Promise<void> => {
-      for (let n = 0; n < 100; n += 1)
+      for (let n = 0; n < 100; n += 1) {
         balances.push((await ledger.propose({ to: "ann", amount: 1 })).balance);
+      }
     };
 
     const victim = ids.indexOf(

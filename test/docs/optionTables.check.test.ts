@@ -71,10 +71,11 @@ function optionRows(name: string, { byDefault, entries = {} }: AnySchema): strin
   const docstring = described.get(name);
   if (docstring === undefined) return [];
   const [sentence = "", stated = ""] = / Default:? (.*?)\.(?= |$)/.exec(docstring) ?? [];
-  if (byDefault !== undefined)
+  if (byDefault !== undefined) {
     expect(stated, `the default in the docstring of ${name}`).toMatch(
       new RegExp(`^${showDefault(byDefault)}( |$)`),
     );
+  }
   return [
     row(code(name), stated, withGuide(name, docstring.replace(sentence, ""))),
     ...Object.entries(entries).flatMap(([field, schema]) => optionRows(`${name}.${field}`, schema)),

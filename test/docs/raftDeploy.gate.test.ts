@@ -93,8 +93,9 @@ it("stops the old nodes if the command comes too early, and loses nothing", asyn
   const { start, nodeOf, propose, expectValue } = await startCluster();
   await start("a", 2);
   await propose("a", { kind: "multiply", by: 5 });
-  for (const id of ["b", "c"])
+  for (const id of ["b", "c"]) {
     await expect(within(`${id} to stop`, nodeOf(id).closed)).rejects.toMatchObject(stoppedIn("apply"));
+  }
   for (const id of ["b", "c"]) await start(id, 2);
   await expectValue(15);
 });

@@ -58,8 +58,9 @@ beforeAll(async () => {
 }, 600_000);
 
 afterAll(() => {
-  for (const child of started)
+  for (const child of started) {
     if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, "SIGKILL");
+  }
 });
 
 it("starts a cluster that serves the command line", async () => {

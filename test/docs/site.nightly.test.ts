@@ -22,8 +22,9 @@ beforeAll(async () => {
   await promisify(execFile)("npx", ["--yes", "pnpm@12", "--dir", "site", "run", "build", "--base", base], {
     cwd: root,
   });
-  for (const path of readdirSync(folder, { recursive: true, encoding: "utf8" }))
+  for (const path of readdirSync(folder, { recursive: true, encoding: "utf8" })) {
     if (path.endsWith(".html")) pages.set(path, readFileSync(`${folder}/${path}`, "utf8"));
+  }
 }, 600_000);
 
 /** Returns the file that a static host serves for this URL. */
@@ -103,8 +104,9 @@ describe("the built site", () => {
         count += 1;
         const target = fileAt(url);
         const anchor = decodeURIComponent(url.hash.slice(1));
-        if (target === undefined || (anchor !== "" && !pages.get(target)?.includes(` id="${anchor}"`)))
+        if (target === undefined || (anchor !== "" && !pages.get(target)?.includes(` id="${anchor}"`))) {
           broken.push(`${path}: ${link}`);
+        }
       }
     }
     expect(broken).toEqual([]);

@@ -46,8 +46,9 @@ it("a low disk refuses puts, lists an alarm and shows in the metrics, but allows
     ["LeaseRevoke", { ID: "7" }],
     ["DeleteRange", { key }],
     ["Compact", { revision: String(revision) }],
-  ] as const)
+  ] as const) {
     expect(await call(method, body), method).toHaveProperty("header");
+  }
 
   await setFree(2 ** 30, "ok");
   expect(await call("Put", { key: other })).toHaveProperty("header");

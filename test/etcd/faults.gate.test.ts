@@ -39,8 +39,9 @@ itUnderFaults(
           value: Buffer.from(value),
           prev_kv: true,
         });
-        if (responses[0] === undefined)
+        if (responses[0] === undefined) {
           return error?.message === "etcdserver: no leader" ? write.failed() : write.unknown();
+        }
         write.ok({ kind: "done", version: (responses[0].prev_kv?.version ?? 0) + 1 });
         expect(servicesOf(world, node)?.backend.store.revision ?? Infinity).toBeGreaterThanOrEqual(
           responses[0].header?.revision as number,
@@ -71,8 +72,9 @@ function checkStream(responses: readonly Message<"WatchResponse">[], starts: rea
       next[id] = revision + 1;
     } else {
       notifications += 1;
-      for (const expected of id === -1 ? Object.values(next) : [next[id]])
+      for (const expected of id === -1 ? Object.values(next) : [next[id]]) {
         expect(revision + 1, "progress").toBe(expected);
+      }
     }
   }
   return notifications;

@@ -81,8 +81,9 @@ it("uses mutual TLS and a password, and reports what it cannot copy", async () =
   const flags = [`--trusted-ca-file=${ca}`, `--cert-file=${cert}`, `--key-file=${key}`, "--client-cert-auth"];
   await using etcd = await startEtcd({ url, flags: [...flags, "--bcrypt-cost=4"] });
   await using cluster = await startNode();
-  for (const line of ["put app/k v", `put ${"k".repeat(4_097)} v`, "user add root:secret", "auth enable"])
+  for (const line of ["put app/k v", `put ${"k".repeat(4_097)} v`, "user add root:secret", "auth enable"]) {
     await promisify(execFile)("etcdctl", [`--endpoints=${etcd.urls[0]}`, ...line.split(" ")]);
+  }
   const tls = [url, `--source-ca=${ca}`, `--source-cert=${cert}`, `--source-key=${key}`];
   const run = (...args: string[]) =>
     runImport(cluster.node.address, [...tls, `--source-password-file=${password}`, ...args]);

@@ -9,8 +9,9 @@ const all = { key: "a", range_end: "z" };
 /** Stores the keys "a" to "p", with 500 KB each. A response then holds at most 12 of them. */
 function withLargeValues(test: (world: VirtualWorld) => Promise<void>): Promise<unknown> {
   return virtualCluster({ nodes: 1 }, async (world) => {
-    for (const key of "abcdefghijklmnop")
+    for (const key of "abcdefghijklmnop") {
       await callNode(world, "n1", "Put", { key, value: new Uint8Array(500_000) });
+    }
     Object.defineProperty(servicesOf(world, "n1")?.backend.limits ?? {}, "maxUnsentBytes", {
       value: 12_500_000,
     });

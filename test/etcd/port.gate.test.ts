@@ -85,8 +85,9 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
     const { node, client } = await start({ secret: "sixteen characters" });
     const password = await node.users.add("ann", { roles: ["app"] });
     const call = (method: string, body: object = {}) => client.call(method, body, protocol);
-    for (const method of ["Range", "Put", "Status", "LeaseGrant", "AuthStatus"])
+    for (const method of ["Range", "Put", "Status", "LeaseGrant", "AuthStatus"]) {
       expect((await call(method, { key })).message).toBe("etcdserver: user name is empty");
+    }
     expect((await call("MemberList")).members).toEqual([{ clientURLs: [client.url] }]);
     expect((await call("Authenticate", { name: "bob", password })).message).toContain(
       "authentication failed",
@@ -111,12 +112,14 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
       MoveLeader: [{}],
       Defragment: [{}],
     });
-    for (const [method, bodies] of denied)
-      for (const body of bodies)
+    for (const [method, bodies] of denied) {
+      for (const body of bodies) {
         expect(await call(method, body), method).toMatchObject({
           code: 7,
           message: "etcdserver: permission denied",
         });
+      }
+    }
     const seen: Reply[] = [];
     const watch = client.stream("Watch", (reply) => seen.push(reply), protocol);
     watch.send({ create_request: other });
@@ -143,8 +146,9 @@ describe.each(["grpc", "json"] as const)("over %s", (protocol) => {
   it("malformed, oversized and unknown requests get an error", async () => {
     const { client } = await start();
     const code = async (method: string, body: object) => (await client.call(method, body, protocol)).code;
-    for (const text of ['{"key":1234}', '{"key":"a!=="}', '{"key":', "[]", '{"lease":1.5}'])
+    for (const text of ['{"key":1234}', '{"key":"a!=="}', '{"key":', "[]", '{"lease":1.5}']) {
       expect(await code("Put", Buffer.from(text)), text).toBe(protocol === "grpc" ? 13 : 3);
+    }
     const many = protocol === "grpc" ? "\x12\0".repeat(500_000) : `{"success":[${"{},".repeat(500_000)}{}]}`;
     expect(await code("Txn", Buffer.from(many))).toBe(3);
     expect(await code("Put", { key, value: "A".repeat(3_200_000) })).toBe(protocol === "grpc" ? 8 : 3);
@@ -343,9 +347,11 @@ describe("anonymous callers", () => {
     const anonymous = sessionOf(url);
     const range = () => statusOf(rawCall(owned, "KV/Range", { token: secret }).end(keyRequest));
     await range();
-    for (const session of [owned, anonymous])
-      for (let count = 0; count < 400; count += 1)
+    for (const session of [owned, anonymous]) {
+      for (let count = 0; count < 400; count += 1) {
         rawCall(session, "Auth/Authenticate", { padding: "x".repeat(12_000) });
+      }
+    }
     await eventually(() => expect(anonymous.destroyed).toBe(true));
     expect(await range()).toBe(0);
   });
@@ -561,8 +567,9 @@ it("large ranges wait for room instead of disconnecting each other", async () =>
 });
 
 it("join() rejects an unsafe, malformed or occupied URL", async () => {
-  for (const listen of ["http://0.0.0.0:0", "https://127.0.0.1:0", "ws://127.0.0.1:0", "2379"])
+  for (const listen of ["http://0.0.0.0:0", "https://127.0.0.1:0", "ws://127.0.0.1:0", "2379"]) {
     await expect(join({ id: "a", etcd: { listen } })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  }
   const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
   await expect(join({ env, memory: true })).rejects.toMatchObject({ code: "IN_USE" });
 });

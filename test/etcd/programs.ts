@@ -19,8 +19,9 @@ export async function startNodes(quotaBytes?: number): Promise<Nodes> {
   const port = await freePortBlock(3);
   const urls = cluster.nodes.map((_, index) => `http://127.0.0.1:${port + index}`);
   const startAll = (): Promise<void> => {
-    for (const [index, node] of cluster.nodes.entries())
+    for (const [index, node] of cluster.nodes.entries()) {
       if (!node.isRunning) node.start({ moreArguments: ["--etcd-listen", urls[index] as string] });
+    }
     return cluster.healthy();
   };
   await startAll();
@@ -54,10 +55,11 @@ export function start([file = "", ...args]: readonly string[], options: SpawnOpt
   const exited = once(child, "exit");
   killWithParent(child);
   let output = "";
-  for (const stream of [child.stdout, child.stderr])
+  for (const stream of [child.stdout, child.stderr]) {
     stream?.on("data", (text) => {
       output += text;
     });
+  }
   const stop = async (signal: NodeJS.Signals = "SIGKILL"): Promise<void> => {
     child.kill(signal);
     await exited;

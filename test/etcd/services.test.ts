@@ -31,8 +31,9 @@ it("every node lists the leases in the order of their expiry, and then of their 
     const listedBy = async (node: string) =>
       (await callNode(world, node, "LeaseLeases", {})).responses[0]?.leases?.map(({ ID }) => Number(ID));
     expect(await listedBy("n1")).toEqual([]);
-    for (const ID of [3n, 1n, 4n, 2n])
+    for (const ID of [3n, 1n, 4n, 2n]) {
       await callNode(world, "n1", "LeaseGrant", { ID, TTL: ID === 2n ? 30 : 60 });
+    }
     expect(await listedBy("n2")).toEqual([2, 3, 1, 4]);
     await callNode(world, "n1", "LeaseKeepAlive", { ID: 3n });
     for (const node of world.nodes) expect(await listedBy(node)).toEqual([2, 1, 4, 3]);
@@ -50,11 +51,12 @@ it("a node without a leader ends its watches, starts no others, and reports no l
     const other = await callNode(world, "n1", "Watch", { create_request: { key: "k" } });
     strict.requiresLeader = true;
     world.partition(["n1"], ["n2", "n3"]);
-    for (const ID of [1n, 2n])
+    for (const ID of [1n, 2n]) {
       expect(await callNode(world, "n1", "LeaseKeepAlive", { ID })).toMatchObject({
         responses: [],
         error: { code: 14 },
       });
+    }
     expect(strict.error?.message).toBe("etcdserver: no leader");
     expect(other.error).toMatchObject({ code: 14, message: "etcdserver: request timed out" });
     expect(await callNode(world, "n1", "Watch", { create_request: { key: "k" } })).toMatchObject({

@@ -63,8 +63,9 @@ export class VirtualCall<Name extends Method> implements Call<Name> {
   #handled: Promise<void> = Promise.resolve();
 
   constructor(services: Services | undefined, method: Name) {
-    if (services === undefined)
+    if (services === undefined) {
       throw new QuorateError("UNAVAILABLE", "The node is down.", { retryable: true });
+    }
     this.#services = services;
     this.#method = method;
     this.queue = services.backend.node.scheduler.queue("client");

@@ -29,14 +29,17 @@ it("every field has the name, number and type that it has in the npm package etc
     for (const field of fieldsOf[name]) {
       const { id, repeated, partOf, resolvedType, type: scalar } = type.fields[field.name] ?? {};
       expect([field.number, field.label]).toEqual([id, repeated ? "repeated" : partOf ? "oneof" : undefined]);
-      if (field.kind === "message") check(field.message, resolvedType as Type);
-      else if (field.kind !== "enum") expect(wireTypes[field.kind] ?? field.kind).toBe(scalar);
-      else
+      if (field.kind === "message") {
+        check(field.message, resolvedType as Type);
+      } else if (field.kind !== "enum") {
+        expect(wireTypes[field.kind] ?? field.kind).toBe(scalar);
+      } else {
         expect(field.names.join().replace("_", "")).toBe(
           Object.values((resolvedType as Enum).valuesById)
             .join()
             .toUpperCase(),
         );
+      }
     }
   };
   for (const [name, [service, request, response, path]] of Object.entries(methods)) {
@@ -77,8 +80,9 @@ it.for([
       const bytes = Buffer.from(valid);
       for (const [at, byte] of changes) bytes[at] = byte;
       try {
-        for (const each of codec === json ? new JsonSplitter().split(bytes) : [bytes])
+        for (const each of codec === json ? new JsonSplitter().split(bytes) : [bytes]) {
           codec.decode("TxnRequest", each);
+        }
         return true;
       } catch (error) {
         return changes.length > 0 && error instanceof EtcdError;
@@ -90,10 +94,11 @@ it.for([
 
 it("encodes a large response in many steps, even inside a transaction", () => {
   const kvs = Array.from({ length: 1_000 }, () => ({ key: "k", value: new Uint8Array(1_000) }));
-  for (const codec of [protobuf, json])
+  for (const codec of [protobuf, json]) {
     expect(
       [...codec.encode("TxnResponse", { responses: [{ response_range: { kvs } }] })].length,
     ).toBeGreaterThan(50);
+  }
 });
 
 it("copies a large response in many steps, and keeps its bytes", () => {

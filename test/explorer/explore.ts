@@ -210,8 +210,9 @@ function addOwnChoices(explorer: Explorer, state: GlobalState, at: number, choic
     const event = { kind: "proposed", id: 1, entry: "command", data } as const;
     add("proposes", proposalKey + proposals, event, { proposals: proposals - 1 });
   }
-  if (writing !== undefined)
+  if (writing !== undefined) {
     add("has written", writtenKey, { kind: "persisted", sequence: writing.sequence }, {});
+  }
   if (crashes > 0) add("crashes and restarts", crashKey, undefined, { crashes: crashes - 1 });
 }
 

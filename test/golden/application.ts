@@ -44,8 +44,9 @@ export function startApplication(dataDir: string): Promise<NodeCluster> {
 /** Writes the data, and returns the fields of each record and lease of a recipe, with their types. */
 export async function writeData(cluster: Cluster): Promise<Record<string, unknown>> {
   await cluster.machine(ledger).propose(2);
-  for (const value of ["text", { json: [1] }, Uint8Array.of(255)])
+  for (const value of ["text", { json: [1] }, Uint8Array.of(255)]) {
     await cluster.kv.putSequential("keys/", value);
+  }
   await cluster.roles.add("reader", { read: ["keys/"] });
   await cluster.users.add("app", { roles: ["reader"], withToken: false });
   await cluster.queue("mail").send({ to: "a" }, { orderingKey: "a", deduplicationId: "1" });

@@ -31,10 +31,11 @@ type Log = readonly AppliedEntry[];
 
 export async function freezeVersion(): Promise<void> {
   const folder = join(frozenFolder, String(latestClusterVersion));
-  if (existsSync(folder))
+  if (existsSync(folder)) {
     throw new Error(
       `Version ${latestClusterVersion} is frozen. If it was never released, delete ${folder} first.`,
     );
+  }
   mkdirSync(folder, { recursive: true });
   for (const file of recordFiles) cpSync(join(frozenFolder, "../testdata", file), join(folder, file));
   const expected = {
@@ -70,8 +71,9 @@ async function freezeApplication(folder: string): Promise<object> {
   const data = await readData(reader);
   await saveStoreSnapshot(await reader.snapshot(), join(folder, "backup"));
   await reader.close();
-  for (const name of [".lifelines", ".quorate-lock", "log/LOCK", "log/LOG", "log/LOG.old"])
+  for (const name of [".lifelines", ".quorate-lock", "log/LOCK", "log/LOG", "log/LOG.old"]) {
     rmSync(join(directory, name), { force: true, recursive: true });
+  }
   return { records, data };
 }
 
@@ -99,8 +101,9 @@ async function simulatedLogs(): Promise<Log[]> {
     if (entry.kind === "command") logs.get(this)?.push(entry);
     return apply.call(this, entry, result);
   };
-  for (let seed = 1; seed <= 30; seed += 1)
+  for (let seed = 1; seed <= 30; seed += 1) {
     await simulate({ seed, nodes: 3, layer: "store", durationMs: 4_000 });
+  }
   return [...logs.values()];
 }
 

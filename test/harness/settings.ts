@@ -4,10 +4,11 @@
 export const isNightly: boolean = process.env.QUORATE_TEST_NIGHTLY !== undefined;
 
 const given = process.env.QUORATE_TEST_SEED;
-if (given !== undefined && !/^\d+(\/\d+)*$/.test(given))
+if (given !== undefined && !/^\d+(\/\d+)*$/.test(given)) {
   throw new Error(
     `QUORATE_TEST_SEED must be a seed, or a seed and sizes such as 17/0/250, but is "${given}".`,
   );
+}
 const [seed = 1, ...sizes] = given?.split("/").map(Number) ?? [];
 
 /** False in a search and in a replay. Only the fixed seeds must reach the rare cases that a test counts. */

@@ -75,8 +75,9 @@ async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
       `${mutant.name}: from ${sizeOf(from)} events to ${sizeOf(schedule)} in ${runs} runs, in ${file}\n` +
         `  ${violation.invariant} at ${violation.atMs} ms: ${violation.message}\n`,
     );
-    for (const { atMs, fault } of schedule.faults)
+    for (const { atMs, fault } of schedule.faults) {
       process.stdout.write(`  ${atMs} ${JSON.stringify(fault)}\n`);
+    }
     for (const { atMs, operation } of schedule.operations ?? []) {
       process.stdout.write(`  ${atMs} ${JSON.stringify(operation)}\n`);
     }

@@ -66,8 +66,9 @@ async function explore(mutant: Mutant, { as }: ReadSearch, seeds: Iterable<numbe
       try {
         mutated.exploreReads(seed);
       } catch (error) {
-        if (String(error).includes(as))
+        if (String(error).includes(as)) {
           return { seed, description: `seed ${seed} of the read explorer: ${as}` };
+        }
         unexpected ||= `; unexpected: seed ${seed}: ${String(error)}`;
       }
     }

@@ -82,8 +82,9 @@ it("resumes after a fix if each of three schedules has kept crashing", async () 
     };
     for (const name of world.nodes) {
       world.process(name, ({ cluster }) => {
-        for (const step of [1, 2, 3])
+        for (const step of [1, 2, 3]) {
           cluster.schedule(`job${step}`, `*/${step} * * * *`, () => work(step), quiet);
+        }
       });
     }
     const restarts = world.nodes.map((name) => keepRunning(world, name, []));

@@ -50,8 +50,9 @@ describe("a follower that cannot advance", () => {
       const watch = kv.watch({ key: "key" });
       await watch.started();
       await stuckFollower(world);
-      for (let count = 1; count <= 300; count += 1)
+      for (let count = 1; count <= 300; count += 1) {
         expect((await watch.next()).value).toMatchObject({ entry: { value: count } });
+      }
       expect((await kv.get("key", { consistency: "local" }))?.value).toBe(300);
       world.heal();
       await world.sleep(1_000);
@@ -109,8 +110,9 @@ it("the warnings name a leader whose link is saturated, and the leader names suc
     world.heal(fault);
     world.inject({ kind: "slowLink", node: leader, bytesPerSecond: 20_000 });
     await world.sleep(30_000);
-    for (const name of world.nodes)
+    for (const name of world.nodes) {
       expect(await warningsOf(name)).toContainEqual(noticeWith("NOT_CURRENT", `stop ${leader} so that`));
+    }
     expect(String(await warningsOf(leader))).toMatch(/Only 1 of its 3 voters are ready\.(?! Restart)/);
     expect(world.nodes.filter((name) => world.node(name).node.isReady)).toEqual([]);
   }));
@@ -157,8 +159,9 @@ describe("every node stays current", () => {
   async function lapses(world: VirtualWorld): Promise<string[]> {
     const names: string[] = [];
     await world.until(() => world.nodes.every((name) => raftOf(world, name).isCurrent));
-    for (const name of world.nodes)
+    for (const name of world.nodes) {
       raftOf(world, name).observe((event) => event.kind === "currentChanged" && names.push(name));
+    }
     return names;
   }
 

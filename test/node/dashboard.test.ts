@@ -97,12 +97,14 @@ it("pages and values are bounded, and a cursor cannot leave the prefix", async (
 
 it("skips invalid recipes, and recipes that the prefix covers only in part", async () => {
   const { cluster, get } = await start();
-  for (const key of ["queue/a", "shards/a#assignment", "schedule/a", "run/a#1", "group/a"])
+  for (const key of ["queue/a", "shards/a#assignment", "schedule/a", "run/a#1", "group/a"]) {
     await cluster.kv.put(`quorate/${key}`, "{");
+  }
   await cluster.queue("q").send(1);
   expect((await get("queues")).rows).toMatchObject([{ name: "q", ready: 1 }]);
-  for (const path of ["shards", "schedules", "runs", "groups", "queues?prefix=q%23ready"])
+  for (const path of ["shards", "schedules", "runs", "groups", "queues?prefix=q%23ready"]) {
     expect((await get(path)).rows).toEqual([]);
+  }
 });
 
 it("shows a large shard set without parsing its assignment", async () => {
@@ -190,15 +192,17 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   expect(first.rows[0]?.format).toBe("text");
   expect(second.rows.map(({ reason }) => reason)).toEqual(["é25", "é26", "é27", "é28", "é29"]);
   expect((await get("messages?state=dead&prefix=qq")).rows).toEqual([]);
-  for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"])
+  for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"]) {
     expect((await post(`queue?${query}`)).status).toBe(400);
+  }
   const [one, two] = second.rows.map(({ id }) => `&id=${id}`);
   for (const [action, result] of [
     [`redrive${one}`, 1],
     [`cancel${two}`, true],
     ["redrive", 28],
-  ])
+  ]) {
     expect(await (await post(`queue?name=q&action=${action}`)).json()).toBe(result);
+  }
   await alarms().toEqual([]);
 });
 

@@ -82,16 +82,18 @@ async function confirm(action: Locator): Promise<void> {
 }
 
 async function screenshot(name: string): Promise<void> {
-  if (screenshots !== undefined)
+  if (screenshots !== undefined) {
     await page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
+  }
 }
 
 /** Fills the charts and the timeline for the screenshots. */
 async function work(cluster: Cluster, name: string, holdMs: number): Promise<void> {
   for (let turn = 0; screenshots !== undefined && turn * holdMs < 24_000; turn += 1) {
     await using fence = await cluster.lease.acquire(name, { holder: `worker-${3 + (turn % 3)}` });
-    for (const endMs = Date.now() + holdMs; Date.now() < endMs; await pause(30))
+    for (const endMs = Date.now() + holdMs; Date.now() < endMs; await pause(30)) {
       await Promise.all([cluster.kv.put(name, turn, { fence }), cluster.kv.get(name), cluster.kv.get("x")]);
+    }
   }
 }
 
@@ -282,10 +284,11 @@ it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as t
     secret,
   });
   await cluster.kv.put(`app/${html}`, html);
-  for (let from = 100_000; from < 200_000; from += 100)
+  for (let from = 100_000; from < 200_000; from += 100) {
     await cluster.kv.txn({
       then: Array.from({ length: 100 }, (_, at) => ({ put: `app/k${from + at}`, value: at })),
     });
+  }
   await cluster.roles.add("reader", { read: ["app/"] });
   await open(cluster.node.address);
   await page.getByLabel("Token").fill(await cluster.users.add("ada", { roles: ["reader"] }));

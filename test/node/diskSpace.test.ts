@@ -204,8 +204,9 @@ describe("a cluster with a small disk", () => {
         () => app.kv.txn({ if: [{ key: "first", value }], then: [{ delete: "first" }] }),
         () => app.roles.add("role", { read: prefixes }),
         () => app.machine(list).propose("x"),
-      ])
+      ]) {
         await expect(send(), String(send)).rejects.toMatchObject(refused);
+      }
       await lease.proclaim(new Uint8Array(KiB));
       await app.kv.delete("k".repeat(4 * KiB));
     }));

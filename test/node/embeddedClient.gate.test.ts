@@ -25,11 +25,12 @@ function withJob(
 ): Promise<void> {
   return onStage({ nodes, withinMs: 600_000 }, async (world, stage) => {
     const starts: string[] = [];
-    for (const name of world.nodes)
+    for (const name of world.nodes) {
       world.process(name, async ({ cluster }) => {
         stage.world.network.lifelines.open(stage.cluster.host(name).process!, world.nodes);
         await jobs[kind](cluster, ({ signal }) => sleep(workMs, starts.push(name), { signal }));
       });
+    }
     await world.sleep(1_000);
     const producer = world.connect("producer");
     if (kind === "shard") await producer.shards("job").setKeys(["a"]);
@@ -147,9 +148,11 @@ it.each(["run", "message"] as const)(
       world.crash(starts[5]!);
       await world.sleep(2_000);
       const operator = world.connect("operator");
-      if (kind === "run")
+      if (kind === "run") {
         expect(await operator.schedule("job").history()).toMatchObject([{ status: "failed", crashes: 6 }]);
-      else expect(await operator.queue("job").stats()).toMatchObject({ dead: 1 });
+      } else {
+        expect(await operator.queue("job").stats()).toMatchObject({ dead: 1 });
+      }
     }),
 );
 
@@ -184,12 +187,13 @@ it("does not begin a wait again for each run that cancels a waiting one", () =>
   onStage({}, async (world) => {
     const starts: string[] = [];
     const options = { ...quiet, overlap: "cancel" } as const;
-    for (const name of world.nodes)
+    for (const name of world.nodes) {
       world.process(
         name,
         ({ cluster }) =>
           void cluster.schedule("job", "*/3 * * * * *", () => sleep(1_000, starts.push(name)), options),
       );
+    }
     await world.until(() => starts.length === 1);
     world.crash(starts[0]!);
     await metWithin(world, 27_000, () => starts.length === 2);

@@ -88,8 +88,9 @@ describe("a node's HTTP server", () => {
     const port = await freePortBlock(3);
     const ids = ["a", "b", "c"];
     const peers = Object.fromEntries(ids.map((id, at) => [id, `ws://127.0.0.1:${port + at}`]));
-    for (const id of ids)
+    for (const id of ids) {
       ended.push(await join({ id, peers, dataDir: temporaryDirectory(), isolation: "inline" }));
+    }
     await until("all are ready", () => ended.every(({ node }) => node.status().notReadyReason === undefined));
     const [leaver, other] = ended.filter(({ node }) => node.status().role !== "leader") as [
       NodeCluster,
@@ -234,8 +235,9 @@ describe("a node's HTTP server", () => {
       ...leases,
       "b/\xfe",
       "b/\xff",
-    ])
+    ]) {
       stored.set(name, { ...stored.get("web")!, name, transitions: 10 });
+    }
     const { body } = await get(cluster, "/metrics");
     const namesOf = (metric: string) =>
       [...body.matchAll(new RegExp(`^quorate_${metric}{name="(.*)"}`, "gm"))].map(([, name]) => String(name));

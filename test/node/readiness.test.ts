@@ -143,7 +143,8 @@ describe("a local read", () => {
   it("through a plain client is answered by a member", () =>
     started("123456", async ({ fleet, world }) => {
       await world.sleep(500);
-      for (const name of ["n4", "n5", "n6"])
+      for (const name of ["n4", "n5", "n6"]) {
         expect(await fleet.node(name).kv.get("key/1", { consistency: "local" })).toBeDefined();
+      }
     }));
 });

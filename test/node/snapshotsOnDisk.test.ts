@@ -52,8 +52,9 @@ async function live(directory: string): Promise<number> {
       await node.close();
       return written;
     }
-    if (performance.now() > endMs)
+    if (performance.now() > endMs) {
       throw new Error(`the log begins after entry ${compactedIndex} after ${written} writes`);
+    }
   }
 }
 

@@ -79,11 +79,12 @@ export async function nestProject(
   renameSync(`${parent}/node_modules`, `${project}/node_modules`);
   if (!isPinned) await install(project, [...tarballs, ...packages]);
   const { type } = JSON.parse(readFileSync(`${project}/package.json`, "utf8"));
-  for (const [path, text] of Object.entries(sources()))
+  for (const [path, text] of Object.entries(sources())) {
     writeFileSync(
       `${project}/${path}`,
       type === "module" ? text.replace(/(from "\.\/[^"]+)/g, "$1.js") : text,
     );
+  }
   await run(node, [nest, "build"], project);
   return project;
 }

@@ -46,10 +46,12 @@ function edit(path: string, from: string | RegExp, to: string): void {
 }
 
 function writeProject(mode: Mode): void {
-  for (const path of [".next", "app", "next.config.ts"])
+  for (const path of [".next", "app", "next.config.ts"]) {
     rmSync(`${project}/${path}`, { recursive: true, force: true });
-  for (const { path, text } of guide)
+  }
+  for (const { path, text } of guide) {
     if (path !== undefined && (mode === "join" || path !== "next.config.ts")) write(path, text);
+  }
   write("app/layout.tsx", layout);
   if (mode === "connect") write("app/bundled/route.ts", bundledRoute);
   else {
@@ -153,8 +155,9 @@ describe.each([
 
     // The copy cannot reach the project's node_modules.
     const copy = temporaryDirectory();
-    if (mode === "join")
+    if (mode === "join") {
       cpSync(`${project}/.next/standalone`, copy, { recursive: true, verbatimSymlinks: true });
+    }
     const variables = { ...app.variables, NEXT_MANUAL_SIG_HANDLE: "true" };
     const server =
       mode === "join"
@@ -162,8 +165,9 @@ describe.each([
         : launch(node, [next, "start", "--hostname", "127.0.0.1"], variables);
     await app.expectWorking();
     if (mode === "join") {
-      for (const file of ["app.js", "app.css", "icon.svg"])
+      for (const file of ["app.js", "app.css", "icon.svg"]) {
         expect((await fetch(`${app.address.replace("ws", "http")}/ui/${file}`)).status).toBe(200);
+      }
     } else {
       const errors = JSON.parse(await app.text("/bundled", { method: "POST", body: app.dataDir }));
       const advice = expect.stringContaining('serverExternalPackages: ["quorate"]');

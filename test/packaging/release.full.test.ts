@@ -15,8 +15,9 @@ const linesOf = (output: string): string[] => output.trim().split("\n");
 
 async function preparedCopy(...flags: string[]): Promise<string> {
   const copy = emptyProject();
-  for (const file of linesOf(await run("git", ["ls-files", ":!packages"], root)))
+  for (const file of linesOf(await run("git", ["ls-files", ":!packages"], root))) {
     cpSync(join(root, file), join(copy, file));
+  }
   await run("cp", ["-a", `${root}/packages`, copy], root);
   symlinkSync(`${root}/node_modules`, `${copy}/node_modules`);
   // The checkout may itself be a prepared release.

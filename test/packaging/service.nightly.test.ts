@@ -104,8 +104,9 @@ describe.for(runners)("$name with $extension files", ({ name, extension, command
       const filter = `${isJest ? "--testNamePattern" : "--test-name-pattern"}=timers and clocks`;
       const output = await run(node, [...command, filter, file], project).catch(String);
       // On Node.js 20, Jest may load the simulator before it links the application's imports.
-      if (extension === "cjs" || version !== "node20" || !output.includes("1 passed"))
+      if (extension === "cjs" || version !== "node20" || !output.includes("1 passed")) {
         expect(output).toMatch(/started a real timer at app\..js:\d+\. .*setupFiles/);
+      }
       await expectToPass(
         node,
         isJest ? [file, "--setupFiles=@quorate/sim"] : ["--require=@quorate/sim", file],

@@ -150,8 +150,9 @@ export class Series {
       const found = await cluster.readAll(id, keyPrefix);
       const own = durabilityViolations(this.#workload.records, found);
       if (term <= this.#term) own.push(`the term ${term} is not above ${this.#term}`);
-      for (const { code, message } of warnings)
+      for (const { code, message } of warnings) {
         if (lossWarnings.includes(code)) own.push(`${code}: ${message}`);
+      }
       violations.push(...own.map((violation) => `Node ${id}: ${violation}`));
     }
     if (violations.length === 0) violations.push(...(await this.#workload.violations()));

@@ -36,12 +36,14 @@ describe("the command table", () => {
   });
 
   it("has no command that needs an unsupported version", () => {
-    for (const { since } of Object.values(commandSpecs))
+    for (const { since } of Object.values(commandSpecs)) {
       expect(since).toBeLessThanOrEqual(latestClusterVersion);
-    for (const command of commandExamples)
+    }
+    for (const command of commandExamples) {
       expect(decodeProposal(encodeProposal({ origin: anonymous, command })).version).toBeLessThanOrEqual(
         latestClusterVersion,
       );
+    }
   });
 
   it.each(commandExamples)("round-trips $kind", (command) => {

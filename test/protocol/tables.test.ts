@@ -33,8 +33,9 @@ describe.each(tables)("the %s table", (_name, field, count) => {
   });
 
   it("decodes damaged input to a valid value or rejects it", () => {
-    for (const value of samplesOf(field, Math.ceil(count / 10)))
+    for (const value of samplesOf(field, Math.ceil(count / 10))) {
       expect(wronglyAccepted(field, value)).toEqual([]);
+    }
   });
 });
 

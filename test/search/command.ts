@@ -89,8 +89,9 @@ function reporterOf(seed: number, tally: Tally): Reporter {
       else save(file, test.fullName, errors);
     },
     onTestModuleEnd(module) {
-      for (const suite of [module, ...module.children.allSuites()])
+      for (const suite of [module, ...module.children.allSuites()]) {
         save(module.relativeModuleId, "outside a test", suite.errors());
+      }
     },
     onTestRunEnd: (_, errors) => save("test", "an unhandled error", errors),
   };

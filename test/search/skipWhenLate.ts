@@ -12,5 +12,6 @@ const endMs = inject("searchEndMs");
 // A test may replace `Date`.
 const { now } = Date;
 
-if (endMs !== undefined)
+if (endMs !== undefined) {
   aroundEach((runTest, { skip }) => (now() < endMs ? runTest() : skip("the time is up")));
+}

@@ -101,8 +101,9 @@ describe("a follower's match index", () => {
     const { member } = leader;
     const state = member?.state;
     const [peer] = state?.leaderState?.peers.values() ?? [];
-    if (member === undefined || state === undefined || peer === undefined)
+    if (member === undefined || state === undefined || peer === undefined) {
       throw new Error("there is no leader");
+    }
     const observer = simulation.cluster.checks.observer(leader.name, member);
     const response = { kind: "received", from: peer.id, message: { kind: "appendResponse", result: {} } };
     observer.stepped?.(state, response as unknown as Event, 0);

@@ -133,8 +133,9 @@ describe(`Node.js ${process.version} still fits packages/sim/src/nodejs/privateN
     const callback = (): void => {};
     using connect = vi.spyOn(net.Socket.prototype, "connect").mockReturnThis();
     net.connect(80, "db", callback);
-    for (const given of [[80, "db", callback], connect.mock.calls[0] as unknown[]])
+    for (const given of [[80, "db", callback], connect.mock.calls[0] as unknown[]]) {
       expect([...names.normalizeArguments(given)]).toEqual([{ port: 80, host: "db" }, callback]);
+    }
   });
 
   it("hasHandle tells a connecting socket from a new one", async () => {

@@ -321,8 +321,9 @@ describe("Opening a data directory", () => {
   it("rejects a new directory directly inside or above a node's directory", async () => {
     const parent = temporaryDirectory();
     await (await open(join(parent, "a"))).close();
-    for (const path of [parent, join(parent, "a", "a")])
+    for (const path of [parent, join(parent, "a", "a")]) {
       await expect(open(path)).rejects.toThrow(`but ${join(parent, "a")} is the data directory of a node`);
+    }
     await (await open(join(parent, "b"))).close();
   });
 
@@ -347,8 +348,9 @@ describe("Opening a data directory", () => {
     writeFileSync(join(snapshots, "backup.snapshot"), "");
     expect(await outcomeOf(directory)).toBe("voter");
     writeFileSync(join(snapshots, "0000000000000020-1-00000000.snapshot"), "");
-    for (const name of ["log", "superblock", "identity.json"])
+    for (const name of ["log", "superblock", "identity.json"]) {
       rmSync(join(directory, name), { recursive: true });
+    }
     expect(await outcomeOf(directory)).toBe("refused");
     expect(readdirSync(snapshots)).toHaveLength(2);
   });

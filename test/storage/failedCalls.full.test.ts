@@ -160,8 +160,9 @@ async function failEachCall(
 
 function expectAllowed(result: string, fault: string, directory: string): void {
   if (result.startsWith("ended")) expect([fault, result]).toEqual(["signal=KILL", "ended by SIGKILL"]);
-  if (result.startsWith("failed"))
+  if (result.startsWith("failed")) {
     expect(result).toMatch(new RegExp(`^failed STORAGE_FAILED .*${directory}`));
+  }
 }
 
 const lastIndex = 90;
@@ -219,8 +220,9 @@ describe("A failed system call loses nothing", { timeout: 1_200_000 }, () => {
       /getdents/,
       /read64\(.*\.snapshot/,
       /\.log".*EMFILE/,
-    ])
+    ]) {
       expect(failed).toMatch(call);
+    }
   });
 
   it("in the repair of a damaged database", async ({ skip }) => {

@@ -136,8 +136,9 @@ describe("the directory lock", () => {
       .then(() => "locked", (error) => error.code).then(console.log)`;
     const results: string[] = [];
     beforeCall.mockImplementation(async (call, path) => {
-      if (call === "rmdir" || (results.length === 0 && path === join(directory, "log", "CURRENT")))
+      if (call === "rmdir" || (results.length === 0 && path === join(directory, "log", "CURRENT"))) {
         results.push(await runScript(probe));
+      }
     });
     await (await open(directory)).close();
     expect([...results, await runScript(probe)]).toEqual(["IN_USE", "IN_USE", "locked"]);

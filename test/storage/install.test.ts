@@ -61,8 +61,9 @@ describe("A received snapshot", () => {
       termRuns: [],
     });
     expect(await stored(reset.batches)).toEqual([]);
-    for (const { disk } of [kept, reset])
+    for (const { disk } of [kept, reset]) {
       expect(restoredOf((await openOn(disk())).store).recoveryTarget).toBeUndefined();
+    }
   });
 
   it("replaces earlier snapshots and configurations", async () => {

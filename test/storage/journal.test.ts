@@ -129,8 +129,9 @@ describe("The journal", () => {
       const first = await recover(crashed, undefined, recovery);
       expect(first.log.slice(0, 2)).toEqual(log.slice(0, 2));
       for (let cut = 0; cut <= recovery.length; cut += 1) {
-        for (const partial of partialWrites(recovery[cut]))
+        for (const partial of partialWrites(recovery[cut])) {
           expect(await recover([...crashed, ...recovery.slice(0, cut), ...partial])).toEqual(first);
+        }
       }
     }
   });
@@ -143,8 +144,9 @@ describe("The journal", () => {
     await append(10, 9_000, 10);
     for (const slot of range(2, 16)) {
       expect(await recover(writes, corrupt([slot]))).toEqual({ log });
-      for (const content of [new Uint8Array(slotBytes), stale[slot]!, stale[0]!, slots.contents()![5]!])
+      for (const content of [new Uint8Array(slotBytes), stale[slot]!, stale[0]!, slots.contents()![5]!]) {
         expect(await recover(writes, (image) => withSlots(image, slot, content))).toEqual({ log });
+      }
     }
   });
 

@@ -204,8 +204,9 @@ describe("A log store", () => {
 
   it("limits the number of peer watermarks", async () => {
     const { store } = await initializedOn(blank);
-    for (let at = 0; at < 300; at += 1)
+    for (let at = 0; at < 300; at += 1) {
       await store.recordPeer(member(`n${at}`), { runId: "s1", bootCount: 1, sequence: 1 });
+    }
     expect(store.peerWatermarks.size).toBe(256);
     expect(store.peerWatermarks.has(member("n299"))).toBe(true);
   });

@@ -90,8 +90,9 @@ export function partialWrites(write?: DiskWrite): readonly (readonly DiskWrite[]
   const torn = whole.map((one) => ({ ...one, content: tear(one.content) }));
   if (whole.length > 4) return [[], ...torn.map((last, at) => [...whole.slice(0, at), last])];
   let partials: DiskWrite[][] = [[]];
-  for (const [at, one] of whole.entries())
+  for (const [at, one] of whole.entries()) {
     partials = partials.flatMap((before) => [before, [...before, torn[at]!], [...before, one]]);
+  }
   // The last combination is the complete write.
   return partials.slice(0, -1);
 }
@@ -163,13 +164,17 @@ export function filesAfter(
       continue;
     }
     const content = names.get(change.name);
-    if (change.kind === "create")
+    if (change.kind === "create") {
       names.set(change.name, { bytes: new Uint8Array(0), synced: new Uint8Array(0) });
-    else if (change.kind === "remove") names.delete(change.name);
-    else if (content === undefined) throw new Error(`no file ${change.name}`);
-    else if (change.kind === "append") content.bytes = Buffer.concat([content.bytes, change.bytes]);
-    else if (change.kind === "sync") content.synced = content.bytes;
-    else if (change.kind === "rename") {
+    } else if (change.kind === "remove") {
+      names.delete(change.name);
+    } else if (content === undefined) {
+      throw new Error(`no file ${change.name}`);
+    } else if (change.kind === "append") {
+      content.bytes = Buffer.concat([content.bytes, change.bytes]);
+    } else if (change.kind === "sync") {
+      content.synced = content.bytes;
+    } else if (change.kind === "rename") {
       names.delete(change.name);
       names.set(change.to, content);
     }

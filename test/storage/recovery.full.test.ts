@@ -278,10 +278,11 @@ async function outcomeOf(
   inFlight: Acknowledged | undefined,
 ): Promise<Outcome> {
   const { lifecycle } = store;
-  if (acknowledged === undefined)
+  if (acknowledged === undefined) {
     return lifecycle.kind === "uninitialized" || lifecycle.kind === "metadataLost"
       ? "uninitialized"
       : "voter";
+  }
   if (store.identity.incarnation !== acknowledged.incarnation) return "anew";
   check(store.bootCount > acknowledged.bootCount, "boot rises");
   check(store.sequence > acknowledged.sequence, "the sequence rises");

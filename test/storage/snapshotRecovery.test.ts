@@ -345,8 +345,9 @@ describe("Crash recovery with snapshots", () => {
       const left = await diskAfter(one);
       const changes: Change[] = [];
       await checkCase(one, left, (change) => changes.push(change));
-      for (let cut = 1; cut <= changes.length; cut += 1)
+      for (let cut = 1; cut <= changes.length; cut += 1) {
         await checkCase(one, await interruptRecovery(left, changes.slice(0, cut)));
+      }
     }
   }, 120_000);
 });

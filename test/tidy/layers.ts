@@ -205,8 +205,9 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
   const allowed = packages[name] ?? [];
   if (!allowed.includes(packageOf(specifier))) return `packages/${name} must not import it`;
   if (!specifier.startsWith("@quorate/")) return;
-  if (packageOf(specifier) === "@quorate/sim" && specifier !== "@quorate/sim/internal")
+  if (packageOf(specifier) === "@quorate/sim" && specifier !== "@quorate/sim/internal") {
     return "it replaces globals: import @quorate/sim/internal";
+  }
   const entry = specifier.split("/").slice(2).join("/");
   return entry === "" || /^[a-z]+(?:\/[a-z]+)?$/i.test(entry)
     ? undefined
@@ -271,8 +272,9 @@ function upwardImportsIn(
   const paths = [...imports.keys()].filter(isInside);
   const folders = [...new Set(paths.flatMap((path) => subfolderIn(parent, path) ?? []))].sort();
   const order = listed ?? folders.slice(0, 1);
-  if (String([...order].sort()) !== String(folders))
+  if (String([...order].sort()) !== String(folders)) {
     return [`${parent}: list exactly these folders in folderOrder: ${folders.join(" ")}`];
+  }
   const found: string[] = [];
   for (const start of paths) {
     const home = subfolderIn(parent, start);

@@ -73,8 +73,9 @@ const realmCheck = new RegExp(
 
 /** Each realm has its own built-in classes. Jest runs the packages in one realm, and `node:` modules in another. */
 export const realms: Rule = (file, masked) => {
-  if (!/^packages\/[^/]+\/src\//.test(file.path) || file.path === "packages/base/src/pure/values.ts")
+  if (!/^packages\/[^/]+\/src\//.test(file.path) || file.path === "packages/base/src/pure/values.ts") {
     return [];
+  }
   return matches(
     file,
     masked.code,

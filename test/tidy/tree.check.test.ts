@@ -50,8 +50,9 @@ describe("the repository", () => {
       "cli/src/node/command",
       "node/src/internal",
       "node/src/nodeMain",
-    ])
+    ]) {
       expect(loadedWith(`packages/${entry}.ts`, grpc, files)).toEqual([]);
+    }
     expect(loadedWith("packages/node/src/etcd/port.ts", grpc, files)).not.toEqual([]);
   });
 

@@ -239,8 +239,9 @@ describe("decoding", () => {
     it(`never returns a malformed ${kind} if one field is replaced, and rejects a wrong number of fields`, () => {
       for (const message of fc.sample(arbitrary, 5)) {
         const fields = fieldsOf(message);
-        for (const at of fields.keys())
+        for (const at of fields.keys()) {
           for (const value of junk) expectRejectedOrWellFormed(pack([1, fields.with(at, value)]));
+        }
         expect(decodeFrame(pack([1, fields.slice(0, -1)]))).toBeUndefined();
         expect(decodeFrame(pack([1, [...fields, 1]]))).toBeUndefined();
       }
@@ -282,8 +283,9 @@ describe("decoding", () => {
 
   it("accepts the messages from which the following cases are made", () => {
     const good = [append([3, 7]), vote, request, beat, read(-1), promise(member("a")), reject, chunk({})];
-    for (const message of [...good, prepare(nodes(64), "x".repeat(255)), commit(["a", "b"])])
+    for (const message of [...good, prepare(nodes(64), "x".repeat(255)), commit(["a", "b"])]) {
       expect(decodeFrame(pack([1, beat, message]))).toBeDefined();
+    }
   });
 
   const bad: Record<string, unknown> = {
@@ -328,7 +330,8 @@ describe("decoding", () => {
   }
 
   it("rejects a frame without a sequence number", () => {
-    for (const value of [[], [-1], ["1"], [[9, 1, 1, 1]], 1, null])
+    for (const value of [[], [-1], ["1"], [[9, 1, 1, 1]], 1, null]) {
       expect(decodeFrame(pack(value))).toBeUndefined();
+    }
   });
 });

@@ -83,8 +83,9 @@ describe("a connection", () => {
     onTestFinished(() => listener.close());
     const { socket } = await rawConnection(Number(new URL(listener.address).port));
     // A close frame with a mask of zeros and the status 1001 (RFC 6455 §5.5.1).
-    if (text !== undefined)
+    if (text !== undefined) {
       socket.write(Buffer.from([0x88, 0x82 + text.length, 0, 0, 0, 0, 3, 0xe9, ...Buffer.from(text)]));
+    }
     socket.end();
     await until(() => ends.length === 1, "the end");
     expect(ends).toEqual([["remote", reason, code]]);
@@ -254,8 +255,9 @@ describe("frames that wait for a slow reader", () => {
       receiver.open({
         frame(bytes) {
           const expected = frameOf(arrived);
-          if (Buffer.compare(bytes, expected) !== 0)
+          if (Buffer.compare(bytes, expected) !== 0) {
             throw new Error(`frame ${arrived} has changed on its way`);
+          }
           arrived += 1;
         },
         closed() {},

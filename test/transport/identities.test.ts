@@ -162,8 +162,9 @@ describe("a listener with mutual TLS", () => {
 
   it("keeps no connection slot for an invalid token", async () => {
     const { attempt } = await listenAsA({ maxConnections: 1 });
-    for (let count = 0; count < 2; count += 1)
+    for (let count = 0; count < 2; count += 1) {
       expect(await attempt({ token: "invalid" })).toMatch(/Invalid token/);
+    }
     expect(await attempt({ token: "t" })).toMatchObject({ kind: "token" });
   });
 
@@ -243,8 +244,9 @@ describe("a node with mutual TLS", () => {
       [{ tls, secret: "another secret altogether" }, forged],
       [{ tls: pemOf("client-b") }, asPeer("b")],
       [{ tls, token: "t" }, forged],
-    ] as const)
+    ] as const) {
       await failure(websocketNetwork(options).dial(address, hello, dialOptions));
+    }
     const network = onBehalfOf(websocketNetwork({ tls, secret }), { kind: "peer", address: "10.0.0.8" });
     await using relayed = connect({ endpoints: [address], ...withPorts({ network }) });
     await relayed.users.add("ann");

@@ -110,8 +110,9 @@ async function observe(instruction: Extract<Instruction, { kind: "observe" }>): 
     const name = heldName(n * instruction.step);
     const seen = (made[n % made.length] as Cluster).lease.watch(name)[Symbol.asyncIterator]();
     const first = await seen.next();
-    if (first.value?.state !== "held")
+    if (first.value?.state !== "held") {
       throw new Error(`Expected ${name} to be held, but it is ${first.value?.state}.`);
+    }
     void (async () => {
       for (;;) {
         const next = await seen.next();

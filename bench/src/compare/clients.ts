@@ -168,8 +168,9 @@ function clientOf(job: Job, cluster: Cluster): Client {
     lock: () => async (caller) => (await cluster.lock(`lock/${caller % job.keys}`).acquire()).release(),
     async history() {
       const { revision } = await kv.put("versions", "first");
-      for (let left = job.keys / 20; left > 0; left -= 500)
+      for (let left = job.keys / 20; left > 0; left -= 500) {
         await Promise.all(Array.from({ length: Math.min(left, 500) }, () => kv.put("versions", "later")));
+      }
       return async () => assert.equal((await kv.get("versions", { revision }))?.value, "first");
     },
     async watch() {

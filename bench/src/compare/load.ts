@@ -62,8 +62,9 @@ async function drain(job: Job, queues: readonly JobQueue[]): Promise<Timings> {
   do {
     // The spare messages keep every slot busy until the round ends.
     const size = job.keys + roundMessages + job.callers;
-    for (let missing = size - (await queue.size()); missing > 0; missing -= 1_000)
+    for (let missing = size - (await queue.size()); missing > 0; missing -= 1_000) {
       await queue.add(Math.min(missing, 1_000));
+    }
     let workers: ReturnType<JobQueue["work"]>[] = [];
     await new Promise<void>((resolve) => {
       let seen = 0;

@@ -59,8 +59,9 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
   };
   const gateway = () => {
     const help = output(process.execPath, `${root}/packages/quorate/bin/quorate.js`, "cluster", "--help");
-    if (!help.includes("--etcd-base-port"))
+    if (!help.includes("--etcd-base-port")) {
       throw new Error("quorate cluster has no --etcd-base-port option.");
+    }
     return `${quorate()}, etcd port open`;
   };
   const redis = () => `Redis ${version("redis-server")}, appendfsync always`;
@@ -152,9 +153,11 @@ export class Peer {
     this.spec = spec;
     this.servers = servers;
     const command = spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout);
-    if (spec.server !== "embedded" && spec.server !== "hosts")
+    if (spec.server !== "embedded" && spec.server !== "hosts") {
       this.#process = new Child(spec.isRemote ? [...inNamespace, ...command, scratch] : command);
-    else if (replica !== undefined) this.#process = servers.nodes[replica];
+    } else if (replica !== undefined) {
+      this.#process = servers.nodes[replica];
+    }
   }
 
   /** The default among embedded replicas is a follower, because most replicas are followers. */

@@ -139,13 +139,15 @@ export function writeReport(results: Results, directory: string): string {
     } else parts.push(`\`\`\`text\n${rows[0].output}\`\`\``);
     for (const row of rows) {
       const ratio = median(pairedRatios(row, "port-go", "etcd"));
-      if (ratio > 0)
+      if (ratio > 0) {
         parts.push(`${row.title}: the Go client reaches ${format(ratio)}× its rate against etcd.`);
+      }
       const old = pairedRatios(row, "baseline-hosts", "baseline");
-      if (old.length > 0)
+      if (old.length > 0) {
         parts.push(
           `${row.title}: baseline-hosts needs ${format(median(old))}×${spread(old)} that of baseline.`,
         );
+      }
     }
     parts.push(
       ...unique(rows.flatMap((row) => Object.entries(row.problems).map((entry) => entry.join(" ")))),

@@ -41,8 +41,9 @@ export class Runner {
         await this.stop(this.#peers.get(name)?.servers);
       }
     };
-    for (const name of Object.keys(this.#specs).filter((each) => names.includes(each)))
+    for (const name of Object.keys(this.#specs).filter((each) => names.includes(each))) {
       await step(name, async ({ servers }) => void (await servers.findLeader()));
+    }
     await warmUp(scenario, names, step, result, earlier);
     for (const name of names) await step(name, settle);
     const runs = scenario.series ? 1 : Math.min(this.#runs, scenario.maxRuns ?? Infinity);

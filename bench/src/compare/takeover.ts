@@ -14,8 +14,9 @@ async function contend(holder: Peer, waiter: Peer, op: string): Promise<{ takenM
   await Promise.all([holder.run(job), waiter.run({ ...job, count: 0 })]);
   const takenMs = waiter.run(job).then(() => performance.now());
   // The signal comes at a random time between two renewals.
-  if (await Promise.race([takenMs, sleep(200 + (Math.random() * holderTtlMs) / 3)]))
+  if (await Promise.race([takenMs, sleep(200 + (Math.random() * holderTtlMs) / 3)])) {
     throw new Error("Two processes hold the work.");
+  }
   return { takenMs };
 }
 

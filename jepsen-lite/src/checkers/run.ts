@@ -77,10 +77,12 @@ function* unexpectedExits(history: History): Iterable<Violation> {
 }
 
 function* runErrors(history: History): Iterable<Violation> {
-  for (const { time, message } of eventsOf(history, "error"))
+  for (const { time, message } of eventsOf(history, "error")) {
     yield { message: `At ${seconds(time)}: ${message}` };
-  if (phaseTime(history, "end") === undefined)
+  }
+  if (phaseTime(history, "end") === undefined) {
     yield { message: "The history ends before the end of the run." };
+  }
 }
 
 function checkReplicas(history: History): CheckResult {
@@ -139,8 +141,9 @@ function* tooFewSuccesses(run: RunEvent, generated: readonly Operation[]): Itera
 function* ineffectiveNemeses(history: History): Iterable<Violation> {
   const effective = eventsOf(history, "fault").filter(({ effect }) => effect !== null);
   const missing = runOf(history).nemeses.filter((name) => !effective.some(({ nemesis }) => nemesis === name));
-  if (missing.length > 0)
+  if (missing.length > 0) {
     yield { message: `These nemeses did not run or had no observed effect: ${missing.join(", ")}.` };
+  }
 }
 
 function longestOutage(

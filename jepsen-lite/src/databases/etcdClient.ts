@@ -95,10 +95,11 @@ export class EtcdClient implements Registers, Watches {
   async *#deliveries(prefix: string, after: number): AsyncIterable<Delivery> {
     for (let revision = after; ; ) {
       for await (const response of this.#stream({ ...rangeOf(prefix), start_revision: revision + 1 })) {
-        if (response.canceled)
+        if (response.canceled) {
           throw Object.assign(new Error(JSON.stringify(response)), {
             code: response.compact_revision && "COMPACTED",
           });
+        }
         if (response.created) continue;
         const deliveries = response.events?.map(({ kv }) => ({
           revision: Number(kv.mod_revision),

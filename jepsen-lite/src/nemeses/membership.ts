@@ -38,8 +38,9 @@ export async function addMember(
     const entries = members.filter(({ id }) => id === node.id);
     const isOld = entries.some((entry) => before.members.some(({ member }) => member === entry.member));
     // If the cluster already has enough voters, autopilot leaves the new node as a learner. Promote it explicitly.
-    if (mode === "join" && !isOld && entries[0]?.role === "learner" && !entries[0].promotes)
+    if (mode === "join" && !isOld && entries[0]?.role === "learner" && !entries[0].promotes) {
       await admin.members.promote(node.id);
+    }
     if (isOld || entries[0]?.role !== "voter") throw new Error(`the members are ${JSON.stringify(members)}.`);
     return `${node.id} became a voter at index ${index}`;
   });
@@ -53,8 +54,9 @@ async function removeMember(test: Test, node: TestNode): Promise<string> {
   const { index } = await retry(`the removal of ${node.id}`, timeoutMs, async () => {
     const list = await admin.members.list();
     if (list.members.some(({ id }) => id === node.id)) return admin.members.remove(node.id);
-    if (node.child.running)
+    if (node.child.running) {
       throw new Error("it is still running. If autopilot removed it, it will join again.");
+    }
     return list;
   });
   test.cluster.members = test.cluster.members.filter((member) => member !== node);
@@ -102,8 +104,9 @@ export async function untilMembers(test: Test, nodes: readonly TestNode[]): Prom
         .map(({ id }) => id)
         .sort()
         .join() !== wanted
-    )
+    ) {
       throw new Error(`the members are ${JSON.stringify(members)}.`);
+    }
     return index;
   });
 }

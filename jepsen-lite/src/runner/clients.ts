@@ -157,8 +157,9 @@ export class Clients {
     if (event.type === "info") this.#processes.delete(key);
     else this.#processes.set(key, process);
     const needsQuorum = this.#run.database.workloads[event.workload]?.required.includes(event.f);
-    if (event.type === "ok" && needsQuorum)
+    if (event.type === "ok" && needsQuorum) {
       this.#lastSuccess.set(event.workload, this.#inFlight.get(key)?.time ?? 0);
+    }
     if (event.type === "invoke") this.#inFlight.set(key, operation);
     else this.#inFlight.delete(key);
     this.#run.recorder.record({ ...event, process });

@@ -63,8 +63,9 @@ export function buildMutant(name: string, directory: string): string {
   for (const [file, find, replace] of (mutants[name] as Mutant).patches) {
     const path = join(root, "packages", file);
     const parts = readFileSync(path, "utf8").split(find);
-    if (parts.length !== 2)
+    if (parts.length !== 2) {
       throw new Error(`Mutant ${name} is out of date: "${find}" must occur once in ${file}.`);
+    }
     writeFileSync(path, parts.join(replace));
   }
   return root;

@@ -29,8 +29,9 @@ export class Progress {
       this.#leader = event.leader === null ? "no leader" : `leader ${event.leader} (term ${event.term})`;
     }
     const line = describe(event);
-    if (line !== undefined)
+    if (line !== undefined) {
       this.#output.write(`${this.#output.isTTY ? clearLine : ""}${this.#timed(line)}\n`);
+    }
   }
 
   close(): void {

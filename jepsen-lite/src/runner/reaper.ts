@@ -8,8 +8,9 @@ import { createInterface } from "node:readline";
 
 /** libfaketime creates these files for each process, and cannot remove them if the process is killed. */
 async function removeSharedMemory(pid: number): Promise<void> {
-  for (const name of ["faketime_shm", "sem.faketime_sem"])
+  for (const name of ["faketime_shm", "sem.faketime_sem"]) {
     await rm(`/dev/shm/${name}_${pid}`, { force: true }).catch(console.error);
+  }
 }
 
 const pids = new Set<number>();

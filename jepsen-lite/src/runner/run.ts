@@ -64,8 +64,9 @@ export async function run(options: RunOptions, command: string, signal: AbortSig
 
 async function runPhases(test: Test, progress: Progress): Promise<void> {
   const { options, recorder, cluster, clients } = test;
-  for (const prepare of new Set(options.nemesis.map((name) => nemesisNamed(name).prepare)))
+  for (const prepare of new Set(options.nemesis.map((name) => nemesisNamed(name).prepare))) {
     await prepare?.(test);
+  }
   await cluster.start();
   await clients.start();
   recorder.record({ kind: "phase", phase: "main" });

@@ -174,8 +174,9 @@ export class TestCluster {
     while (!this.#closed) {
       const { leader } = await this.#survey(400);
       const current = `${leader} ${this.term}`;
-      if (current !== previous && !this.#closed)
+      if (current !== previous && !this.#closed) {
         this.#run.recorder.record({ kind: "leader", leader, term: this.term });
+      }
       previous = current;
       await sleep(200);
     }

@@ -32,9 +32,11 @@ const specification: Specification<Action[], Lists, Action[], true> = {
       const lists = { ...before };
       for (const [f, key, value] of actions) {
         const state = lists[key] ?? list.initial;
-        if (f === "append") lists[key] = list.step(state, { kind: "append", value }, noResponse)!;
-        else if (value !== null && !list.step(state, { kind: "read" }, { kind: "list", values: value }))
+        if (f === "append") {
+          lists[key] = list.step(state, { kind: "append", value }, noResponse)!;
+        } else if (value !== null && !list.step(state, { kind: "read" }, { kind: "list", values: value })) {
           return undefined;
+        }
       }
       return lists;
     },

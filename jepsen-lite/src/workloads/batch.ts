@@ -42,9 +42,11 @@ const longTimeoutMs = 8_000;
 
 async function readAll({ kv }: Cluster): Promise<Stored[]> {
   const stored: Stored[] = [];
-  for await (const { entries } of kv.pages({ prefix }))
-    for (const { value, modRevision, version } of entries)
+  for await (const { entries } of kv.pages({ prefix })) {
+    for (const { value, modRevision, version } of entries) {
       stored.push([value as number, modRevision, version]);
+    }
+  }
   return stored;
 }
 
@@ -161,11 +163,13 @@ function* violations(history: History): Iterable<Violation> {
   for (const { call, operation } of calls) {
     const { kind, id, revision } = call;
     const problems = [resultProblem(call)];
-    if (revision !== undefined && revisions.has(revision))
+    if (revision !== undefined && revisions.has(revision)) {
       problems.push("shares its revision with another call");
+    }
     if (revision !== undefined) revisions.add(revision);
-    if (!["delete", "miss", "acquire", "release"].includes(kind))
+    if (!["delete", "miss", "acquire", "release"].includes(kind)) {
       problems.push(...reads.map((read) => stateProblem(call, deletions.get(id), read.get(id))));
+    }
     for (const problem of problems) if (problem !== undefined) yield violation(operation, call, problem);
   }
 }

@@ -93,20 +93,24 @@ function* versionViolations(history: History): Iterable<Violation> {
     const [, , version, applied] = operation.value;
     const newer = [...firsts.values()].find(({ value, end }) => value[2] > version && end < operation.start);
     const steps = [step(operation, `This command has version ${version}.`)];
-    if (applied !== version)
+    if (applied !== version) {
       yield {
         message: `A command of version ${version} was applied by the code of version ${applied}.`,
         steps,
       };
-    else if (version > 1 && !majorities.some(({ value, time }) => value >= version && time <= operation.end))
+    } else if (
+      version > 1 &&
+      !majorities.some(({ value, time }) => value >= version && time <= operation.end)
+    ) {
       yield {
         message: `A command of version ${version} was accepted before a majority had its code.`,
         steps,
       };
-    else if (newer !== undefined)
+    } else if (newer !== undefined) {
       yield {
         message: `A command of version ${version} was accepted after one of version ${newer.value[2]}.`,
         steps,
       };
+    }
   }
 }

@@ -45,8 +45,9 @@ const options = { visibilityTimeoutMs: 1_500 };
  */
 async function remaining(queue: Queue<number>): Promise<number[]> {
   const bodies: number[] = [];
-  for (const state of ["inFlight", "delayed", "heldBack", "ready", "dead"] as const)
+  for (const state of ["inFlight", "delayed", "heldBack", "ready", "dead"] as const) {
     bodies.push(...(await queue.peek(state, { limit: 10_000 })).map(({ body }) => body));
+  }
   return bodies;
 }
 
@@ -125,8 +126,9 @@ function* violationsOf(
   });
   const deliveries = all("receive").sort((a, b) => a.value.term - b.value.term);
   const acks = all("ack");
-  if (all("send").length === 0 && (isStored || deliveries.length > 0))
+  if (all("send").length === 0 && (isStored || deliveries.length > 0)) {
     yield violation("exists, but was never sent");
+  }
   if (all("send").some(isOk) && acks.length === 0 && isStored === false) yield violation("was lost");
   if (acks.some(isOk) && isStored) yield violation("was acknowledged, but is still stored");
   for (const [at, next] of deliveries.entries()) {
@@ -136,16 +138,18 @@ function* violationsOf(
     const ack = acks.find((each) => each.value.term === term && isOk(each));
     if (ack !== undefined) yield violation("was acknowledged, but has a later delivery", ack);
     const hasFailed = all("nack").some((each) => each.value.term === term && isOk(each));
-    if (next.value.attempt < attempt + Number(hasFailed) || next.value.term === term)
+    if (next.value.attempt < attempt + Number(hasFailed) || next.value.term === term) {
       yield violation("was delivered twice with the same attempt or term", next);
+    }
     if (isEarly(next, previous, operations, faults)) yield violation("had two receivers at once", next);
   }
   const released = new Set(all("release").map(({ value }) => value.term));
   for (const count of all("count")) {
     const { term, recorded = 0 } = count.value;
     const { length } = deliveries.filter(({ value }) => value.term <= term && !released.has(value.term));
-    if (recorded < length)
+    if (recorded < length) {
       yield violation(`had ${length} deliveries, but ${recorded} attempts and crashes`, count);
+    }
   }
 }
 
@@ -217,8 +221,9 @@ function open(context: WorkerContext): Worker {
       const due = planned.find(({ atMs }) => atMs <= now());
       planned = planned.filter((each) => each !== due);
       if (due !== undefined) return { f: due.f, value: due.value };
-      if (random.happens(0.35))
+      if (random.happens(0.35)) {
         return { f: random.pick(["receive", "receive-many", "process"]), value: null };
+      }
       const key = random.happens(0.4) ? { key: `key-${random.below(4)}` } : {};
       return { f: "send", value: { body: unique(), ...key } };
     },

@@ -105,8 +105,9 @@ function problemOf(
   if (![...starts, ...saves].some((one) => one.term === term && one.step === steps)) {
     return `was recorded in term ${term}, in which it did not finish`;
   }
-  if (starts.some((start) => start.term > term))
+  if (starts.some((start) => start.term > term)) {
     return `started again after it was completed in term ${term}`;
+  }
   // A restore loses the checkpoints of the old cluster.
   const isBehind = (start: Progress): boolean =>
     saves.some((save) => save.cluster === start.cluster && save.term < start.term && save.step > start.step);

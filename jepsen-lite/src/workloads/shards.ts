@@ -60,8 +60,9 @@ function openWorker(context: WorkerContext): Worker {
       stop?.abort();
       stop = f === "join" ? new AbortController() : undefined;
       // A rejection is deliberately left unhandled, so that it ends the process and makes the run invalid.
-      if (stop !== undefined)
+      if (stop !== undefined) {
         running = Promise.all([running, context.client.shards("shards").run(own, { signal: stop.signal })]);
+      }
       if (f === "finish") await running;
       return { type: "ok" };
     },

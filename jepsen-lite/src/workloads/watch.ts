@@ -56,9 +56,9 @@ function openWorker(watches: Watches, context: WorkerContext<unknown>): Worker {
     let error = "no error";
     try {
       for await (const { revision, value } of deliveries) {
-        if (value === undefined)
+        if (value === undefined) {
           context.observe("progress", { watch, revision, delivered: current!.revision });
-        else {
+        } else {
           current = { watch, revision };
           context.observe("event", { ...current, value });
         }
@@ -202,8 +202,9 @@ function* violations(history: History): Iterable<Violation> {
     yield* gaps(start, delivered, log, finals.find(belongs));
   }
   for (const { client, value } of observationsOf<{ error: string }>(history, "watch-ended")) {
-    if (!expectedErrors.includes(value.error))
+    if (!expectedErrors.includes(value.error)) {
       yield { message: `A watch of ${client} ended with ${value.error}.` };
+    }
   }
 }
 
@@ -219,8 +220,9 @@ export function watchWorkload<Client>(watchesOf: (client: Client) => Watches): W
       const count = observationsOf(history, "event").length;
       if (count === 0) return [{ checker, valid: "unknown", summary: "No watch delivered an event." }];
       const notifications = observationsOf(history, "progress").length;
-      if (notifications === 0 && eventsOf(history, "run")[0]?.database === "quorate-etcd")
+      if (notifications === 0 && eventsOf(history, "run")[0]?.database === "quorate-etcd") {
         return [{ checker, valid: "unknown", summary: "No watch reported progress." }];
+      }
       const progress = notifications === 0 ? "" : ` and ${notifications} progress notifications`;
       const summary = `${count} events${progress} arrived in order and without gaps.`;
       return [requireFinalRead(history, resultOf(checker, violations(history), summary))];
@@ -229,8 +231,9 @@ export function watchWorkload<Client>(watchesOf: (client: Client) => Watches): W
 }
 
 async function* deliveriesOf(kv: KeyValueStore, stream: Watch): AsyncIterable<Delivery> {
-  for await (const event of stream)
+  for await (const event of stream) {
     yield { revision: event.revision, value: event.kind === "put" ? (event.entry.value as number) : null };
+  }
   // Only a closed client may end a watch without an error. This call then throws `CLOSED`.
   await kv.watch({ prefix }).return();
 }

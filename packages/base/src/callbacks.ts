@@ -31,8 +31,9 @@ const guardedLoggers = new WeakSet<Logger>([silentLogger]);
 export function guardLogger(logger: Logger = silentLogger): Logger {
   if (guardedLoggers.has(logger)) return logger;
   const missing = levels.find((level) => typeof logger?.[level] !== "function");
-  if (missing !== undefined)
+  if (missing !== undefined) {
     throw new QuorateError("INVALID_ARGUMENT", `logger.${missing} must be a function.`);
+  }
   let hasFailed = false;
   const onError = (error: unknown): void => {
     if (!hasFailed) warn("The logger failed. Further failures are not reported.", error);

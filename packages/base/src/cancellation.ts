@@ -20,8 +20,9 @@ export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel
   const listener = (): void => fn();
   listeners.add(listener);
   return () => {
-    if (listeners.delete(listener) && listeners.size === 0)
+    if (listeners.delete(listener) && listeners.size === 0) {
       signal.removeEventListener("abort", dispatchAbort);
+    }
   };
 }
 

@@ -111,8 +111,9 @@ export function invalidArgument(message: string): QuorateError {
 
 /** Throws `INVALID_ARGUMENT` unless `value` is a function. `name` starts the message, as in "The handler". */
 export function requireFunction(value: unknown, name: string): void {
-  if (typeof value !== "function")
+  if (typeof value !== "function") {
     throw invalidArgument(`${name} must be a function, but has type ${typeof value}.`);
+  }
 }
 
 /** Returns the `INVALID_ARGUMENT` error for a file of this package that a bundler has left behind. */

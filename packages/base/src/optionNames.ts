@@ -62,8 +62,9 @@ export function readVariable(
   const value = env[name];
   if (value === undefined) return value;
   // A configuration library may have converted the text.
-  if (!["string", "number", "boolean"].includes(typeof value))
+  if (!["string", "number", "boolean"].includes(typeof value)) {
     throw invalidArgument(`${name} must be a string, but has type ${typeof value}`);
+  }
   if (String(value).trim() !== "") return String(value);
   throw new QuorateError("INVALID_ARGUMENT", `${name} is set, but is empty. Give it a value, or unset it.`);
 }

@@ -121,11 +121,14 @@ export function parseOptions<Result>(
   call: string,
   hintFor?: AcceptedOptions["hintFor"],
 ): Result {
-  if (!isRecord(given)) rejectUnknownOptions(given, { call, names: set.entries });
-  else if (typeof given.then === "function")
+  if (!isRecord(given)) {
+    rejectUnknownOptions(given, { call, names: set.entries });
+  } else if (typeof given.then === "function") {
     throw invalidArgument(`The options of ${call} are a promise. Await it first`);
-  if (set.whenEmpty !== undefined && (!isRecord(given) || isEmpty(given, set.entries)))
+  }
+  if (set.whenEmpty !== undefined && (!isRecord(given) || isEmpty(given, set.entries))) {
     return set.whenEmpty as Result;
+  }
   const result = v.safeParse(set, given ?? {}, firstIssueOnly);
   return result.success ? (result.output as Result) : reject(result.issues[0], [], call, hintFor);
 }

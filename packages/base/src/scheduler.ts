@@ -195,8 +195,9 @@ class FairSet implements Member {
     item.usedMs = Math.max(item.usedMs, this.#virtualMs);
     const items = this.#items;
     let at = items.length;
-    for (; at > 0 && (items[at - 1] as Member).usedMs <= item.usedMs; at -= 1)
+    for (; at > 0 && (items[at - 1] as Member).usedMs <= item.usedMs; at -= 1) {
       items[at] = items[at - 1] as Member;
+    }
     items[at] = item;
   }
 

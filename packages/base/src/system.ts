@@ -66,8 +66,9 @@ function bootTime(sources: TimeSources): () => number {
     // less than a millisecond, which rules out a suspend.
     const earlyMs = sources.monotonicMs();
     const wallMs = sources.wallMs?.();
-    if (wallMs !== undefined && wallMs === checkedWallMs && earlyMs - checkedMs < 1)
+    if (wallMs !== undefined && wallMs === checkedWallMs && earlyMs - checkedMs < 1) {
       return earlyMs + suspendedMs;
+    }
     checkedMs = earlyMs;
     checkedWallMs = wallMs;
     // Read the monotonic clock last. In the opposite order, a pause between the two readings would put the uptime

@@ -148,8 +148,9 @@ export function errorMessage(error: unknown, command = ""): string {
 
 /** Refuses a command that pauses or signals other processes. */
 export function requireSignals(): void {
-  if (process.platform === "win32")
+  if (process.platform === "win32") {
     throw new UsageError(
       "This command needs POSIX signals and process groups, which Windows lacks. Run it in WSL.",
     );
+  }
 }

@@ -143,8 +143,9 @@ async function main(args: readonly string[]): Promise<void> {
   process.once("exit", detachClosedTerminal);
   // Handle output errors, so that a closed pipe (as with `| head`) does not count as a failure.
   const failureCode = errorContext.command === "lock" ? exitCodes.runnerFailed : exitCodes.failed;
-  for (const output of [process.stdout, process.stderr])
+  for (const output of [process.stdout, process.stderr]) {
     output.on("error", (error) => onOutputError(error, failureCode));
+  }
   // The library's timers do not keep the process alive. This timer keeps the process running until the command
   // finishes.
   const alive = setInterval(() => {}, 60_000);

@@ -83,8 +83,9 @@ export function parseEndpoints(text: string, source: string): readonly string[] 
     .map((part) => part.trim())
     .filter((part) => part !== "")
     .map((part) => checkAddress(part, source));
-  if (endpoints.length === 0)
+  if (endpoints.length === 0) {
     throw new UsageError(`${source} is empty. Specify at least one ws://host:port address.`);
+  }
   return endpoints;
 }
 

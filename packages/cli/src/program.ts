@@ -102,10 +102,11 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
       subcommandTerm: (command) => `${command.name()} ${command.usage().replace(/\[options\] ?/, "")}`,
     })
     .addHelpText("after", firstExamples);
-  for (const [heading, spec] of commandsByTask())
+  for (const [heading, spec] of commandsByTask()) {
     addCommand(program.commandsGroup(heading), spec, args, nodeFlags, (parsed) => {
       invocation = parsed;
     });
+  }
   program.helpCommand("help [command]", "Show the options, examples and exit codes of a command");
   try {
     program.parse(commandFirst(args, nodeFlags), { from: "user" });
@@ -198,8 +199,9 @@ function addOptions(command: Command, flags: Flags, args: readonly string[]): Pa
       if (name in given) command.error(`--${name} is given twice.`);
       // Reject a missing or empty value, which usually comes from an unset shell variable.
       const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
-      if (isOption || text === "")
+      if (isOption || text === "") {
         command.error(`--${name} needs a value${value === "FILE" ? ", the path of a file" : ""}.`);
+      }
       given[name] = text ?? true;
     });
   }

@@ -86,8 +86,9 @@ export async function flushAndExit(): Promise<never> {
  * reading a clock, so time during which this process is paused does not count.
  */
 async function waitWhile(condition: () => boolean): Promise<boolean> {
-  for (let waitedMs = 0; condition() && waitedMs < flushTimeoutMs; waitedMs += flushPollMs)
+  for (let waitedMs = 0; condition() && waitedMs < flushTimeoutMs; waitedMs += flushPollMs) {
     await sleep(flushPollMs);
+  }
   return condition();
 }
 

@@ -145,7 +145,8 @@ function prefixOf(prefix: string): ByteString {
 }
 
 function arrayOf(items: readonly string[] | undefined, option: string): string[] {
-  if (items !== undefined && !Array.isArray(items))
+  if (items !== undefined && !Array.isArray(items)) {
     throw invalidArgument(`The option ${option} must be an array of strings.`);
+  }
   return [...(items ?? [])];
 }

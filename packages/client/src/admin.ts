@@ -57,14 +57,16 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     options: MemberChangeOptions = {},
   ): Promise<MemberList> => {
     const { ifIndex } = checkOptions(`members.${name}`, options);
-    if (ifIndex !== undefined && !(Number.isSafeInteger(ifIndex) && ifIndex >= 0))
+    if (ifIndex !== undefined && !(Number.isSafeInteger(ifIndex) && ifIndex >= 0)) {
       throw invalidArgument(`ifIndex is ${ifIndex}; it must be the index returned by members.list().`);
+    }
     parseValue(listOf(withKind), actions, "actions");
     for (const action of actions) {
-      if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0))
+      if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0)) {
         throw invalidArgument(
           `The target number of voters must be a positive integer, but is ${showValue(action.count)}.`,
         );
+      }
       const problem = membershipChange.validate(action, "action");
       if (problem !== undefined) throw invalidArgument(`Invalid membership change: ${problem}.`);
     }
@@ -133,10 +135,12 @@ async function listSessions(
   options: SessionListOptions,
 ): Promise<readonly SessionInfo[]> {
   const { cursor = 0, limit = 1_000 } = options;
-  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit)
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
     throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
-  if (!Number.isSafeInteger(cursor + 1) || cursor < 0)
+  }
+  if (!Number.isSafeInteger(cursor + 1) || cursor < 0) {
     throw invalidArgument(`The "cursor" option must be a session id, not ${cursor}.`);
+  }
   const body = { kind: "listSessions", from: cursor + 1, limit, consistency: "linearizable" } as const;
   const reply = await runCall(ports, options, (context) => ports.retrier.call(body, reading, context));
   if (reply.body.kind !== "sessions") throw unexpectedResponse("a read", reply.body, "none");
@@ -153,8 +157,9 @@ async function closeSession(
   session: number,
   options: SessionCloseOptions,
 ): Promise<boolean> {
-  if (!Number.isSafeInteger(session) || session < 1)
+  if (!Number.isSafeInteger(session) || session < 1) {
     throw invalidArgument(`Invalid session id ${showValue(session)}. List the sessions to find the id.`);
+  }
   const proposal = encodeProposal({
     origin: { kind: "anonymous" },
     command: { kind: options.force === true ? "forceCloseSession" : "closeSession", session },
@@ -167,11 +172,12 @@ async function closeSession(
     ),
   );
   const { result } = executedOf(reply);
-  if (result.kind === "refused")
+  if (result.kind === "refused") {
     throw new QuorateError("IN_USE", result.reason, {
       retryable: true,
       outcome: reply.earlierUnanswered ? "unknown" : "none",
     });
+  }
   if (result.kind !== "sessionClosed") throw errorOfResult(result, reply.earlierUnanswered);
   return result.existed || reply.earlierUnanswered;
 }
@@ -224,8 +230,9 @@ export async function takeSnapshot(ports: RequestPorts, options: RequestOptions)
         options,
         membership.clusterId,
       );
-      if (response.kind !== "snapshotPart")
+      if (response.kind !== "snapshotPart") {
         throw unexpectedResponse("a snapshot chunk request", response, "none");
+      }
       if (response.bytes.length === 0) return;
       yield response.bytes;
     }
@@ -280,8 +287,9 @@ export function maintenanceMethods(ports: RequestPorts & { readonly writer: Writ
     },
     async raiseRevision(revision, given = {}) {
       const options = checkOptions("cluster.raiseRevision", given);
-      if (requireRevision("revision", revision) > maxStartRevision)
+      if (requireRevision("revision", revision) > maxStartRevision) {
         throw invalidArgument(`revision is ${revision}; it must be at most ${maxStartRevision}.`);
+      }
       return { revision: (await execute({ kind: "raiseRevision", revision }, "done", options)).revision };
     },
     async setLimits(limits, given = {}) {

@@ -35,10 +35,13 @@ export function requireShallowJson(text: string): void {
   let isInString = false;
   for (let at = 0; at < text.length; at += 1) {
     const char = text[at];
-    if (char === "\\") at += 1;
-    else if (char === '"') isInString = !isInString;
-    else if (!isInString)
+    if (char === "\\") {
+      at += 1;
+    } else if (char === '"') {
+      isInString = !isInString;
+    } else if (!isInString) {
       depth += Number(char === "[" || char === "{") - Number(char === "]" || char === "}");
+    }
     if (depth > maxDepth) throw invalidArgument(`The value is nested more than ${maxDepth} levels deep.`);
   }
 }
@@ -76,8 +79,9 @@ function serialize(value: unknown, traversal: Traversal): string {
   const text = Array.isArray(value) ? serializeArray(value, traversal) : serializeObject(value, traversal);
   ancestors.delete(value);
   for (const symbol of Object.getOwnPropertySymbols(value)) {
-    if (Object.prototype.propertyIsEnumerable.call(value, symbol))
+    if (Object.prototype.propertyIsEnumerable.call(value, symbol)) {
       throw rejection(traversal, `has the property ${String(symbol)}`);
+    }
   }
   return text;
 }
@@ -90,8 +94,9 @@ function serializeArray(array: readonly unknown[], traversal: Traversal): string
     traversal.path.pop();
   }
   const extra = Object.keys(array)[array.length];
-  if (extra !== undefined)
+  if (extra !== undefined) {
     throw rejection(traversal, `is an array with the property ${JSON.stringify(extra)}`);
+  }
   return `[${items.join(",")}]`;
 }
 

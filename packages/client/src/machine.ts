@@ -81,15 +81,18 @@ const definitionOptions = optionSet<
 /** Validates a definition and applies the defaults. Throws `INVALID_ARGUMENT`. */
 export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachine {
   // An ES module that imports a CommonJS module gets the whole `exports` object as the default export.
-  if (Object.hasOwn(definition ?? {}, "default"))
+  if (Object.hasOwn(definition ?? {}, "default")) {
     throw invalidArgument("Expected a machine definition, but got a module. Pass its default property");
+  }
   const machine = parseOptions(definitionOptions, definition, "a machine definition");
   const { version, minVersion = version, queries } = machine;
-  if (minVersion > version)
+  if (minVersion > version) {
     throw invalidArgument(`minVersion must be at most version (${version}), but is ${minVersion}`);
+  }
   const invalid = Object.keys(queries).find((name) => !validName.test(name));
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     throw invalidArgument(`The name of a query must be ${nameRule}, but is ${JSON.stringify(invalid)}`);
+  }
   return machine;
 }
 
@@ -134,8 +137,9 @@ export function machineClient<State, Command, Result, Queries>(
   type Client = ReplicatedMachine<Command, Result, Queries>;
 
   function queryOf(query: string, argument: unknown): Query {
-    if (typeof query !== "string" || !Object.hasOwn(queries, query))
+    if (typeof query !== "string" || !Object.hasOwn(queries, query)) {
       throw invalidArgument(`The machine "${name}" has no query ${showValue(query)}.`);
+    }
     return { name, version, query, data: encodeMachineValue(argument, "argument") };
   }
 

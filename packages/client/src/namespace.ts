@@ -18,14 +18,16 @@ type Recipe = (names: Names, ...rest: unknown[]) => unknown;
 export function withNamespaces(ports: NamespacePorts, scoped: Scoped): Namespace {
   const { kv, lease, listSchedules, ...recipes } = scoped;
   const namespace = (text: string): Namespace => {
-    if (typeof text !== "string")
+    if (typeof text !== "string") {
       throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
+    }
     const prefix = new KeyPrefix(text);
-    if (/[\p{L}\p{M}\p{N}]$/u.test(text))
+    if (/[\p{L}\p{M}\p{N}]$/u.test(text)) {
       throw invalidArgument(
         `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +
           `Otherwise it would contain the keys of ${JSON.stringify(`${text}0`)}.`,
       );
+    }
     const prefixed = Object.entries(recipes).map(([method, recipe]): [string, Recipe] => [
       method,
       (names, ...rest) => (recipe as Recipe)(addToNames(prefix, names), ...rest),

@@ -46,10 +46,11 @@ export function shared<Options extends object, C extends Cluster>(
   start: (options: Options) => C | Promise<C>,
   options: NoInfer<Options>,
 ): SharedCluster<C> {
-  if (typeof name !== "string" || typeof start !== "function" || typeof options !== "object" || !options)
+  if (typeof name !== "string" || typeof start !== "function" || typeof options !== "object" || !options) {
     throw invalidArgument(
       'shared() takes a name, a function and options, as in shared("main", join, { id: "a" })',
     );
+  }
   const settings = settingsOf(options);
   const slots = processWide("shared", () => new Map<string, Slot>());
   const previous = slots.get(name);
@@ -70,8 +71,9 @@ export function shared<Options extends object, C extends Cluster>(
       });
     },
     register(key, work) {
-      if (typeof key !== "string" || typeof work !== "function")
+      if (typeof key !== "string" || typeof work !== "function") {
         throw invalidArgument("register() takes a name and a function");
+      }
       slot.requireOpen();
       slot.register(key, work as SharedWork);
     },
@@ -188,8 +190,9 @@ class Slot {
     try {
       await this.#predecessor;
       cluster = await start();
-      if (typeof cluster?.close !== "function")
+      if (typeof cluster?.close !== "function") {
         throw invalidArgument("The function that is passed to shared() must return a cluster");
+      }
     } catch (error) {
       this.#started = undefined;
       throw error;

@@ -49,8 +49,9 @@ export function discoverWork(modules: ModulesContainer): readonly DeclaredWork[]
 function bind(declaration: Declaration, instance: object, module: string): DeclaredWork {
   const { kind, name, method } = declaration;
   const place = `@${kind}() on ${instance.constructor.name}.${String(method)} in ${module}`;
-  if (typeof name !== "string" || name === "")
+  if (typeof name !== "string" || name === "") {
     throw misuse(`${place} needs a name, which must be the same in every replica and release.`);
+  }
   if (typeof Reflect.get(instance, method) !== "function") throw misuse(`${place} is not a method.`);
   // The late lookup lets a test replace the method.
   return { ...declaration, place, call: (...args) => Reflect.get(instance, method).apply(instance, args) };
@@ -62,10 +63,11 @@ export function discoverQueues(modules: ModulesContainer): ReadonlyMap<string, Q
   for (const module of modules.values()) {
     const queues = (module.providers.get(registeredQueues)?.instance ?? []) as RegisterQueueOptions[];
     for (const { name, ...options } of queues) {
-      if (!isDeepStrictEqual(found.get(name) ?? options, options))
+      if (!isDeepStrictEqual(found.get(name) ?? options, options)) {
         throw misuse(
           `The queue "${name}" is registered with different options. Use the same ones in each module.`,
         );
+      }
       found.set(name, options);
     }
   }

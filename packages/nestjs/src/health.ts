@@ -68,8 +68,9 @@ function resultOf(
 
 /** Throws an error that the caller has caused. */
 function problemIn(error: unknown): Notice<ProblemCode> {
-  if (!(error instanceof QuorateError) || error.code === "ABORTED" || error.code === "INVALID_ARGUMENT")
+  if (!(error instanceof QuorateError) || error.code === "ABORTED" || error.code === "INVALID_ARGUMENT") {
     throw error;
+  }
   return problem(error.code === "CLOSED" ? "CLOSED" : "NO_QUORUM", error.message);
 }
 

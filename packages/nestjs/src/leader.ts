@@ -31,8 +31,9 @@ export async function prepareLeader(
   // An aborted call checks its arguments and sends nothing.
   const signal = AbortSignal.abort();
   const checks = [election.campaign({ signal }), election.lead(work, { ...limits, signal })];
-  for (const check of await Promise.allSettled(checks))
+  for (const check of await Promise.allSettled(checks)) {
     if (check.status === "rejected" && check.reason.code !== "ABORTED") throw check.reason;
+  }
   return () => {
     const stopping = new AbortController();
     // `lead` passes its failures to `onError`.

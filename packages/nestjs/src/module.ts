@@ -38,8 +38,9 @@ export class QuorateModule {
 
   /** Like `forRoot()`, but takes the options from other providers, such as a `ConfigService`. */
   static forRootAsync(options: QuorateModuleAsyncOptions): DynamicModule {
-    if ((options?.useFactory ?? options?.useClass ?? options?.useExisting) === undefined)
+    if ((options?.useFactory ?? options?.useClass ?? options?.useExisting) === undefined) {
       throw misuse("QuorateModule.forRootAsync() needs useFactory, useClass or useExisting.");
+    }
     const { imports = [], providers = [] } = ConfigurableModuleClass.registerAsync(options);
     const inject = [QUORATE_CLUSTER, QUORATE_OPTIONS, ModulesContainer];
     const work: DynamicModule = {
@@ -72,8 +73,9 @@ export class QuorateModule {
   static registerQueue(...queues: readonly RegisterQueueOptions[]): DynamicModule {
     const providers = queues.map((queue) => {
       const { name, ...options } = { ...queue };
-      if (typeof name !== "string")
+      if (typeof name !== "string") {
         throw misuse("QuorateModule.registerQueue() needs { name } for each queue.");
+      }
       const useFactory = async (cluster: Cluster, root: QuorateModuleOptions): Promise<unknown> => {
         try {
           return cluster.queue(name, options);
@@ -93,8 +95,9 @@ export class QuorateModule {
 }
 
 function openCluster(options: QuorateModuleOptions, modules: ModulesContainer): Cluster | Promise<Cluster> {
-  if ([...modules.values()].filter((module) => module.hasProvider(QUORATE_CLUSTER)).length > 1)
+  if ([...modules.values()].filter((module) => module.hasProvider(QUORATE_CLUSTER)).length > 1) {
     throw misuse("QuorateModule.forRoot() is imported more than once. Import it only in the root module.");
+  }
   checkModuleOptions(options);
   if (options.connect !== undefined) return connect({ logger: clusterLogger, ...options.connect });
   if (options.join !== undefined) return join({ logger: clusterLogger, ...options.join });

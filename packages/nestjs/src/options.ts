@@ -49,23 +49,28 @@ const maxShutdownTimeoutMs = 86_400_000;
 /** Checks only the module's own options. `connect()` and `join()` check theirs. */
 export function checkModuleOptions(options: QuorateModuleOptions | undefined): void {
   const { connect, join, cluster, workers = true, shutdownTimeoutMs = 0, ...others } = options ?? {};
-  if ([connect, join, cluster].filter((source) => source !== undefined).length !== 1)
+  if ([connect, join, cluster].filter((source) => source !== undefined).length !== 1) {
     throw misuse("QuorateModule needs exactly one of the options connect, join and cluster.");
+  }
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     throw misuse(
       `QuorateModule has no option "${unknown}". Put the options of a client inside connect or join.`,
     );
-  if (cluster !== undefined && typeof cluster?.schedule !== "function")
+  }
+  if (cluster !== undefined && typeof cluster?.schedule !== "function") {
     throw misuse("The option cluster must be the result of connect(), or the awaited result of join().");
-  if (typeof workers !== "boolean")
+  }
+  if (typeof workers !== "boolean") {
     throw misuse(`The option workers must be true or false, but has type ${typeof workers}.`);
+  }
   if (
     !Number.isInteger(shutdownTimeoutMs) ||
     shutdownTimeoutMs < 0 ||
     shutdownTimeoutMs > maxShutdownTimeoutMs
-  )
+  ) {
     throw misuse(`The option shutdownTimeoutMs must be an integer from 0 to ${maxShutdownTimeoutMs}.`);
+  }
 }
 
 export function misuse(message: string): QuorateError {

@@ -39,8 +39,9 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
       const queues = discoverQueues(this.#modules);
       if (this.#options.workers === false) return;
       const starts = new Map<DeclaredWork, () => Running | undefined>();
-      for (const work of works)
+      for (const work of works) {
         starts.set(work, await this.#prepare(work, queues).catch((error) => rethrowAt(work, error)));
+      }
       // Nothing waits between the starts, so no work runs if one of them throws.
       for (const [work, start] of starts) {
         try {

@@ -27,10 +27,12 @@ export async function withClaim(
   const directory = dataDir && resolve(dataDir);
   const address = listen && !/:0\/?$/.test(listen) ? listen : undefined;
   for (const other of claims) {
-    if (directory && other.directory && realPath(directory) === realPath(other.directory))
+    if (directory && other.directory && realPath(directory) === realPath(other.directory)) {
       throw new QuorateError("IN_USE", `This process already has ${directory} open. ${advice}`);
-    if (address && address === other.address)
+    }
+    if (address && address === other.address) {
       throw new QuorateError("IN_USE", `This process already listens at ${address}. ${advice}`);
+    }
   }
   const claim = { directory, address };
   const release = (): void => void claims.delete(claim);

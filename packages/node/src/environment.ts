@@ -62,8 +62,9 @@ export function rejectLostSettings(
   const missed = { QUORATE_PEERS: members, QUORATE_SEEDS: members, QUORATE_DATA_DIR: dataDir };
   const [name] =
     Object.entries(missed).find(([name, option]) => option === undefined && variables[name]) ?? [];
-  if (name !== undefined && !readsVariables)
+  if (name !== undefined && !readsVariables) {
     throw invalidArgument(
       `${name} is set, but join() reads variables only from its env option. Pass env: process.env. In tests, set memory: true`,
     );
+  }
 }

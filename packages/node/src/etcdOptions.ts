@@ -47,13 +47,16 @@ export function resolveEtcd(
 ): EtcdSettings {
   const listen = parseUrl("listen", options.listen);
   const advertise = options.advertise === undefined ? undefined : parseUrl("advertise", options.advertise);
-  if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0))
+  if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0)) {
     throw invalidArgument(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
-  if (listen.secure && (tls?.cert ?? tls?.certFile) === undefined)
+  }
+  if (listen.secure && (tls?.cert ?? tls?.certFile) === undefined) {
     throw invalidArgument(`Listening at ${options.listen} requires a TLS certificate and key`);
+  }
   const isMutual = listen.secure && (tls?.ca ?? tls?.caFile) !== undefined;
-  if (isMutual || isLoopback(listen.host) || (secret ?? secretFile) !== undefined || insecure === true)
+  if (isMutual || isLoopback(listen.host) || (secret ?? secretFile) !== undefined || insecure === true) {
     return { listen, advertise };
+  }
   throw invalidArgument(
     `${options.listen} can be reached from other machines, which could read and change the data. ` +
       "Use mutual TLS (an https:// URL and tls.ca), set a peer secret to require tokens, or set the insecure option",

@@ -18,11 +18,12 @@ import {
 
 /** Implements `join()`. The `quorate` package documents it, and loads this module on the first call. */
 export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
-  if (process.versions.bun !== undefined)
+  if (process.versions.bun !== undefined) {
     throw new QuorateError(
       "UNSUPPORTED_VERSION",
       "A node cannot run on Bun. Run it on Node.js, and use connect() on Bun.",
     );
+  }
   const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
   const resolved = resolveJoinOptions(options);
   rejectLostSettings(given, options, process.env);
@@ -37,8 +38,9 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
     if (lifelineFile !== undefined) deleteLifelineFile(lifelineFile, logger);
   };
   const cluster = await withClaim(dataDir, address, () => start(options, resolved, logger, onClosed));
-  if (dataDir !== undefined && options.failureDetector !== "ttl" && !isDedicatedProcess())
+  if (dataDir !== undefined && options.failureDetector !== "ttl" && !isDedicatedProcess()) {
     lifelineFile = await createLifelineFile(resolve(dataDir), logger);
+  }
   return cluster;
 }
 

@@ -42,8 +42,9 @@ export async function createLifelineFile(dataDir: string, logger: Logger): Promi
   if (lifeline === undefined) return undefined;
   try {
     return await withShortPath(dataDir, async (directory) => {
-      if (!trustedFileSystems.includes((await statfs(directory)).type))
+      if (!trustedFileSystems.includes((await statfs(directory)).type)) {
         throw new Error("The file system is not ext4, XFS, tmpfs or OverlayFS.");
+      }
       if (sockets >= maxSockets) throw new Error(`This process has already created ${maxSockets} of them.`);
       sockets += 1;
       const path = join(directory, `${tagPrefix}${randomUUID()}`);
@@ -87,8 +88,9 @@ export async function collectLifelineFiles(
     if (inode === boundInode) await ended(tag);
     await unlink(join(dataDir, name));
   };
-  for (const name of await readdir(dataDir))
+  for (const name of await readdir(dataDir)) {
     if (name.startsWith(tagPrefix)) await collect(name).catch(failed);
+  }
 }
 
 /** Identifies the inode of a file among those of all kernels, and tries to connect to that same inode. */

@@ -54,8 +54,9 @@ class HostLifelines implements Lifelines {
     try {
       this.#file = { path: resolve(dataDir, ".lifelines"), scope: await scopeOf(dataDir) };
       const [scope, ...names] = (await readFile(this.#file.path, "utf8")).split("\n", 1 + maxRemembered);
-      for (const name of names)
+      for (const name of names) {
         if (scope === this.#file.scope || name.startsWith(tagPrefix)) this.#reached.add(name);
+      }
     } catch (error) {
       this.#failedUnlessAbsent(error);
     }
@@ -96,8 +97,9 @@ class HostLifelines implements Lifelines {
   #remember(name: string): void {
     if (this.#reached.has(name)) return;
     this.#reached.add(name);
-    for (const old of this.#reached)
+    for (const old of this.#reached) {
       if (this.#reached.size > maxRemembered && !this.#connected.has(old)) this.#reached.delete(old);
+    }
     if (this.#file === undefined || this.#isSaveQueued) return;
     const { path, scope } = this.#file;
     this.#isSaveQueued = true;

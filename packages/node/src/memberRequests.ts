@@ -61,8 +61,9 @@ export class MemberRequestSender implements MemberRequests {
     const { kind, timeoutMs } = request;
     const router = this.#routerFor(request, lost);
     try {
-      if (kind === "survey")
+      if (kind === "survey") {
         return this.#survey(await this.#fetchStatus(router, timeoutMs, signal), request, router);
+      }
       const ports = { calls: this.#calls, retrier: new Retrier(router), requestTimeoutMs: timeoutMs };
       const resend = kind === "list" || kind === "join" ? "always" : "ifNone";
       const policy = { target: "leader", resend, hasEffect: kind !== "list" } as const;

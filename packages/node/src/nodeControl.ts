@@ -126,10 +126,11 @@ async function waitUntilReady(
     }
     await sleep(clock, readyPollMs, waiting);
   }
-  if (signal?.aborted)
+  if (signal?.aborted) {
     throw new QuorateError("ABORTED", "Aborted while waiting for the node to be ready.", {
       cause: signal.reason,
     });
+  }
   await node.closed;
   throw new QuorateError("CLOSED", "This node is closed.");
 }

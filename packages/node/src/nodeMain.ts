@@ -85,14 +85,16 @@ function notifyStatus(): void {
 
 function log(level: keyof Logger): (fields: LogFields, message: string) => void {
   return (fields, message) => {
-    if (link.isCongested) droppedLogs += 1;
-    else
+    if (link.isCongested) {
+      droppedLogs += 1;
+    } else {
       link.notify(
         "log",
         level,
         Object.entries(fields).map(([name, value]) => [name, encode(value)]),
         message,
       );
+    }
   };
 }
 

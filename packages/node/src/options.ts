@@ -360,8 +360,9 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
   const { id, dataDir, memory } = options;
   const peers = resolvePeers(options);
   const isSingleNode = peers === undefined || Object.keys(peers).every((name) => name === id);
-  if (memory && dataDir !== undefined)
+  if (memory && dataDir !== undefined) {
     throw invalidArgument(`memory and dataDir (${dataDir}) cannot be used together`);
+  }
   if (!isSingleNode && !memory && dataDir === undefined) {
     throw invalidArgument(
       `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
@@ -446,8 +447,9 @@ function resolvePeers({
     );
   }
   const limit = autopilot === false ? maxVoters : maxPeers;
-  if (names.length > limit)
+  if (names.length > limit) {
     throw invalidArgument(`peers lists ${names.length} nodes, but the limit is ${limit}`);
+  }
   const peers: Record<string, string> = {};
   for (const [name, address] of Object.entries(given)) {
     if (!isNodeId(name)) throw invalidArgument(`peers contains the invalid node id ${JSON.stringify(name)}`);
@@ -458,8 +460,9 @@ function resolvePeers({
       );
     }
     const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
-    if (duplicate !== undefined)
+    if (duplicate !== undefined) {
       throw invalidArgument(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
+    }
     peers[name] = formatAddress(parsed);
   }
   return Object.freeze(peers);
@@ -468,8 +471,9 @@ function resolvePeers({
 function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
   const { id, seeds, learner, peers, listen, dataDir, memory } = options;
   if (seeds === undefined) {
-    if (learner)
+    if (learner) {
       throw invalidArgument("learner requires seeds, because a learner can only join a running cluster");
+    }
     return undefined;
   }
   if (peers !== undefined) {
@@ -477,8 +481,9 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
       "peers and seeds cannot be used together. Use seeds if autopilot is off or learner is set. Otherwise, use peers",
     );
   }
-  if (listen === undefined)
+  if (listen === undefined) {
     throw invalidArgument(`seeds requires listen, so that the other members can reach node ${id}`);
+  }
   if (parseAddress(listen).port === 0) {
     throw invalidArgument(
       `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
@@ -507,10 +512,11 @@ function resolveAdvertise(
   }
   const [owner = id] =
     Object.entries(peers).find(([, other]) => formatAddress(parseAddress(other)) === address) ?? [];
-  if (owner !== id)
+  if (owner !== id) {
     throw invalidArgument(
       `Node ${id} cannot use ${address}, because peers gives that address to node ${owner}`,
     );
+  }
   return address;
 }
 

@@ -165,13 +165,15 @@ export class NodeRoutes {
     const node = this.#node;
     if (route === undefined) return undefined;
     if (node === undefined) return textResponse(503, "This node is starting.");
-    if (request.path.startsWith("/ui") && !node.sources.ui)
+    if (request.path.startsWith("/ui") && !node.sources.ui) {
       return textResponse(404, "The dashboard is not enabled on this node.");
+    }
     const { method = "GET" } = route;
     if (request.method !== method) return textResponse(405, `Method not allowed. Use ${method}.`);
     // Prevents CSRF: a form cannot set this header, and a cross-origin script needs a preflight request to set it.
-    if (method === "POST" && request.headers["x-requested-with"] !== "quorate")
+    if (method === "POST" && request.headers["x-requested-with"] !== "quorate") {
       return textResponse(403, "Send the header X-Requested-With: quorate.");
+    }
     if (route.access === "public") return route.handle(node, request);
     const guard = node.sources.server.access.authenticate(request.caller);
     if ("code" in guard) {
@@ -187,8 +189,9 @@ export class NodeRoutes {
     request.authenticated();
     // The delay lets a waiting request receive its error. After that, unread responses are discarded.
     const stopListening = guard.onRevoked(() => {
-      if (guard.lacks(route.access) !== undefined)
+      if (guard.lacks(route.access) !== undefined) {
         node.sources.clock.after(revokedDrainMs, request.disconnect);
+      }
     });
     request.signal.addEventListener("abort", stopListening, { once: true });
     return countRequest(guard, request) ?? route.handle(node, request, guard);
@@ -224,8 +227,9 @@ async function render(
     const made = make();
     const response = "status" in made ? made : yield* made;
     const bytes = Buffer.byteLength(response.body);
-    if (!unsent.hasRoom(0, bytes, account))
+    if (!unsent.hasRoom(0, bytes, account)) {
       return textResponse(503, "This node has too many unsent responses. Try again.");
+    }
     const recipient = { disconnect, account };
     signal.addEventListener("abort", () => unsent.forget(recipient), { once: true });
     unsent.track(recipient, bytes);

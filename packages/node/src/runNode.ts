@@ -167,11 +167,13 @@ async function archiveDirectory(
     });
     const archive = archivePath(dataDir, archiveId);
     // Each new leader that cannot reach a node may add and remove it once, and the node never receives anything.
-    if (old.term === 0 && old.lastIndex === 0)
+    if (old.term === 0 && old.lastIndex === 0) {
       await rm(archive, { recursive: true }).catch((err) =>
         logger.warn({ err }, `Cannot delete ${archive}.`),
       );
-    else logger.warn({}, `Moved the old data to ${archive}. You can delete it.`);
+    } else {
+      logger.warn({}, `Moved the old data to ${archive}. You can delete it.`);
+    }
   }
   const log = await openStorage(dataDir, { nodeId, random, logger });
   if (dataDir === undefined) await log.ruleOutBootstrap();

@@ -23,12 +23,14 @@ export function retryAtStartup<Result>(
 ): Promise<Result> {
   const deadlineMs = clock.nowMs() + timeoutMs;
   const throwIfAborted = (): void => {
-    if (signal?.aborted)
+    if (signal?.aborted) {
       throw new QuorateError("ABORTED", `Aborted while waiting to ${goal}.`, { cause: signal.reason });
+    }
   };
   const shouldRetry = (error: unknown, tries: number): boolean => {
-    if (!(error instanceof QuorateError && error.code === transient) || clock.nowMs() >= deadlineMs)
+    if (!(error instanceof QuorateError && error.code === transient) || clock.nowMs() >= deadlineMs) {
       return false;
+    }
     if (tries === 0) logger.warn({ err: error }, `${error.message} Retrying for ${timeoutMs} ms.`);
     throwIfAborted();
     return true;

@@ -9,7 +9,8 @@ export function requireSynchronous<T>(result: T, subject: string, remedy: string
 
 /** Returns whether a condition holds. Throws `INVALID_ARGUMENT` for an array, which is truthy even if it is empty. */
 export function holds(result: unknown, subject: string, remedy?: string): boolean {
-  if (Array.isArray(result))
+  if (Array.isArray(result)) {
     throw invalidArgument(`${subject} returned an array, but must return true or false.`);
+  }
   return Boolean(requireSynchronous(result, subject, remedy));
 }

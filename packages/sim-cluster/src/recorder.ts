@@ -92,8 +92,9 @@ export class Recorder implements RunRecorder {
 
   /** Attaches the recorder to a run. Call this method once, before the first event. */
   attach(run: Recordable): void {
-    if (this.#run !== undefined)
+    if (this.#run !== undefined) {
       throw invalidArgument("A recorder can record only one run. Create another one.");
+    }
     this.#run = run;
     this.#nodes = run.cluster.hosts.map((host) => host.name);
     this.#spares = run.cluster.hosts.filter((host) => host.isSpare).length;
@@ -184,8 +185,9 @@ export class Recorder implements RunRecorder {
   /** Returns the recording so far. */
   recording(): RunRecording {
     const run = this.#run;
-    if (run === undefined)
+    if (run === undefined) {
       throw new QuorateError("INVALID_STATE", "Nothing was recorded. Pass the recorder to a run first.");
+    }
     return {
       version: 1,
       seed: run.world.seed,

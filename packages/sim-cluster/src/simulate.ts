@@ -63,12 +63,14 @@ export async function runPhases(
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkConvergence;
-  if (history.violations.length === 0 && checksLiveness)
+  if (history.violations.length === 0 && checksLiveness) {
     await (cluster.isLost ? checkLoss : check)(simulation);
+  }
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
   const { seed, nodes, layer = settings.machine === undefined ? "store" : "raft" } = settings;
-  if (history.violations.length === 0 && checksLiveness && layer === "store")
+  if (history.violations.length === 0 && checksLiveness && layer === "store") {
     await checkReplacements(simulation);
+  }
   const version: typeof scheduleVersion = scheduleVersion;
   const faults = simulation.nemesis.injected;
   const schedule = { version, seed, nodes, layer, profile, durationMs, checksLiveness, faults, operations };
@@ -77,8 +79,9 @@ export async function runPhases(
 
 /** Throws `INVARIANT_VIOLATED` with the last lines of the trace if the run has a violation. */
 export function assertNoViolation(result: Pick<SimulationResult, "seed" | "violations" | "lastLines">): void {
-  if (!Array.isArray(result?.violations))
+  if (!Array.isArray(result?.violations)) {
     throw invalidArgument(`Expected the result of simulate(), but got ${showValue(result)}.`);
+  }
   const [violation] = result.violations;
   if (violation !== undefined) throw violationError(result.seed, violation, result.lastLines);
 }

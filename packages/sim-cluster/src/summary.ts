@@ -11,8 +11,9 @@ export function summarize({ schedule, probes, checkedOperations }: SimulationRes
   const faults = schedule.faults.flatMap(
     ({ fault }) => groups.find(([, kinds]) => fault.kind in kinds)?.[0] ?? [],
   );
-  for (const kind of Object.keys(replacementKinds))
+  for (const kind of Object.keys(replacementKinds)) {
     faults.push(...Array<string>(probes.get(`fault ${kind}`) ?? 0).fill("whole cluster"));
+  }
   const operations = (schedule.operations ?? []).flatMap(({ operation }) => groupOf(operation));
   const invariants = [
     "Raft safety",

@@ -172,8 +172,9 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (membership !== undefined && !isMembership(membership)) return undefined;
   if (promisedTo !== undefined && !isMember(promisedTo)) return undefined;
   if (rollbackReport !== undefined && !isRollbackReport(rollbackReport)) return undefined;
-  if ([isJoinOnly, isRestoring, isSoleVoter].some((flag) => flag !== undefined && flag !== true))
+  if ([isJoinOnly, isRestoring, isSoleVoter].some((flag) => flag !== undefined && flag !== true)) {
     return undefined;
+  }
   if (duplicateOf !== undefined && typeof duplicateOf !== "string") return undefined;
   return {
     ...ownershipOf(value),

@@ -90,8 +90,9 @@ class Scenario {
     this.#kinds = kinds;
     for (const name of replicas) {
       world.process(name, async ({ cluster }) => {
-        if (world.nodes.includes(name))
+        if (world.nodes.includes(name)) {
           stage.world.network.lifelines.open(stage.cluster.host(name).process!, world.nodes);
+        }
         await Promise.all(
           kinds.map((kind) => jobs[kind]!.start(cluster, ({ signal }) => this.#work(name, kind, signal))),
         );

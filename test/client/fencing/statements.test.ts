@@ -51,8 +51,9 @@ describe("validation rejects", () => {
 
   it.each(["", "x".repeat(256), "Straße", "a\nb", 7])("the resource %s", async (resource) => {
     const named = { resource: resource as string, term: 7 };
-    for (const dialect of dialects)
+    for (const dialect of dialects) {
       await expect(sqlFence(dialect).guard(scripted({}), named)).rejects.toThrow(/resource/);
+    }
   });
 
   it("a null key, an empty key, and a write to the fence column", () => {

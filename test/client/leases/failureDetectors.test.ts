@@ -36,10 +36,11 @@ describe("a witness", () => {
     await virtualCluster({}, async (world) => {
       const workers: string[] = [];
       await world.node("n1").queue("job").send(1);
-      for (const name of ["a", "b"])
+      for (const name of ["a", "b"]) {
         world.process(name, ({ cluster }) =>
           recipes[recipe]?.(cluster, () => new Promise(() => workers.push(name))),
         );
+      }
       await world.until(() => workers.length > 0);
       world.crash(workers[0] as string);
       await world.sleep(100);

@@ -51,8 +51,9 @@ describe("a lease in the shared session", () => {
       let seen: LeaseInfo | undefined;
       const watcher = world.connect("b", options);
       const watching = (async () => {
-        for await (seen of watcher.lease.watch("l"))
+        for await (seen of watcher.lease.watch("l")) {
           if (seen.transitions === 40 && seen.state === "free") return;
+        }
       })();
       await world.until(() => seen !== undefined);
       const commitIndex = async () =>

@@ -49,8 +49,9 @@ describe("a lease prefix watch", () => {
       expect(Object.fromEntries(states)).toEqual({ "p/first": "held", "p/second": "held" });
 
       world.pause("watcher");
-      for (let at = 0; at < 35; at += 1)
+      for (let at = 0; at < 35; at += 1) {
         await lease.acquire(Array.from({ length: 32 }, (_, n) => `p/${at}/${n}`));
+      }
       await first.release();
       world.resume("watcher");
       await world.sleep(1_000);

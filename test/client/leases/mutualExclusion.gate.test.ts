@@ -32,8 +32,9 @@ function withDrift(
     const random = createRandom(seed, "trial");
     const holder = connect("holder");
     const waiter = connect("waiter");
-    for (const name of [...world.nodes, "holder", "waiter", "c"])
+    for (const name of [...world.nodes, "holder", "waiter", "c"]) {
       world.setClockRate(name, 1 + 0.0095 * (2 * random.fraction() - 1));
+    }
     return script({ ...leases, holder, waiter, random });
   });
 }
@@ -164,8 +165,9 @@ const faults: Readonly<Record<string, Fault>> = {
 };
 
 describe("lease mutual exclusion", () => {
-  for (const [title, fault] of Object.entries(faults))
+  for (const [title, fault] of Object.entries(faults)) {
     itWithSeeds(`holds if ${title}`, trials, (seed) => runTrial(seed + 100 * title.length, fault));
+  }
 
   it("does not hold after a forced break, but fencing does", async () => {
     for (let trial = 1; trial <= 3; trial += 1) {

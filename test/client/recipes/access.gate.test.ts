@@ -106,11 +106,13 @@ it("the backup role takes a backup, which contains no token", async () => {
     const admin = await users.add("administrator", { roles: ["admin"] });
     const token = await users.add("job", { roles: ["backup"] });
     const chunks: Uint8Array[] = [];
-    for await (const chunk of (await world.connect("job", { token }).snapshot()).content())
+    for await (const chunk of (await world.connect("job", { token }).snapshot()).content()) {
       chunks.push(chunk);
+    }
     const backup = Buffer.concat(chunks);
     expect(backup.includes("administrator")).toBe(true);
-    for (const secret of [admin.slice(-64), token.slice(-64)])
+    for (const secret of [admin.slice(-64), token.slice(-64)]) {
       expect([backup.includes(secret), backup.includes(secret, 0, "hex")]).toEqual([false, false]);
+    }
   });
 });

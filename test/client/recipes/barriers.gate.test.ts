@@ -47,8 +47,9 @@ itUnderFaults(
       for await (const { key, last } of observer.kv.watch({ prefix: "" }, { from: 1, filter: "deletes" })) {
         keys.push(key);
         if (!last) continue;
-        if (keys.every((one) => one.includes("#waiting/")))
+        if (keys.every((one) => one.includes("#waiting/"))) {
           rounds.push(keys.map((one) => Number(one.split("/").at(-1))));
+        }
         keys = [];
       }
     })();

@@ -233,8 +233,9 @@ it.each([
           .process(handler, { concurrency: 10 });
       });
       for (let left = 1; left > 0; await world.sleep(500)) {
-        if (world.stateOf("worker") === "down")
+        if (world.stateOf("worker") === "down") {
           await world.sleep(restartMs).then(() => world.start("worker"));
+        }
         left = await queue.stats().then(({ ready, delayed, inFlight }) => ready + delayed + inFlight);
       }
       expect(await queue.peek("dead")).toMatchObject([{ body: "poison" }]);

@@ -104,11 +104,12 @@ it("wakes no worker for a send that cannot be received yet", () =>
     const atMs = Date.UTC(2040, 0);
     await queue.send(0, { orderingKey: "k", deduplicationId: "id", atMs });
     await paused.pause();
-    for (const each of [queue, paused])
+    for (const each of [queue, paused]) {
       world
         .connect(each.name)
         .queue(each.name)
         .process(() => {});
+    }
     await world.sleep(1_200);
     const before = await commitIndexOf(cluster);
     await queue.send(1, { orderingKey: "k" });

@@ -59,8 +59,9 @@ itUnderFaults(
       async check() {
         // A send that was still in flight can have added a message after the queue was drained.
         const stored: number[] = [];
-        for (const state of ["inFlight", "delayed", "heldBack", "ready", "dead"] as const)
+        for (const state of ["inFlight", "delayed", "heldBack", "ready", "dead"] as const) {
           stored.push(...(await queue.peek(state)).map(({ body }) => body));
+        }
         const accounted = new Set([...stored, ...[...acks].map(({ body }) => body)]);
         expect([...sent].filter((body) => !accounted.has(body))).toEqual([]);
         expect(stored.filter((body) => acked.has(body))).toEqual([]);

@@ -94,8 +94,9 @@ it.each([1, 1_000])(
       const before = lastIndex();
       const loop = async (): Promise<void> => {
         let message = await queue.receive();
-        for (let left = messages / calls; left > 0; left -= 1)
+        for (let left = messages / calls; left > 0; left -= 1) {
           [, message] = await Promise.all([message.ack(), queue.receive()]);
+        }
       };
       await Promise.all(times(calls, loop));
       expect((lastIndex() - before) / messages).toBeLessThan(calls === 1 ? 1.5 : 0.1);

@@ -44,7 +44,7 @@ const endings: Record<string, (message: QueueMessage, world: VirtualWorld) => un
   timeout: () => {},
   crash: (_, world) => world.crash("worker"),
 };
-for (const [name, end] of Object.entries(endings))
+for (const [name, end] of Object.entries(endings)) {
   scenario(`keeps only the successor after the ${name} of a replaced delivery`, async (cluster, world) => {
     const options = { maxMessages: 1, visibilityTimeoutMs: 2_000, deduplicationWindowMs: 100 };
     const queue = cluster.queue("q", options);
@@ -57,6 +57,7 @@ for (const [name, end] of Object.entries(endings))
     expect(await queue.stats()).toMatchObject({ ...empty, delayed: 1 });
     expect(await queue.get(own)).toMatchObject({ body: "new" });
   });
+}
 
 scenario("lets a handler send its successor until the chain is cancelled", async (cluster, world) => {
   const queue = cluster.queue<number>("q");
@@ -84,10 +85,12 @@ scenario("cancels no delivery, but frees a remembered id", async (cluster) => {
 scenario("refuses an own id as a string, and a replacement without an id", async (cluster) => {
   const queue = cluster.queue("q");
   for (const call of ["get", "cancel"] as const) {
-    for (const id of ["reminder/7", "42"])
+    for (const id of ["reminder/7", "42"]) {
       await expect(queue[call](id)).rejects.toThrow(`${call}({ deduplicationId: "${id}" })`);
-    for (const wrong of [42, undefined, {}, { deduplicationId: undefined }, { id: "1", ...own }])
+    }
+    for (const wrong of [42, undefined, {}, { deduplicationId: undefined }, { id: "1", ...own }]) {
       await expect(queue[call](wrong as never)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
   }
   await expect(queue.send(1, { replace: true })).rejects.toThrow("requires a deduplicationId");
 });
@@ -99,8 +102,8 @@ describe("a dropped send", () => {
     "a delay": [1, { delayMs: 500 }],
     "another body": [2, {}],
   } as const;
-  for (const [name, [body, options]] of Object.entries(successors))
-    for (const when of ["before", "after"])
+  for (const [name, [body, options]] of Object.entries(successors)) {
+    for (const when of ["before", "after"]) {
       scenario(`warns about a successor with ${name} ${when} the ack`, async (cluster) => {
         expectWarnings(warning);
         await cluster.queue("q").send(1, { ...own, delayMs: 500 });
@@ -108,21 +111,24 @@ describe("a dropped send", () => {
         if (when === "after") await message.ack();
         await cluster.queue("q").send(body, { ...own, ...options });
       });
+    }
+  }
 
   const moves = {
     "another time": () => [{ atMs: inMs(60_000) }, { atMs: inMs(30_000) }],
     "another delay": () => [{ delayMs: 60_000 }, { delayMs: 30_000 }],
     "a later time than that of a ready message": () => [{}, { atMs: inMs(30_000) }],
   };
-  for (const [name, times] of Object.entries(moves))
+  for (const [name, times] of Object.entries(moves)) {
     scenario(`warns about ${name}`, async (cluster) => {
       expectWarnings(warning);
       const [first, second] = times();
       for (const time of [first, second]) await cluster.queue("q").send(1, { ...own, ...time });
       expect(process.emitWarning).toHaveBeenCalledOnce();
     });
+  }
 
-  for (const when of ["waits", "was processed by another client"])
+  for (const when of ["waits", "was processed by another client"]) {
     scenario(
       `warns about the same delay from a later time, if the original ${when}`,
       async (cluster, world) => {
@@ -134,6 +140,7 @@ describe("a dropped send", () => {
         await send();
       },
     );
+  }
 
   scenario("does not warn about a repeat, or with replace: false", async (cluster, world) => {
     expectWarnings();

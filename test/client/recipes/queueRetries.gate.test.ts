@@ -48,8 +48,9 @@ for (const [title, { healthy, failing, messages, workMs, concurrency, keys }] of
     await Promise.all(Array.from({ length: messages }, (_, body) => send(body)));
     let done = 0;
     let failed = 0;
-    for (let at = 0; at < healthy; at += 1)
+    for (let at = 0; at < healthy; at += 1) {
       start(world, `healthy${at}`, () => world.sleep(workMs).then(() => done++), options);
+    }
     for (let at = 0; at < failing; at += 1) start(world, `broken${at}`, () => ++failed && broken(), options);
     const longestRetryDelayMs = 1_000 * 2 ** (failing - 1);
     await world.sleep((messages * workMs) / healthy / concurrency + longestRetryDelayMs + 2_000);

@@ -49,7 +49,7 @@ scenario("postpones a message without using an attempt or raising its backoff", 
   expect(await queue.stats()).toMatchObject({ delayed: 0, dead: 0 });
 });
 
-for (const delayMs of ["30", Number.NaN, -1, null] as number[])
+for (const delayMs of ["30", Number.NaN, -1, null] as number[]) {
   scenario(`fails the attempt that releases with the delay ${delayMs}`, async (cluster, world) => {
     const queue = cluster.queue("q");
     const { id } = await queue.send(1);
@@ -59,3 +59,4 @@ for (const delayMs of ["30", Number.NaN, -1, null] as number[])
     expect(errors).toMatchObject([{ code: "INVALID_ARGUMENT", message: expect.stringContaining("delayMs") }]);
     expect(await queue.get(id)).toMatchObject({ state: "delayed", attempts: 1 });
   });
+}

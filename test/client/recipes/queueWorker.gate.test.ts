@@ -259,10 +259,11 @@ scenario("rejects invalid arguments at the call", async ({ cluster }) => {
     { healthCheck: {} },
     { limit: 1 },
   ];
-  for (const options of invalid)
+  for (const options of invalid) {
     expect(() => queue.process(never, options as never)).toThrow(
       expect.objectContaining({ code: "INVALID_ARGUMENT" }),
     );
+  }
   expect(() => queue.process({} as never)).toThrow("must be a function");
   expect(await queue.stats()).toMatchObject({ ready: 1, idleWorkers: 0 });
 });

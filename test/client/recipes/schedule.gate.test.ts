@@ -213,9 +213,11 @@ describe("a schedule", () => {
       const job = vi.fn(async () => {
         await a.setLimits({ quotaBytes: 1_048_576 });
         // Also use up the headroom for the records of recipes.
-        for (let bytes = 1_048_576; bytes >= 1; bytes /= 2)
-          for (const n of [1, 2])
+        for (let bytes = 1_048_576; bytes >= 1; bytes /= 2) {
+          for (const n of [1, 2]) {
             await a.kv.put(`quorate/run/x#${bytes}/${n}`, new Uint8Array(bytes)).catch(nothing);
+          }
+        }
       });
       const schedule = a.schedule("job", "@daily", job, { onError: nothing });
       await schedule.trigger();
@@ -317,8 +319,9 @@ describe("a schedule", () => {
       const b = connectAt(world, "b", world.clockOf("a").wallMs());
       const ran = new Set<string>();
       for (const [holder, replica] of Object.entries({ a, b })) {
-        for (let n = 0; n < 200; n += 1)
+        for (let n = 0; n < 200; n += 1) {
           replica.schedule(`t${n}`, "5 * * * * *", () => void ran.add(holder + n));
+        }
         expect(await replica.lock("unrelated").run(() => "ok")).toBe("ok");
         await world.sleep(1_000);
       }

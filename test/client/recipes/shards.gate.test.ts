@@ -32,8 +32,9 @@ class Owners {
 
   /** Waits until the workers own these numbers of shards, in descending order. */
   async reach(...expected: number[]): Promise<void> {
-    for (let polls = 0; polls < 150 && this.#counts().join() !== expected.join(); polls += 1)
+    for (let polls = 0; polls < 150 && this.#counts().join() !== expected.join(); polls += 1) {
       await this.#world.sleep(100);
+    }
     expect(this.#counts()).toEqual(expected);
   }
 

@@ -59,8 +59,9 @@ describe("a semaphore", () => {
   it("rejects invalid options, verifies each permit and has metrics", () =>
     virtualCluster({}, async (world) => {
       const cluster = world.connect("a");
-      for (const capacity of [0, 1.5, 1_025])
+      for (const capacity of [0, 1.5, 1_025]) {
         expect(() => cluster.semaphore("s", { capacity })).toThrow(/from 1 to 1024/);
+      }
       const semaphore = cluster.semaphore("s", { capacity: 2 });
       const first = await semaphore.acquire();
       const second = await semaphore.acquire();

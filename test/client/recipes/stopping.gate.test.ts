@@ -133,7 +133,7 @@ it.each(["run", "message"])("completes a long %s beside a leader that keeps cras
 for (const [when, work, fromMs, toMs] of [
   ["at once if its work has stopped", (signal: AbortSignal) => whenAborted(signal), 0, 2_000],
   ["only after the expiry if its work still runs", () => new Promise(() => {}), 10_000, 20_000],
-] as const)
+] as const) {
   test(`replaces a leader that lost its lease in an outage ${when}`, async (world) => {
     let terms = 0;
     const election = world.connect("a").election("job");
@@ -146,6 +146,7 @@ for (const [when, work, fromMs, toMs] of [
     expect(terms).toBe(1);
     await metWithin(world, toMs - fromMs, () => terms === 2);
   });
+}
 
 test("keeps the lock delay of a lost lease that its holder releases", async (world) => {
   const options = { ttlMs: 60_000, renewDeadlineMs: 2_000, lockDelayMs: 5_000 };
@@ -187,8 +188,9 @@ test("gives a shard that has reached maxAttempts to a worker that joins later", 
 test("keeps starting runs while some fail beside a long one", async (world) => {
   let runs = 0;
   const job = () => (++runs === 1 ? world.sleep(30_000) : runs < 5 && fail());
-  for (const name of ["a", "b"])
+  for (const name of ["a", "b"]) {
     world.connect(name).schedule("job", "* * * * * *", job, { overlap: "allow", onError });
+  }
   await world.sleep(20_000);
   expect(runs).toBeGreaterThan(17);
 });

@@ -9,6 +9,7 @@ describe.each(Object.entries(recipes))("%s", (name, recipe) => {
     checkService({ ...randomFaults(recipe), seed, runs: 3 }),
   );
 
-  for (const [title, optionsOf] of lastingFaults(name, recipe))
+  for (const [title, optionsOf] of lastingFaults(name, recipe)) {
     itWithSeeds(`${name} survives ${title}`, { count: 1 }, (seed) => checkService(optionsOf(seed)));
+  }
 });

@@ -35,8 +35,9 @@ describe("etcdctl", () => {
     await eventually(watch.output).toBe("PUT\nkv/a\n1\nPUT\nkv/a\n2\nPUT\nkv/b\n3\nDELETE\nkv/a\n\n");
     expect(await etcdctl(`get kv/a --rev ${revision}`)).toBe("kv/a\n1");
     await etcdctl(`compaction --physical ${revision + 1}`);
-    for (const command of ["get", "watch"])
+    for (const command of ["get", "watch"]) {
       await expect(run(on(0, `${command} kv/a --rev ${revision}`))).rejects.toThrow("has been compacted");
+    }
   });
 
   it("lease", async () => {

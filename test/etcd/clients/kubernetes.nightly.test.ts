@@ -15,8 +15,9 @@ const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 18
 async function controlPlane(urls: readonly string[]) {
   const dir = temporaryDirectory();
   const port = await freePortBlock(1);
-  for (const args of ["ca", "node api=127.0.0.1"])
+  for (const args of ["ca", "node api=127.0.0.1"]) {
     await run([process.execPath, quorateCommand, ...words(`cert ${args} --certs-dir ${dir}`)]);
+  }
   writeFileSync(`${dir}/tokens`, "test-token,admin,admin,system:masters\n");
   writeFileSync(
     `${dir}/config`,

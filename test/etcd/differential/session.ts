@@ -46,8 +46,9 @@ export class Session {
     const client = this.#clients[node % this.#clients.length] as RawClient;
     const request = this.#resolve(operation.request);
     // These may be stale on a follower, in etcd too.
-    if (/"(Watch|LeaseKeepAlive|serializable)"/.test(JSON.stringify(operation)))
+    if (/"(Watch|LeaseKeepAlive|serializable)"/.test(JSON.stringify(operation))) {
       await client.call("Range", { key: base64("none") });
+    }
     if (method === "Watch") return masked(await this.#watch(client, operation, request));
     const reply =
       method === "LeaseKeepAlive" && protocol === "grpc"
@@ -146,12 +147,13 @@ export class Session {
     if (!reply.created && reply.watch_id === "-1") {
       open.progressDue -= 1;
       for (const each of active) each.complete = Math.max(each.complete, Number(reply.header?.revision));
-    } else if (watch === undefined || reply.code)
+    } else if (watch === undefined || reply.code) {
       this.#violations.push(`unexpected ${JSON.stringify(reply)}`);
-    else if (reply.events) {
+    } else if (reply.events) {
       const first = revisionOf(reply.events[0]);
-      if (first <= watch.complete)
+      if (first <= watch.complete) {
         this.#violations.push(`an event of revision ${first} after all of ${watch.complete}`);
+      }
       watch.events.push(...reply.events);
       watch.complete = Math.max(watch.complete, revisionOf(reply.events.at(-1)));
     } else {
@@ -164,10 +166,11 @@ export class Session {
     return JSON.parse(JSON.stringify(request), (name, value) => {
       // Exception: etcd takes an empty range_end for "no upper bound" if a client encodes it, against the proto3 rules.
       if (name === "range_end" && value === "") return undefined;
-      if (["key", "range_end", "value"].includes(name))
+      if (["key", "range_end", "value"].includes(name)) {
         return base64(
           (value as string).replace(/^(.)\*(\d+)$/, (_, char: string, times) => char.repeat(Number(times))),
         );
+      }
       const [, base, by] = (typeof value === "string" && /^(present|compacted)(.*)$/.exec(value)) || [];
       return base === undefined ? value : Math.max(1, this.#revisions[base as "present"] + Number(by));
     });
@@ -188,8 +191,9 @@ function keepAlive(client: RawClient, request: Request): Promise<Reply> {
 function masked(reply: unknown): unknown {
   return JSON.parse(
     JSON.stringify(reply, (name, value) => {
-      if (name === "header" && typeof value === "object")
+      if (name === "header" && typeof value === "object") {
         return `${value.revision ?? 0}${value.cluster_id && value.member_id && value.raft_term ? " with ids" : ""}`;
+      }
       // Exception: Debian builds etcd with a gateway that maps code 9 to 412. The official builds map it to 400.
       if (name === "status" && value === 412) return 400;
       if (name === "keys") return value.toSorted();

@@ -151,8 +151,9 @@ function startOf(model: Model): World {
   for (const client of [0, 1]) {
     const command = stores.command("acquire", acquireBy(client), client, 1);
     store = stores.apply(store, command, 1).store;
-    if (client === 0 && bound.from === "requeued")
+    if (client === 0 && bound.from === "requeued") {
       store = stores.apply(store, stores.command("acquire", acquireBy(0), 0, 2), 1).store;
+    }
   }
   const acquired = { ...idle, sequence: 1, nextSequence: bound.from === "requeued" ? 3 : 2 };
   const { term } = stores.grant(store);

@@ -65,8 +65,9 @@ function addKeepAliveResults(model: Model, world: World, keeping: PendingKeepAli
   if (alone.result === "log") {
     add(`${label} and is logged`, () => withLoggedRenewal(model, world, keeping, alone.tracker));
     const failed = trackers.decideLogged(alone.tracker, store, keeping, "none");
-    if (failed.result === "alive")
+    if (failed.result === "alive") {
       add(`${label}, but its renewal fails`, () => answered(model, world, keeping, failed));
+    }
   } else {
     add(`${label} and is handled`, () => answered(model, world, keeping, alone));
   }

@@ -102,8 +102,9 @@ export interface World {
 /** Returns a key that is equal for equivalent leader states. */
 function leaderText({ term, isSettled, tracker, keeping, timer }: Leader): string {
   let text = `${term},${isSettled},${tracker}`;
-  if (timer !== undefined)
+  if (timer !== undefined) {
     text += `;${timer.command},${timer.due},${timer.isProposed},${timer.progress.size}`;
+  }
   const kept = keeping.map(({ client, sent, arrived, stage }) => `${client},${sent},${arrived},${stage}`);
   return `${text};${kept.length < 2 ? kept[0] : kept.sort().join(";")}`;
 }

@@ -30,8 +30,9 @@ function checkNextCommit({ committed, reach }: Run, node: Node): void {
   invariant(entry.term === term, "all nodes commit the same entry", { id: node.disk.id, index });
   if (index <= committed.length) return;
   committed.push(entry);
-  if (entry.kind === "configuration" && isJoint(decodeConfiguration(entry.data)!))
+  if (entry.kind === "configuration" && isJoint(decodeConfiguration(entry.data)!)) {
     reach("committed joint configuration");
+  }
 }
 
 function checkRead({ committed, reach }: Run, node: Node, read: ReadOutcome): void {

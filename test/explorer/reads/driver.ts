@@ -99,8 +99,9 @@ function endTurn(run: Run, node: Node): void {
 function queueWork(run: Run, node: Node, { loads, chunkLoads, chunks, install }: Effects): void {
   const { work, disk } = node;
   const report = (event: Event): void => handle(run, node, event);
-  for (const load of loads)
+  for (const load of loads) {
     work.push(() => report({ kind: "loaded", load, entries: disk.entries.slice(load.from - 1, load.from) }));
+  }
   for (const load of chunkLoads) work.push(() => report({ kind: "chunkLoaded", load, data: oneByte }));
   for (const chunk of chunks) {
     const { header, data } = chunk.message;

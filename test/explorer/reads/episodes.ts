@@ -74,13 +74,16 @@ function elect(run: Run, group: readonly Node[], steps: number): void {
   const candidate = random.pick(group);
   // A follower grants no vote until an election timeout has passed since it heard from its leader.
   for (const node of group) {
-    if (node !== candidate && !isLeader(node) && random.happens(chances.leaderContactExpired))
+    if (node !== candidate && !isLeader(node) && random.happens(chances.leaderContactExpired)) {
       node.nowMs += defaults.electionTimeoutMinMs;
+    }
   }
   const peer = candidate.state.leader;
-  if (peer !== undefined && random.happens(chances.connectionLost))
+  if (peer !== undefined && random.happens(chances.connectionLost)) {
     handle(run, candidate, { kind: "peerLost", peer });
-  else tick(run, candidate);
+  } else {
+    tick(run, candidate);
+  }
   exchange(run, group, steps);
 }
 
@@ -107,11 +110,15 @@ function split(run: Run, leader: Node): void {
 
 function lead(run: Run, leader: Node): void {
   const { random, probabilities, nodes } = run;
-  if (random.happens(probabilities.change)) requestChange(run, leader);
-  else if (random.happens(chances.transfer))
+  if (random.happens(probabilities.change)) {
+    requestChange(run, leader);
+  } else if (random.happens(chances.transfer)) {
     handle(run, leader, { kind: "transferRequested", id: 0, target: random.pick(nodes).disk.id });
-  else if (random.happens(chances.heartbeat)) tick(run, leader);
-  else handle(run, leader, { kind: "proposed", id: 0, entry: "command", data: oneByte });
+  } else if (random.happens(chances.heartbeat)) {
+    tick(run, leader);
+  } else {
+    handle(run, leader, { kind: "proposed", id: 0, entry: "command", data: oneByte });
+  }
   const reachableShare = random.pick([0.2, 0.6, 1, 1]);
   const group = nodes.filter((node) => node === leader || random.happens(reachableShare));
   const muted = random.happens(probabilities.mutedNode) ? random.pick(group) : undefined;
@@ -146,8 +153,11 @@ function readFromLeader(run: Run, node: Node): void {
   const { random, nodes } = run;
   const leader = nodeWithId(run, node.state.leader);
   if (leader === undefined) return;
-  if (!random.happens(isDeposed(run, leader) ? chances.readFromDeposedLeader : chances.readFromNewestLeader))
+  if (
+    !random.happens(isDeposed(run, leader) ? chances.readFromDeposedLeader : chances.readFromNewestLeader)
+  ) {
     return;
+  }
   read(run, node);
   if (random.happens(chances.delayedMessagesArrive)) releaseDelayed(run);
   const pair = [node, leader === node ? random.pick(nodes) : leader];

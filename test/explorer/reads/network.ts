@@ -32,11 +32,13 @@ export function exchange(run: Run, group: readonly Node[], steps: number, muted?
   for (let count = 0; count < steps; count += 1) {
     const busy = group.filter(canProceed);
     const oldest = run.queue.find(canArrive);
-    if (busy.length > 0 && (oldest === undefined || random.happens(chances.nodeBeforeMessage)))
+    if (busy.length > 0 && (oldest === undefined || random.happens(chances.nodeBeforeMessage))) {
       proceed(run, random.pick(busy));
-    else if (oldest === undefined) return;
-    else
+    } else if (oldest === undefined) {
+      return;
+    } else {
       deliver(run, random.happens(probabilities.reorder) ? random.pick(run.queue.filter(canArrive)) : oldest);
+    }
   }
 }
 
@@ -44,8 +46,9 @@ function deliver(run: Run, envelope: QueuedMessage): void {
   const { random, probabilities, queue } = run;
   const { from, to, message } = envelope;
   queue.splice(queue.indexOf(envelope), 1);
-  if (random.happens(probabilities.duplicate * (isAboutRead(envelope) ? 2 : 1)))
+  if (random.happens(probabilities.duplicate * (isAboutRead(envelope) ? 2 : 1))) {
     (random.happens(chances.delayedDuplicate) ? run.delayed : queue).push(envelope);
+  }
   if (random.happens(probabilities.drop)) return;
   const receiver = nodeWithId(run, to)!;
   if (message.kind === "readIndexRequest") noteRequest(run, receiver);

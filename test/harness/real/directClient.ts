@@ -58,8 +58,9 @@ export class DirectClient {
         { kind: "list", range, limit: 10_000, reverse: false, keysOnly: false, consistency: "local" },
         pageTimeoutMs,
       );
-      if (body.kind !== "listed")
+      if (body.kind !== "listed") {
         throw new Error(`Unexpected response from ${this.#address}: ${JSON.stringify(body)}`);
+      }
       for (const pair of body.pairs) found.set(pair.key, asFound(pair));
       const last = body.pairs.at(-1);
       if (!body.more || last === undefined) return found;
@@ -117,8 +118,9 @@ export class DirectClient {
     });
     this.#socket = socket;
     socket.on("message", (data: Buffer) => {
-      for (const { id, body } of responsesFromWire(packr.unpack(data.subarray(4))) ?? [])
+      for (const { id, body } of responsesFromWire(packr.unpack(data.subarray(4))) ?? []) {
         this.#pending.get(id)?.(body);
+      }
     });
     return new Promise((resolve, reject) => {
       socket.once("open", () => resolve(socket));

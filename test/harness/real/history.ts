@@ -41,16 +41,17 @@ export function durabilityViolations(
   for (const { key, value, outcome } of records) {
     const pair = found.get(key);
     if (outcome.kind === "acknowledged") {
-      if (pair === undefined)
+      if (pair === undefined) {
         violations.push(`${key}: acknowledged at revision ${outcome.revision}, but missing`);
-      else if (pair.modRevision !== outcome.revision) {
+      } else if (pair.modRevision !== outcome.revision) {
         violations.push(`${key}: acknowledged at ${outcome.revision}, read back at ${pair.modRevision}`);
       }
     } else if (outcome.outcome === "none" && pair !== undefined) {
       violations.push(`${key}: definitely failed (${outcome.code}), but is present`);
     }
-    if (pair !== undefined && pair.value !== value)
+    if (pair !== undefined && pair.value !== value) {
       violations.push(`${key}: ${String(pair.value)}, not ${value}`);
+    }
     if (pair !== undefined && pair.version !== 1) violations.push(`${key}: executed ${pair.version} times`);
   }
   for (const key of found.keys()) if (!written.has(key)) violations.push(`${key}: never written`);
@@ -63,8 +64,9 @@ export function orderViolations(records: readonly WriteRecord[]): string[] {
   const byRevision = new Map<number, string>();
   for (const { record, revision } of acknowledged(records)) {
     const other = byRevision.get(revision);
-    if (other !== undefined)
+    if (other !== undefined) {
       violations.push(`${record.key} and ${other} were both given revision ${revision}`);
+    }
     byRevision.set(revision, record.key);
   }
   const byCompletion = acknowledged(records).sort((a, b) => a.record.completedMs - b.record.completedMs);

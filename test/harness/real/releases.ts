@@ -187,12 +187,13 @@ export function patchedSources(): ReadonlyMap<string, string> {
 
 /** Patches a copy of the sources, and compiles and bundles it. */
 export async function buildNextRelease(directory: string): Promise<Release> {
-  for (const name of ["packages", "scripts", "package.json", "tsconfig.base.json"])
+  for (const name of ["packages", "scripts", "package.json", "tsconfig.base.json"]) {
     cpSync(join(root, name), join(directory, name), {
       recursive: true,
       verbatimSymlinks: true,
       preserveTimestamps: true,
     });
+  }
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
   for (const [file, text] of patchedSources()) writeFileSync(join(directory, "packages", file), text);
   await run(join(root, "node_modules/.bin/tsc"), ["-b", "packages/quorate"], directory);

@@ -20,8 +20,9 @@ export function isInstalled(command: string): boolean {
 /** Returns the reason to skip a test, or undefined if all requirements are met. */
 export function missingRequirement(commands: readonly string[], needsRoot: boolean): string | undefined {
   if (process.platform !== "linux") return `needs Linux, but the platform is ${process.platform}`;
-  if (needsRoot && process.getuid?.() !== 0)
+  if (needsRoot && process.getuid?.() !== 0) {
     return "needs root to mount file systems, create network namespaces or trace other processes";
+  }
   const missing = commands.filter((command) => !isInstalled(command));
   return missing.length === 0 ? undefined : `needs ${missing.join(" and ")}, which is not installed`;
 }

@@ -126,8 +126,9 @@ export class SharedNode implements AsyncDisposable {
   /** Removes the user, its keys and the sessions that hold its leases. Then waits until its share is free. */
   async remove(name: string): Promise<void> {
     await this.admin.users.remove(name);
-    for (const { session, user, held } of await this.admin.sessions.list())
+    for (const { session, user, held } of await this.admin.sessions.list()) {
       if (user.startsWith("#") && held > 0) await this.admin.sessions.close(session, { force: true });
+    }
     const { entries } = await this.admin.kv.list({ prefix: `${name}/` }, { keysOnly: true });
     for (const { key } of entries) await this.admin.kv.delete(key);
     // The administrator and the other user each keep a few sessions, responses and connections.

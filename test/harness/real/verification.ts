@@ -15,6 +15,7 @@ export async function expectDurable(
   expect(durabilityViolations(records, first ?? new Map())).toEqual([]);
   // Compare as text, because printing a diff of two large maps takes minutes.
   const asText = JSON.stringify([...(first ?? [])]);
-  for (const other of others)
+  for (const other of others) {
     expect(JSON.stringify([...other]) === asText, "all nodes have the same data").toBe(true);
+  }
 }

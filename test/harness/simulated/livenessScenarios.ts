@@ -125,8 +125,9 @@ export async function hungLeaderOutside(
 export async function restlessLeaders(layer: Layer): Promise<ScenarioResult> {
   const { simulation } = await startCluster(3, layer);
   const { cluster, world } = simulation;
-  for (const delayMs of [2_000, 4_000, 6_000])
+  for (const delayMs of [2_000, 4_000, 6_000]) {
     world.scheduler.schedule(delayMs, undefined, () => cluster.transfer(leaderOf(simulation), undefined));
+  }
   return cutAndCheck(simulation, [], cluster.hosts);
 }
 

@@ -112,8 +112,9 @@ async function runSeed(
   const withinMs = 30_000;
   const deadlineMs = world.nowMs + withinMs;
   await world.until(() => hasProgressed || world.nowMs > deadlineMs);
-  if (!hasProgressed)
+  if (!hasProgressed) {
     throw new Error(`The workload made no progress within ${withinMs} ms of the last fault.`);
+  }
   await workload.settle?.();
   await clients.stop();
   await workload.check?.();

@@ -52,8 +52,9 @@ export async function reach(
   condition: () => boolean,
   withinMs = 20_000,
 ): Promise<void> {
-  if (!(await sim.runFor(simulation, withinMs, condition)))
+  if (!(await sim.runFor(simulation, withinMs, condition))) {
     throw new Error(`Did not reach ${condition} within ${withinMs} ms: ${verdict(simulation)}`);
+  }
 }
 
 /** Transfers leadership to `host`, and waits until it has committed an entry. */

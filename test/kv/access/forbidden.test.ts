@@ -31,8 +31,9 @@ it.each([false, true])("reads no key or lease to check a renewal or a close (den
   const { session, server, host } = fixture;
   attach(isDenied ? "other/k" : "app/k");
   run(acquireCommand(["app/lock"], "a"));
-  for (const part of ["keys", "acquisitions"])
+  for (const part of ["keys", "acquisitions"]) {
     Object.defineProperty(host.store.sessions.get(session), part, { get: () => expect.unreachable(part) });
+  }
   const guard = server.access.authenticate(fixture.caller("writer"));
   if ("code" in guard) throw new Error(guard.reason);
   const lacking = [
@@ -118,11 +119,12 @@ it("counts the same keys by their range as a restore does one by one", () => {
         id: 2,
       }),
     );
-    for (const [at, end] of ends.entries())
+    for (const [at, end] of ends.entries()) {
       log.runIn(
         { session: 3, sequence: at + 1, ackedBelow: 1 },
         { ...put(start + end || "k"), attached: true },
       );
+    }
     log.run({ kind: "revokeRole", name: "u", role: "admin" });
     expect(log.state.sessions.get(3)!.forbidden).toEqual(restoredCopy(log.state).sessions.get(3)!.forbidden);
   });

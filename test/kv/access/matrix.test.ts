@@ -215,10 +215,11 @@ describe.each(examples)("$kind", (example) => {
       const code = user === "peer" ? "INVALID_ARGUMENT" : "PERMISSION_DENIED";
       expect(responses, user).toMatchObject([{ failure: { code, retryable: false, outcome: "none" } }]);
       expect(responses, user).toEqual(await empty.send(user, body));
-      if (user !== "peer")
+      if (user !== "peer") {
         expect(fixture.audit.splice(0)).toMatchObject([
           { audit: "denied", actor: { user }, action: example.kind },
         ]);
+      }
     }
     const { node, host, server } = fixture;
     expect([hashState(host.store), node.proposed, node.changes, node.status().role, server.watches]).toEqual([

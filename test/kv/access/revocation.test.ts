@@ -74,8 +74,9 @@ describe("a credential", () => {
     );
     if (result.kind === "accept") result.opened(wire);
     const principal = { user: "admin", via: "token", id: fixture.ids.get("admin") ?? 0 } as const;
-    for (const key of ["app/a", "other"])
+    for (const key of ["app/a", "other"]) {
       wire.request({ kind: "execute", proposal: asPrincipal(execute(put(key)).proposal, principal) });
+    }
     wire.request(get("other"));
     await settle();
     expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT", "PERMISSION_DENIED"]);

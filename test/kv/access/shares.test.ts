@@ -75,8 +75,9 @@ describe("in a full store", () => {
   });
 
   it("a user has a quarter of the headroom for records, and regains what it deletes", () => {
-    for (const key of ["app/k", "quorate/once/app/k", "quorate/checkpoint/app/k"])
+    for (const key of ["app/k", "quorate/once/app/k", "quorate/checkpoint/app/k"]) {
       expect(run("hostile", putOf(key, 100)).kind).toBe("quotaExceeded");
+    }
     expect(repeat("put", (n) => run("hostile", record(n)))).toMatchObject([26, { kind: "quotaExceeded" }]);
     expect(run("other", record(100)).kind).toBe("put");
     expect(run("other", record(0, 0)).kind).toBe("put");
@@ -171,8 +172,9 @@ describe("in the store", () => {
 
   it("a user is not charged for keys that others have deleted since", () => {
     const [count] = repeat("put", (n) => run("writer", putOf(`app/${n}`, 1_000)));
-    for (let n = 0; n < 100; n += 1)
+    for (let n = 0; n < 100; n += 1) {
       run("other", { kind: "delete", key: `app/${n}`, condition: { kind: "none" } });
+    }
     expect(heldBy("writer")).toEqual({ sessions: 1 });
     expect(repeat("put", (n) => run("writer", putOf(`app/${count + n}`, 1_000)))[0]).toBe(100);
   });
@@ -319,8 +321,9 @@ describe("on a node", () => {
 
     const steps: unknown[] = [];
     scheduler.queue("client").add(() => {
-      for (const account of [...Array(99).fill(hostile), other])
+      for (const account of [...Array(99).fill(hostile), other]) {
         queueOf(account).repeat(() => steps.push(account.user) < 1_000);
+      }
     });
     await settle();
     expect(steps.slice(0, 1_000).filter((user) => user === "other")).toHaveLength(500);

@@ -39,9 +39,11 @@ export class ClientWire implements Channel {
   send(frame: Uint8Array): void {
     this.frames += 1;
     for (const { id, body } of readResponses(frame) ?? []) {
-      if (body.kind === "announcement")
+      if (body.kind === "announcement") {
         this.announcements.push({ term: body.term, leader: body.leader, notCurrent: body.notCurrent });
-      else this.responses.push({ id, body });
+      } else {
+        this.responses.push({ id, body });
+      }
     }
   }
 

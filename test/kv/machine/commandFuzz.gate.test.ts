@@ -108,8 +108,9 @@ it("no command makes a replica throw, and one that restores snapshots agrees wit
     const restore = (): void => {
       restoring = restored(restoring);
       expect(contentOf(restoring.store)).toEqual(contentOf(replaying.store));
-      for (const [name, { list }] of Object.entries(sections))
+      for (const [name, { list }] of Object.entries(sections)) {
         if ([...list(restoring.store)].length > 0) filled.add(name);
+      }
     };
     for (const data of prelude) apply(data);
     for (const { kind, seed, restores } of steps) {

@@ -129,8 +129,9 @@ it("uses no integer that a caller chose as the key of a Map", async () => {
     { kind: "renewAll", sessions: [id], versions: [0] },
   ] as const;
   const wire = fixture.connect("peer");
-  for (const frame of requestFrames(bodies.map((body, at) => ({ id: id + at, timeoutMs: 1_000, body }))))
+  for (const frame of requestFrames(bodies.map((body, at) => ({ id: id + at, timeoutMs: 1_000, body })))) {
     wire.raw(frame);
+  }
   await settle();
   wire.hangUp();
   await virtualCluster({}, async (world) => {

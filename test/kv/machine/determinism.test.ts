@@ -169,8 +169,9 @@ class Follower {
         observer: {},
         options: resolved,
         snapshotEvent: (event) => {
-          if (event.kind === "snapshotFailed")
+          if (event.kind === "snapshotFailed") {
             this.#failure ??= new Error("A snapshot failed.", { cause: event.err });
+          }
         },
         send: () => {},
         roleChanged: () => {},

@@ -200,8 +200,9 @@ it("a revision that spans several history pages is compacted as a whole", () => 
   const all = { kind: "deleteRange", range: { from: "", to: "" } } as const;
   run({ kind: "transaction", compares: [], onSuccess: [all], onFailure: [] });
   run({ kind: "setLimits", limits: { historyBytes: 4_096 } });
-  for (const { history } of [state, restoredCopy(state)])
+  for (const { history } of [state, restoredCopy(state)]) {
     expect([...recordsAfter(history, 0)].map(({ changes }) => changes.length)).toEqual([2_500]);
+  }
   run(put("k", ""));
   expect(state.history).toMatchObject({ size: 1, bytes: 65, oldestRevision: 2_501 });
 });

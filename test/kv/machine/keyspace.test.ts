@@ -114,8 +114,9 @@ describe("the keyspace", () => {
       (key: string) => keyspace.delete(key),
       (key: string) => keyspace.set(recordOf(pair(key, new Uint8Array(2_049)))),
     ]) {
-      for (const [n, key] of keys.entries())
+      for (const [n, key] of keys.entries()) {
         keyspace.set(recordOf(pair(key, new Uint8Array(n % 2 ? 2_000 : 0))));
+      }
       expect(bufferBytes()).toBeGreaterThan(4_000_000);
       for (const key of keys.filter((_, n) => n % 2)) remove(key);
       expect(bufferBytes()).toBeLessThan(200_000);

@@ -151,8 +151,9 @@ describe("a list", () => {
 
   it("selects keys by prefix", () => {
     const log = createLog();
-    for (const key of ["job", "jobs/", "jobs/1", "jobs/2", "jobs0", "k", "\u00ff", "\u00ff\u00ff"])
+    for (const key of ["job", "jobs/", "jobs/1", "jobs/2", "jobs0", "k", "\u00ff", "\u00ff\u00ff"]) {
       log.run(put(key, ""));
+    }
     expect(keysOf(listPairs(log.state, prefixRange("jobs/"), wholePage).pairs)).toEqual([
       "jobs/",
       "jobs/1",

@@ -309,8 +309,9 @@ describe("thousands of waiters for one lease", () => {
     // Each update copies the queue, so one update per waiter would be quadratic.
     const updates = vi.spyOn(log.state.leases, "set");
     expire(log, ...clients.slice(1, 1_001));
-    for (let from = 1_001; from < clients.length; from += 1_000)
+    for (let from = 1_001; from < clients.length; from += 1_000) {
       expire(log, ...clients.slice(from, from + 1_000));
+    }
     expect(updates).toHaveBeenCalledTimes(5);
     expect(getLease(log.state, "x")).toMatchObject({ session: clients[0]?.id, waiting: 0, transitions: 1 });
   });

@@ -52,8 +52,9 @@ describe("the state machine", () => {
         expect(hashState(replay(entries.map((entry) => ({ ...entry, data: entry.data.slice() }))))).toBe(
           whole,
         );
-        if (hashState(replay(entries.filter((_, at) => at !== missing % entries.length))) !== whole)
+        if (hashState(replay(entries.filter((_, at) => at !== missing % entries.length))) !== whole) {
           detected += 1;
+        }
       }),
       { numRuns: 300 },
     );

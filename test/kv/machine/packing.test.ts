@@ -62,8 +62,9 @@ describe("a packed store", () => {
   });
 
   it("behaves like a plain store, and leaves its earlier views unchanged", () => {
-    for (const states of [...views, { plain: plain.state, packed: packed.state }])
+    for (const states of [...views, { plain: plain.state, packed: packed.state }]) {
       expect(observe(states.packed)).toEqual(observe(states.plain));
+    }
   });
 
   it("keeps few changes as objects, but always the one that identifies a run of the change index", () => {

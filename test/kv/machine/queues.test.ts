@@ -156,8 +156,9 @@ class Model {
       item !== undefined && taken.length < max && !this.isPaused;
       item = this.first(session, workers)
     ) {
-      if (item.attempts + item.crashes > 0 && rankOf(item, session) > 0)
+      if (item.attempts + item.crashes > 0 && rankOf(item, session) > 0) {
         item.newest = Math.max(session, ...workers);
+      }
       Object.assign(item, { term, session, attempts: item.attempts + 1, isInnocent: false });
       this.move(item, "inFlight", visibilityTimeoutMs);
       taken.push(item);
@@ -356,8 +357,9 @@ itWithSeeds("behaves like the model, also after a restore", { count: 4, sizes: [
     const text = (lists: (readonly { id: number; attempts: number }[])[]) =>
       JSON.stringify(lists, ["id", "attempts", "crashes"]);
     expect(text(stored), `step ${model.step}`).toBe(text(expected));
-    for (const id of ownIds)
+    for (const id of ownIds) {
       expect(selectMessage(state, name, { kind: "deduplicationId", id })?.id).toBe(model.ownerOf(id)?.id);
+    }
     expect(state.bytes === 0).toBe(model.items.length + model.acked.size === 0 && !model.isPaused);
     expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThanOrEqual(maxAttempts);
     if (view === undefined) continue;
@@ -383,8 +385,9 @@ it("ignores an extension that arrives after a later one", () => {
   const fixture = new Fixture();
   fixture.run(send);
   fixture.run({ ...receive, max: 1 }, fixture.sessions[0]);
-  for (const serial of [2, 1])
+  for (const serial of [2, 1]) {
     fixture.run({ kind: "extendMessage", name, id: 1, term: 2, serial, visibilityTimeoutMs: 2_000 * serial });
+  }
   fixture.pass(3_000);
   expect(fixture.counts.inFlight).toBe(1);
 });
@@ -407,8 +410,9 @@ it("bounds the work of an entry and the size of a response", () => {
 
 it("does not purge the messages that an earlier batch of the purge has made ready", () => {
   const fixture = new Fixture();
-  for (let count = 0; count < 2_200; count += 1)
+  for (let count = 0; count < 2_200; count += 1) {
     fixture.run({ ...send, maxMessages: 9_999, orderingKey: String(count % 1_100) });
+  }
   const purge = { kind: "purgeMessages", name, state: "ready" } as const;
   const first = fixture.run({ ...purge, from: 0, to: 0 });
   if (first.kind !== "messagesChanged") throw new Error(`The purge returned ${first.kind}.`);

@@ -52,15 +52,18 @@ function empty(state: StoreState): void {
   };
   const names = state.leases.keysArray();
   run({ kind: "skipGracePeriod" });
-  for (const session of state.sessions.keysArray())
-    for (const [at, name] of names.entries())
+  for (const session of state.sessions.keysArray()) {
+    for (const [at, name] of names.entries()) {
       run(acquireCommand([name], "h"), { kind: "session", session, sequence: at + 1, ackedBelow: 1 });
+    }
+  }
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
   for (const session of state.sessions.keysArray()) run({ kind: "forceCloseSession", session });
   for (const name of names) run({ kind: "breakLease", name, force: true, afterMs: 0 });
   for (const name of state.queues.byName.keysArray()) {
-    for (const each of ["heldBack", ...messageStates] as const)
+    for (const each of ["heldBack", ...messageStates] as const) {
       run({ kind: "purgeMessages", name, state: each, from: 0, to: 0 });
+    }
     run({ kind: "pauseQueue", name, isPaused: false });
   }
   for (const { key } of [...state.pairs.records()]) run(remove(key));
@@ -89,8 +92,9 @@ describe.each(Object.entries(sections))("the section %s", (name, { tag, record }
         try {
           state = restore(frames.with(at, frame.with(offset, frame[offset]! ^ flip)));
         } catch (error) {
-          if (!(error instanceof UnsupportedVersionError))
+          if (!(error instanceof UnsupportedVersionError)) {
             expect((error as Error).message).toContain(malformed);
+          }
           continue;
         }
         // The hash covers every record, except those of application-defined machines.

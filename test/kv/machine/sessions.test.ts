@@ -135,8 +135,9 @@ describe("a session", () => {
       if (
         applyEntry(log.state, { index: index + 1, term: 1, kind: "command", data: command }).kind ===
         "deleted"
-      )
+      ) {
         ran += 1;
+      }
       const end: Command =
         index % 2 === 0
           ? { kind: "closeSession", session: index }

@@ -21,8 +21,9 @@ function contentOf(state: StoreState, frameBytes?: number): Uint8Array {
 
 function restoredFrom(content: Uint8Array, pieceBytes: number = content.length): StoreState {
   const restoration = restoreContent();
-  for (let at = 0; at < content.length; at += pieceBytes)
+  for (let at = 0; at < content.length; at += pieceBytes) {
     restoration.add(content.subarray(at, at + pieceBytes));
+  }
   return restoration.finish();
 }
 
@@ -133,8 +134,9 @@ describe("a snapshot of the store", () => {
   it("is rejected if it is truncated or has trailing data", () => {
     const log = createLog();
     const session = log.openSession();
-    for (let n = 1; n < 6; n += 1)
+    for (let n = 1; n < 6; n += 1) {
       log.runIn({ session, sequence: n, ackedBelow: 1 }, put(`k${n}`, "v".repeat(n)));
+    }
     const content = contentOf(log.state, 20);
     for (let length = 0; length < content.length; length += 1) {
       expect(() => restoredFrom(content.subarray(0, length), 13)).toThrow("malformed");
@@ -147,8 +149,9 @@ describe("a snapshot of the store", () => {
   it("with any corrupted byte either restores or is rejected as malformed", () => {
     const log = createLog();
     const session = log.openSession();
-    for (let n = 1; n < 9; n += 1)
+    for (let n = 1; n < 9; n += 1) {
       log.runIn({ session, sequence: n, ackedBelow: 1 }, put(`k${n}`, "v".repeat(n)));
+    }
     const content = contentOf(log.state, 30);
     let refused = 0;
     for (let at = 0; at < content.length; at += 1) {
@@ -183,8 +186,9 @@ describe("a view", () => {
         const cuts = [first, second].map((cut) => cut % (entries.length + 1)).sort((a, b) => a - b);
         const views: { view: StoreState; digest: string }[] = [];
         for (const [at, entry] of entries.entries()) {
-          for (const cut of cuts)
+          for (const cut of cuts) {
             if (cut === at) views.push({ view: viewOf(state), digest: hashState(state) });
+          }
           applyEntry(state, entry);
         }
         for (const { view, digest } of views) {
@@ -216,8 +220,9 @@ describe("a view", () => {
   it("copies a session only once, at its next change", () => {
     const log = createLog();
     const session = log.openSession();
-    for (let n = 1; n < sessionWindow; n += 1)
+    for (let n = 1; n < sessionWindow; n += 1) {
       log.runIn({ session, sequence: n, ackedBelow: 1 }, put("k", "v"));
+    }
     const before = log.state.sessions.get(session);
     const view = viewOf(log.state);
     expect(view.sessions.get(session)).toBe(before);

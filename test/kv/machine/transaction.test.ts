@@ -121,8 +121,9 @@ describe("a transaction", () => {
     expect(log.run(transaction({ onSuccess: [page] }))).toMatchObject({
       results: [{ kind: "listed", more: true, pairs: [{ key: "big/0" }] }],
     });
-    for (let from = 1; from < maxRangeDeletes; from += 128)
+    for (let from = 1; from < maxRangeDeletes; from += 128) {
       log.run(transaction({ onSuccess: Array.from({ length: 128 }, (_, n) => puts(`many/${from + n}`)) }));
+    }
     log.run(put("many/0", ""));
     const all: TransactionOp = { kind: "deleteRange", range: { from: "many/", to: "many0" } };
     expectNothingChanged(log, transaction({ onSuccess: [puts("b"), all] }), "tooLarge");

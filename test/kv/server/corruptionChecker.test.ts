@@ -128,8 +128,9 @@ describe("the corruption checker", () => {
       maxResultBytes: 256,
       data: new Uint8Array(),
     } as const;
-    for (const { host } of [leader, follower])
+    for (const { host } of [leader, follower]) {
       host.machine.apply(entryOf(1, encodeProposal({ origin: { kind: "anonymous" }, command })));
+    }
     const restoration = follower.host.machine.restore();
     for (const chunk of follower.host.machine.view().chunks()) restoration.add(chunk);
     restoration.finish();

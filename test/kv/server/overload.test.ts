@@ -118,8 +118,9 @@ describe("the time budget", () => {
       for (let n = 0; n < count; n += 1) node.commit(encode(put("k")));
       expect(await mostPerTurn(wire, 70 * count)).toBeLessThanOrEqual(2 * stepsPerTurn);
       const seen = times(71, 0);
-      for (const { id, body } of wire.responses)
+      for (const { id, body } of wire.responses) {
         if (body.kind === "changed" && seen[id] === body.revision - 1) seen[id] = body.revision;
+      }
       expect(seen.slice(1)).toEqual(times(70, count));
     },
   );

@@ -459,8 +459,9 @@ describe("an announcement", () => {
     for (const term of [2, 2, 3]) node.startTerm(term, true);
     await settle();
     const leader = nodeIdOf(node.member);
-    for (const { announcements } of wires)
+    for (const { announcements } of wires) {
       expect(announcements).toEqual([2, 3].map((term) => ({ term, leader })));
+    }
     expect(server.accept(clientHello(), { kind: "open" })).toMatchObject({ hello: { term: "3", leader } });
   });
 

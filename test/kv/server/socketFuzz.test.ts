@@ -100,10 +100,11 @@ describe("a node", () => {
       socket.write(text, "latin1", () => (ending === 0 ? socket.resetAndDestroy() : socket.end()));
       await closeOf(socket);
     }
-    if (!isTls && hasFixedSeeds)
+    if (!isTls && hasFixedSeeds) {
       expect([...statuses]).toEqual(
         expect.arrayContaining(["400", "405", "secret" in options ? "401" : "101"]),
       );
+    }
     await using client = connect({ endpoints: [cluster.node.address], ...options });
     expect((await client.kv.get("k"))?.value).toBe(1);
   });
@@ -132,8 +133,9 @@ describe("a node", () => {
       for (const frame of requestFrames(batch.map((request, id) => ({ ...request, id })))) {
         near.channel.send(Uint8Array.from(frame).fill(value, at, at + 1));
       }
-      for (const frame of requestFrames([{ id: 1_000, timeoutMs: 5_000, body: { kind: "listMembers" } }]))
+      for (const frame of requestFrames([{ id: 1_000, timeoutMs: 5_000, body: { kind: "listMembers" } }])) {
         near.channel.send(frame);
+      }
       const isServed = () =>
         near.frames.some((frame) => readResponses(frame)?.some(({ id }) => id === 1_000));
       await until(() => near.ends.length > 0 || isServed(), "a response or a close");

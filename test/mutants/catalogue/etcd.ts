@@ -43,8 +43,8 @@ export const etcd: readonly Mutant[] = [
     name: "an etcd watch receives a large revision in several responses",
     source: "a client resumes after the last revision that it saw",
     file: "packages/etcd/src/services/watch.ts",
-    find: "else if (!more) this.#sendRevision(",
-    replace: "else this.#sendRevision(",
+    find: "else if (!more) {\n      this.#sendRevision(",
+    replace: "else {\n      this.#sendRevision(",
     ...recorded,
   },
   {

@@ -109,9 +109,9 @@ const followerReads: readonly Mutant[] = [
     ...followerRead,
     id: "request-as-echo",
     name: "a delayed read request confirms the leader's current round",
-    find: "    respond(state, from, request.requestId, state.commitIndex);\n  else",
+    find: "    respond(state, from, request.requestId, state.commitIndex);\n  } else",
     replace:
-      "{ respond(state, from, request.requestId, state.commitIndex);\n" +
+      "respond(state, from, request.requestId, state.commitIndex);\n" +
       "Object.assign(leaderState.peers.get(from) ?? {}, { token: leaderState.token });\n" +
       "confirmReads(state, leaderState); } else",
     search: { ...raft, nodes: 3, profile: "network", as },

@@ -141,8 +141,9 @@ describe("autopilot", () => {
 
   it("evicts no member after all nodes were paused", () =>
     withReplicas({ nodes: "1234", members: "123+4" }, async (fleet, world) => {
-      for (const { name } of fleet.hosts("1234"))
+      for (const { name } of fleet.hosts("1234")) {
         world.inject({ kind: "pause", node: name, timersFirst: true });
+      }
       await world.sleep(10 * deadAfterMs);
       world.heal();
       await expectStable(fleet, "123+4");
@@ -213,10 +214,11 @@ describe("autopilot", () => {
       await expectStable(fleet, "1234!5!");
       await members.setTargetVoters(3);
       await fleet.reaches("123");
-      for (const count of [0, 1.5, 8])
+      for (const count of [0, 1.5, 8]) {
         await expect(members.setTargetVoters(count)).rejects.toMatchObject({
           code: "INVALID_ARGUMENT",
         });
+      }
     }));
 
   it("does not undo an operator's promotion, demotion or removal", () =>

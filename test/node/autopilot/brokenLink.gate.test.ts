@@ -12,8 +12,9 @@ async function breakLink(fleet: Replicas, diallers: string): Promise<() => void>
   const { network } = fleet.stage.world;
   const request = network.request.bind(network);
   const firewall = vi.spyOn(network, "request").mockImplementation((attempt, outcome) => {
-    if (!diallers.includes(attempt.host) || attempt.address !== fleet.host(otherOf(attempt.host)).address)
+    if (!diallers.includes(attempt.host) || attempt.address !== fleet.host(otherOf(attempt.host)).address) {
       request(attempt, outcome);
+    }
   });
   fleet.unreachable.add("n2");
   // The restart ends the open connections.
@@ -55,10 +56,11 @@ it.for([
       expect(health).toMatch(new RegExp(`${isEvicted ? "NODE_NOT_READY" : "LINK_BROKEN"} .*${link}`));
       if (diallers === "n2") expect(health).toMatch(/NODE_NOT_READY .*cannot reach its leader/);
       expect(statusLines(await fleet.node("n3").status()).join("\n")).toMatch(new RegExp(link));
-      if (isEvicted)
+      if (isEvicted) {
         expect(await healthOf(fleet, "n3")).toMatch(
           /MEMBER_EVICTED .*removed n2, .* n1 could not reach it at ws:/,
         );
+      }
 
       repair();
       await fleet.reaches(original);

@@ -69,8 +69,9 @@ function deployed(
 ): Promise<void> {
   return onStage(idleFleet, async (world, stage) => {
     const fleet = new Deployment(world, stage);
-    for (const [at, name] of world.nodes.entries())
+    for (const [at, name] of world.nodes.entries()) {
       await fleet.start(name, { machines: machines[at]!, timeouts: { priority: priorities[at] ?? 1 } });
+    }
     await fleet.settled();
     await script(fleet);
   });
@@ -141,11 +142,12 @@ describe("a machine that only some nodes have", () => {
       await fleet.propose(v2);
       for (const name of ["n1", "n2"]) await fleet.deploy(name, v1);
       await fleet.stableLeader();
-      for (const machine of [v1, v2])
+      for (const machine of [v1, v2]) {
         await expect(fleet.propose(machine)).rejects.toMatchObject({
           code: "UPGRADE_PENDING",
           outcome: "none",
         });
+      }
       await fleet.deploy("n1", v2);
       expect(await fleet.propose(v2)).toBe(2);
     }));
@@ -307,8 +309,9 @@ describe("a query that never returns", () => {
       await expect(query("find", true)).rejects.toMatchObject(failed);
       const callers = Array.from({ length: 10 }, () => query("find", true).catch((error: unknown) => error));
       expect(await query("other", false)).toBe("found");
-      for (const error of await Promise.all(callers))
+      for (const error of await Promise.all(callers)) {
         expect(error).toMatchObject({ code: "OVERLOADED", retryable: true });
+      }
       expect(hangs).toBeLessThanOrEqual(6);
       expect(await query("find", false)).toBe("found");
       expect(await fleet.warnings()).toEqual([expect.stringContaining('The query "find"')]);

@@ -104,8 +104,9 @@ describe("an apply that returns the next state", () => {
   ])("is not mistaken for correct code (%#)", async (initial, apply) => {
     const one = await replica({ initial: () => initial, apply });
     const plain = structuredClone(initial);
-    for (const command of [0, 1, 0, 1])
+    for (const command of [0, 1, 0, 1]) {
       expect(one.propose(command)).toBe(JSON.stringify(apply(plain, command, { index: 1, version: 1 })));
+    }
     await one.clock.pass(5_000);
     expect(one.warnings()).toBe("");
   });

@@ -217,8 +217,9 @@ describe("a large machine", () => {
 
   it("shows its size in the status and the metrics", async () => {
     await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", machines: [records] });
-    for (let count = 1; count <= 17; count += 1)
+    for (let count = 1; count <= 17; count += 1) {
       expect(await cluster.machine(records).propose(undefined)).toBe(count);
+    }
     await using client = connect({ endpoints: [cluster.node.address] });
     expect(statusLines(await client.status()).join("\n")).toMatch(/^records +a +1 +\d{6} +256$/m);
     const metrics = await (await fetch(`${cluster.node.address.replace("ws", "http")}/metrics`)).text();
@@ -232,8 +233,9 @@ it("refuses a query that changes a date or a typed array of a small state", () =
   for (const query of [
     (view: typeof state) => view.at.setTime(0),
     (view: typeof state) => view.values.sort(),
-  ])
+  ]) {
     expect(() => new QueryGuard(state).run(query as never, true)).toThrow("cannot change the state");
+  }
 });
 
 describe("a query that reads much", () => {

@@ -40,7 +40,8 @@ it("keeps descriptors for storage, peers and health checks", async () => {
 
   // A write needs a and b, and 6 MiB makes LevelDB open new files.
   b.start();
-  for (let count = 0; count < 12; count += 1)
+  for (let count = 0; count < 12; count += 1) {
     await client.kv.put("k", new Uint8Array(1 << 19), { timeoutMs: 30_000 });
+  }
   expect(a.isRunning).toBe(true);
 });

@@ -16,8 +16,9 @@ describe("a failed disk write", () => {
     async (role) => {
       await using cluster = await RealCluster.prepare({ size: 3 });
       const limited = role === "leader" ? cluster.nodes : cluster.nodes.slice(0, 1);
-      for (const node of cluster.nodes)
+      for (const node of cluster.nodes) {
         node.start(limited.includes(node) ? { wrap: belowFileLimit(1_100) } : {});
+      }
       await cluster.healthy();
       const victim = role === "leader" ? await cluster.leader() : cluster.node("a");
       for (const node of limited) {

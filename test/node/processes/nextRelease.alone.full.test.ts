@@ -166,8 +166,9 @@ it("rolls forward, back and forward again, until something new is used", { timeo
   );
   await cluster.healthy();
   const metrics = await (await httpGet(c, "/metrics")).text();
-  for (const line of [`build_info{release="${nextRelease}"} 1`, `cluster_version ${nextVersion}`])
+  for (const line of [`build_info{release="${nextRelease}"} 1`, `cluster_version ${nextVersion}`]) {
     expect(metrics).toContain(`\nquorate_${line}\n`);
+  }
 
   const refusal = `Use Quorate ${nextRelease} or later.`;
   await c.kill();

@@ -72,8 +72,9 @@ it.for(Object.entries(faults))(
 
     const heal = inject(cluster, sick, leader);
     const writes = 600;
-    for (let count = 1; count <= writes; count += 1)
+    for (let count = 1; count <= writes; count += 1) {
       await Promise.all([kv.put("count", count), kv.put("load", "x".repeat(2_000)), pause(25)]);
+    }
     await until("the cache has the last value", () => cache.getValue("count") === writes);
     const all = Array.from({ length: writes + 1 }, (_, count) => `PUT\ncount\n${count}\n`).join("");
     await until("etcdctl has each change once", () => balanced.every((each) => each.output() === all));

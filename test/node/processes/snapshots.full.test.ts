@@ -31,8 +31,9 @@ async function inspectStopped(node: NodeProcess): Promise<Report> {
 /** On a busy machine, many writes share an entry, so the log needs more writes to reach `index`. */
 async function logReaches(load: Load, cluster: RealCluster, index: number): Promise<void> {
   const client = await cluster.client();
-  while (!(await client.status()).nodes.some(({ commitIndex }) => (commitIndex ?? 0) >= index))
+  while (!(await client.status()).nodes.some(({ commitIndex }) => (commitIndex ?? 0) >= index)) {
     await load.progress(100);
+  }
 }
 
 describe("nodes that take snapshots", () => {

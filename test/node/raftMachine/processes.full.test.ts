@@ -98,8 +98,9 @@ it.for([
         await writes(count);
         for (const at of [0, 1]) await call(at, "/snapshot", {});
       }
-      for (const at of [0, 1])
+      for (const at of [0, 1]) {
         await until("compaction", async () => (await status(at)).compactedIndex > lastIndex + 10);
+      }
       start(2);
       await ready(2);
       expect((await status(2)).snapshot?.index).toBeGreaterThan(lastIndex);

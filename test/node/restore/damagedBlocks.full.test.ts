@@ -157,8 +157,9 @@ async function makeUnreadable(path: string, offset: number, times = Infinity): P
     const [, , length, position] = args as [unknown, number, number, number];
     const isHit =
       position < offset + blockBytes && position + length > offset && (await this.stat()).ino === ino;
-    if (isHit && failures++ < times)
+    if (isHit && failures++ < times) {
       throw Object.assign(new Error("EIO: i/o error, read"), { code: "EIO", syscall: "read" });
+    }
     return read.apply(this, args);
   });
   onTestFinished(() => void vi.restoreAllMocks());
@@ -181,8 +182,9 @@ describe("The offline tools", { timeout: 900_000 }, () => {
       const { findings, startupOutcome, verdict } = await inspectDirectory(directory);
       expect(findings).toContain(`A block of ${joinPath(directory, name)} cannot be read.`);
       // A start reads neither the lock file nor the content of the older snapshot.
-      if (name !== "lock" && !name.startsWith("snapshots"))
+      if (name !== "lock" && !name.startsWith("snapshots")) {
         expect([startupOutcome, verdict]).toEqual(["refused", expect.stringContaining("quorate rebuild")]);
+      }
     }
   });
 

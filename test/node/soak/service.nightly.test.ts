@@ -58,8 +58,9 @@ class Deployment {
   }
 
   async ready(): Promise<void> {
-    for (const id of this.replicas.keys())
+    for (const id of this.replicas.keys()) {
       await until(`${id} is ready`, () => call(this.#port(id), "/ready"), patient);
+    }
   }
 
   /** Waits until exactly these voters and this many learners are members and run, and writes succeed. */
@@ -80,8 +81,9 @@ class Deployment {
     await until(`writes succeed after: ${step}`, () => this.#acknowledged.length > before + 20, patient);
     const expected = [...this.#acknowledged];
     const stored = new Set<number>();
-    for await (const { entries } of client.kv.pages({ prefix: "notes/" }, { timeoutMs: 60_000 }))
+    for await (const { entries } of client.kv.pages({ prefix: "notes/" }, { timeoutMs: 60_000 })) {
       for (const { value } of entries) stored.add((value as { n: number }).n);
+    }
     expect(expected.filter((n) => !stored.has(n))).toEqual([]);
     console.log(
       `${step}: ${expected.length} of ${this.#sent} writes acknowledged, none lost, voters ${voters}`,

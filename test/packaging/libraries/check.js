@@ -14,8 +14,9 @@ function posting(pathOf, everyMs, width = 1) {
         ({ status }) => state.statuses.push(status),
         () => {},
       );
-    for (let round = 1; !signal.aborted; round += 1, await sleep(everyMs))
+    for (let round = 1; !signal.aborted; round += 1, await sleep(everyMs)) {
       await Promise.all(Array.from({ length: width }, () => post(pathOf(round))));
+    }
   };
 }
 

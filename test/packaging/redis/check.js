@@ -17,8 +17,9 @@ const get = (path) =>
 function rounds(everyMs, round) {
   return async ({ signal, state }) => {
     const started = [];
-    for (let id = 1; !signal.aborted; id += 1, await sleep(everyMs * (0.5 + Math.random())))
+    for (let id = 1; !signal.aborted; id += 1, await sleep(everyMs * (0.5 + Math.random()))) {
       started.push(round(id, state));
+    }
     await Promise.all(started);
   };
 }

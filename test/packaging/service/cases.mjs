@@ -25,8 +25,9 @@ function assertVirtualTime() {
     for (const [name, wait] of Object.entries(app.waits)) {
       const starts = Object.entries(app.clocks).map(([clock, read]) => [clock, read()]);
       await wait(5_000);
-      for (const [clock, startMs] of starts)
+      for (const [clock, startMs] of starts) {
         assert.ok(Math.abs(app.clocks[clock]() - startMs - 5_000) <= 1, `${name} by ${clock}`);
+      }
     }
   });
 }
@@ -72,7 +73,7 @@ const endings = {
   "the imported exit()": app.quit,
 };
 
-for (const [name, main] of Object.entries(endings))
+for (const [name, main] of Object.entries(endings)) {
   test(`${name} ends only its process`, () =>
     simulate(async (world) => {
       world.process("a", main);
@@ -82,6 +83,7 @@ for (const [name, main] of Object.entries(endings))
       assert.equal("error" in world.exitOf("a"), !name.includes("exit()"));
       assert.equal(world.stateOf("b"), "running");
     }));
+}
 
 // In Jest, the promises of built-in modules belong to another realm.
 const promises = {
@@ -89,17 +91,18 @@ const promises = {
   "a built-in module": (emitter) => once(emitter, "go"),
 };
 
-for (const [origin, create] of Object.entries(promises))
+for (const [origin, create] of Object.entries(promises)) {
   test(`a promise of ${origin} does not wake a killed or paused process`, () =>
     simulate(async (world) => {
       const emitter = new EventEmitter();
       const promise = create(emitter);
       const woken = [];
-      for (const name of ["killed", "paused", "running"])
+      for (const name of ["killed", "paused", "running"]) {
         world.process(name, async () => {
           await promise;
           woken.push(name);
         });
+      }
       await world.sleep(100);
       world.crash("killed");
       world.pause("paused");
@@ -110,8 +113,9 @@ for (const [origin, create] of Object.entries(promises))
       await world.sleep(100);
       assert.equal(woken.join(), "running,paused");
     }));
+}
 
-for (const [index, assertion] of failingAssertions.entries())
+for (const [index, assertion] of failingAssertions.entries()) {
   test(`failed assertion ${index} in a job fails the run`, async () => {
     const run = simulate(async (world) => {
       world.process("a", ({ cluster }) => void cluster.queue("q").process(assertion));
@@ -120,6 +124,7 @@ for (const [index, assertion] of failingAssertions.entries())
     });
     await assert.rejects(run, /wrong[\s\S]*The run fails/);
   });
+}
 
 test("printing is not real I/O", () =>
   inProcess(async () => {

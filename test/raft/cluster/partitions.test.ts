@@ -48,8 +48,9 @@ describe.each(["raft", "store"] as const)("a leader that was paused (%s)", (laye
     await sim.runFor(simulation, 1_000);
     await outcomeOf(simulation, workload.write(leaderOf(simulation), 1_000));
     cluster.resume(old, false);
-    for (const attempt of [workload.read(old, 400), workload.write(old, 400)])
+    for (const attempt of [workload.read(old, 400), workload.write(old, 400)]) {
       expect(await outcomeOf(simulation, attempt)).toBe(false);
+    }
     await converge(simulation);
     expect(simulation.history.probes.get("leader paused")).toBe(1);
   });

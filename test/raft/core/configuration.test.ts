@@ -61,7 +61,8 @@ describe("an encoded configuration", () => {
     for (const value of bad) {
       expect(decodeConfiguration(bytes(JSON.stringify(value))), JSON.stringify(value)).toBeUndefined();
     }
-    for (const text of ["", "{", "voters", "\u00e9"])
+    for (const text of ["", "{", "voters", "\u00e9"]) {
       expect(decodeConfiguration(bytes(text))).toBeUndefined();
+    }
   });
 });

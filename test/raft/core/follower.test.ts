@@ -254,8 +254,9 @@ describe("the log", () => {
             held!.reduce((sum, { data }) => sum + entryOverheadBytes + data.length, 0),
           );
           expect(log.tail.filter((each) => each !== undefined)).toEqual(held);
-          if (first > 1)
+          if (first > 1) {
             expect(cachedEntries(node.state, asIndex(first - 1), log.lastIndex, 9)).toBeUndefined();
+          }
         }
         while (node.writing !== undefined) finishWrite(cluster, "a");
         expect(node.disk.entries).toEqual(model);

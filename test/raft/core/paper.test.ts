@@ -26,8 +26,9 @@ function inRole(role: "follower" | "candidate" | "leader"): Cluster {
   if (role === "candidate") {
     timeOut(cluster, "a");
     for (const envelope of hold(cluster, () => true)) deliver(cluster, envelope);
-    for (const envelope of hold(cluster, ({ message }) => message.kind === "preVoteResponse"))
+    for (const envelope of hold(cluster, ({ message }) => message.kind === "preVoteResponse")) {
       deliver(cluster, envelope);
+    }
   }
   cluster.queue = [];
   expect(nodeOf(cluster, "a").state.role).toBe(role);
@@ -80,8 +81,9 @@ describe("§5.1 Raft basics", () => {
 
 describe("§5.2 Leader election", () => {
   it("when servers start up, they begin as followers", () => {
-    for (const { state } of createCluster({ nodes: names }).nodes.values())
+    for (const { state } of createCluster({ nodes: names }).nodes.values()) {
       expect(state.role).toBe("follower");
+    }
   });
 
   it("leaders send periodic heartbeats to all followers", () => {

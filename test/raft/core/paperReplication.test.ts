@@ -36,8 +36,9 @@ function inRole(role: "follower" | "candidate" | "leader"): Cluster {
   if (role === "candidate") {
     timeOut(cluster, "a");
     for (const envelope of hold(cluster, () => true)) deliver(cluster, envelope);
-    for (const envelope of hold(cluster, ({ message }) => message.kind === "preVoteResponse"))
+    for (const envelope of hold(cluster, ({ message }) => message.kind === "preVoteResponse")) {
       deliver(cluster, envelope);
+    }
   }
   cluster.queue = [];
   expect(nodeOf(cluster, "a").state.role).toBe(role);
@@ -81,8 +82,9 @@ describe("§5.3 Log replication", () => {
     for (const text of ["x", "y", "z"]) propose(cluster, "a", text);
     settle(cluster);
     advance(cluster, 60);
-    for (const node of cluster.nodes.values())
+    for (const node of cluster.nodes.values()) {
       expect(node.applied.map(textOf)).toEqual(["noop", "x", "y", "z"]);
+    }
   });
 
   it("if the follower does not find an entry with the same index and term, it refuses the new entries", () => {
@@ -266,8 +268,9 @@ describe("§5.4 Safety", () => {
     crash(cluster, "s1");
     heal(cluster);
     cluster.queue = [];
-    for (let round = 0; round < 5 && leaderOf(cluster)?.id !== idOf("s5"); round += 1)
+    for (let round = 0; round < 5 && leaderOf(cluster)?.id !== idOf("s5"); round += 1) {
       campaign(cluster, "s5");
+    }
     advance(cluster, 100);
     for (const name of servers.slice(1)) expect(termsOf(nodeOf(cluster, name)).slice(0, 2)).toEqual([1, 3]);
   });

@@ -155,8 +155,9 @@ describe("replicating", () => {
     for (const text of ["1", "2", "3", "4"]) propose(cluster, "a", text);
     cluster.drop = undefined;
     advance(cluster, 200);
-    for (const node of cluster.nodes.values())
+    for (const node of cluster.nodes.values()) {
       expect(node.applied.map(textOf).slice(1)).toEqual(["1", "2", "3", "4"]);
+    }
   });
 
   it("recovers from lost acks", () => {

@@ -217,8 +217,9 @@ describe("a leader's read", () => {
     const cluster = led(["a", "b", "c", "d", "e"]);
     // Round 1: four responses are in flight, and two of them arrive.
     read(cluster, "a", 1);
-    for (const envelope of hold(cluster, ({ message }) => message.kind === "heartbeat"))
+    for (const envelope of hold(cluster, ({ message }) => message.kind === "heartbeat")) {
       deliver(cluster, envelope);
+    }
     const responses = hold(cluster, ({ message }) => message.kind === "heartbeatResponse");
     expect(responses).toHaveLength(4);
     for (const envelope of responses.slice(0, 2)) deliver(cluster, envelope);

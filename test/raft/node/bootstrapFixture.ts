@@ -41,8 +41,9 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     lifecycle: { kind: "uninitialized", promisedTo: undefined } as Lifecycle,
     peerWatermarks: new Map(),
     promise(coordinator: MemberId): Promise<void> {
-      if (log.lifecycle.kind !== "uninitialized")
+      if (log.lifecycle.kind !== "uninitialized") {
         return Promise.reject(new QuorateError("CONFLICT", "Already initialized."));
+      }
       log.lifecycle = { kind: "uninitialized", promisedTo: coordinator };
       return Promise.resolve();
     },

@@ -49,8 +49,9 @@ class Hosts {
       id: memberId(nodeId, incarnation),
       address: addressOf(nodeId),
     }));
-    for (const log of logs)
+    for (const log of logs) {
       await log.initialize({ clusterId, configuration: votersOnly(voters) }).then(() => log.close());
+    }
   }
 
   async start(ids: string, peers = allPeers): Promise<void> {

@@ -166,8 +166,9 @@ describe("SnapshotDownload", () => {
       header: headerAt(5),
       offset: 0,
     } as const;
-    for (let count = 0; count < 50; count += 1)
+    for (let count = 0; count < 50; count += 1) {
       download.take({ from, message: { ...message, data: new Uint8Array(1) } });
+    }
     for (let hop = 0; hop < 400; hop += 1) await Promise.resolve();
     expect(events.length).toBeLessThan(10);
   });

@@ -67,8 +67,9 @@ const advanceCommitIndex: Action = (node, goal, context) => {
 
 /** The proposed term of a pre-vote is not adopted. */
 const updateTerm: Action = (node, _, { message }) => {
-  if (message === undefined || message.term <= node.term || message.kind === "preVoteRequest")
+  if (message === undefined || message.term <= node.term || message.kind === "preVoteRequest") {
     return undefined;
+  }
   if (message.kind === "preVoteResponse" && message.granted) return undefined;
   return { ...node, term: message.term, role: "follower", votedFor: undefined, votes: [], matches: {} };
 };
@@ -102,8 +103,9 @@ function isLogOk(node: AbstractNode, { prevIndex, prevTerm }: AppendRequest): bo
 
 /** Truncates at the first conflict and appends the missing entries. */
 const handleAppendEntriesRequest: Action = (node, _, { message }) => {
-  if (message?.kind !== "appendRequest" || message.term !== node.term || node.role !== "follower")
+  if (message?.kind !== "appendRequest" || message.term !== node.term || node.role !== "follower") {
     return undefined;
+  }
   if (!isLogOk(node, message)) return undefined;
   const { prevIndex, entries } = message;
   const conflict = entries.findIndex(
@@ -117,8 +119,9 @@ const handleAppendEntriesRequest: Action = (node, _, { message }) => {
 /** Commits up to the message's commit index, but only entries that match the leader's log. */
 const learnCommitIndex: Action = (node, goal, { message, leaderLog }) => {
   const { commitIndex } = goal;
-  if (node.role !== "follower" || message?.term !== node.term || commitIndex <= node.commitIndex)
+  if (node.role !== "follower" || message?.term !== node.term || commitIndex <= node.commitIndex) {
     return undefined;
+  }
   if (message.kind === "appendRequest") {
     const verified = message.prevIndex + message.entries.length;
     if (!isLogOk(node, message) || commitIndex > Math.min(message.commitIndex, verified)) return undefined;
@@ -131,8 +134,9 @@ const learnCommitIndex: Action = (node, goal, { message, leaderLog }) => {
 
 /** A rejection may start a new epoch, which resets the match index. */
 const handleAppendEntriesResponse: Action = (node, goal, { message, from }) => {
-  if (message?.kind !== "appendResponse" || message.term !== node.term || node.role !== "leader")
+  if (message?.kind !== "appendResponse" || message.term !== node.term || node.role !== "leader") {
     return undefined;
+  }
   const before = from === undefined ? undefined : node.matches[from];
   const after = from === undefined ? undefined : goal.matches[from];
   if (from === undefined || before === undefined || after === undefined || before === after) return undefined;

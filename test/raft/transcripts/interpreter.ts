@@ -101,9 +101,9 @@ type Command = (interpreter: Interpreter, cluster: Cluster, args: readonly strin
 export function perform(interpreter: Interpreter, line: string): readonly string[] {
   interpreter.lines = [];
   const [verb = "", ...args] = line.split(" ");
-  if (verb === "with-log" || verb === "with-recovery-target" || verb === "add-nodes")
+  if (verb === "with-log" || verb === "with-recovery-target" || verb === "add-nodes") {
     prepare(interpreter, verb, args);
-  else {
+  } else {
     const command = commands[verb];
     if (command === undefined) throw new Error(`unknown command: ${line}`);
     if (interpreter.cluster === undefined) throw new Error(`add-nodes must precede: ${line}`);
@@ -213,8 +213,9 @@ function show(interpreter: Interpreter, cluster: Cluster, [what, name = ""]: rea
   } else if (what === "disk") {
     for (const [node, { disk }] of cluster.nodes) lines.push(formatDisk(node, disk));
   } else if (what === "members") {
-    for (const [node, { state }] of cluster.nodes)
+    for (const [node, { state }] of cluster.nodes) {
       lines.push(`${node} uses ${formatConfiguration(configurationOf(state.log))}`);
+    }
   } else if (what === "applied") {
     for (const [node, { applied }] of cluster.nodes) lines.push(`${node} applied ${formatEntries(applied)}`);
   } else throw new Error(`cannot show ${what}`);
@@ -276,8 +277,9 @@ function forge(interpreter: Interpreter, cluster: Cluster, [link = "", ...number
 
 function parseChange(text: string): ConfigurationChange {
   const [kind, name = "", by = ""] = text.split(" ");
-  if (kind === "add" || kind === "add-learner")
+  if (kind === "add" || kind === "add-learner") {
     return { kind: "add", member: memberNamed(name), promotes: kind === "add" };
+  }
   if (kind === "promote" || kind === "demote" || kind === "remove") return { kind, id: idOf(name) };
   if (kind === "replace") return { kind, id: idOf(name), by: memberNamed(by) };
   if (kind === "swap") return { kind, id: idOf(name), by: idOf(by) };

@@ -84,8 +84,9 @@ export function readEdnLog(text: string): Operation<TextInput, string | null>[] 
 
 function textInputOf(f: unknown, key: string, value: unknown): TextInput {
   if (f === ":get") return { kind: "get", key };
-  if (f === ":put" || f === ":append")
+  if (f === ":put" || f === ":append") {
     return { kind: f === ":put" ? "put" : "append", key, text: String(value) };
+  }
   throw new Error(`unknown operation: ${String(f)}`);
 }
 

@@ -73,8 +73,9 @@ function execute<S, I, O>(subject: Subject<S, I, O>, plans: readonly Plan<I>[]):
     effectAt += gap;
     const called = { client: `c${client}`, input, calledAt: effectAt - before };
     if (outcome === "failed") return { operation: { ...called, end: { kind: "failed" } }, effect: undefined };
-    if (outcome === "dropped")
+    if (outcome === "dropped") {
       return { operation: { ...called, end: { kind: "unknown" } }, effect: undefined };
+    }
     const output = subject.respond(state, input);
     const next = subject.model.step(state, input, output);
     if (next === undefined) throw new Error(`${subject.model.name} rejects its own output`);
@@ -106,10 +107,13 @@ export function mutatedHistories<S, I, O>(
         if (operation?.end.kind !== "ok") continue;
         const end: OperationEnd<O> = operation.end;
         const calledAt = operation.calledAt - (kind === "earlier" ? by : 0);
-        if (kind === "answer") mutated[index] = { ...operation, end: { ...end, output } };
-        else if (kind === "unknown" || kind === "failed") mutated[index] = { ...operation, end: { kind } };
-        else
+        if (kind === "answer") {
+          mutated[index] = { ...operation, end: { ...end, output } };
+        } else if (kind === "unknown" || kind === "failed") {
+          mutated[index] = { ...operation, end: { kind } };
+        } else {
           mutated[index] = { ...operation, calledAt, end: { ...end, at: Math.max(calledAt, end.at - by) } };
+        }
       }
       return mutated;
     });

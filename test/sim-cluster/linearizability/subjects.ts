@@ -176,8 +176,9 @@ const key = fc.constantFrom("x", "y");
 const keyedInputs = fc.tuple(registerInputs, key).map(([input, name]) => ({ ...input, key: name }));
 
 function respondKeyValue(state: KeyValueState, input: KeyValueInput): KeyValueOutput {
-  if (input.kind !== "list")
+  if (input.kind !== "list") {
     return respondRegister(state.get(input.key) ?? { value: undefined, version: 0 }, input);
+  }
   const pairs = [...state].map(([name, { value }]) => [name, value as RegisterValue] as const);
   return { kind: "pairs", pairs };
 }

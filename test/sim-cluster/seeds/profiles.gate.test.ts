@@ -14,7 +14,8 @@ for (const profile of [
   "crashes",
   "pauses",
   "leases",
-] as const)
+] as const) {
   itWithSeeds(`the ${profile} profile has no violation`, { count: 1 }, (seed) =>
     simulateSafely({ seed, nodes: 5, profile }),
   );
+}

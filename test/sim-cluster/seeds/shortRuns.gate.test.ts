@@ -100,8 +100,9 @@ describe("a run of the raft layer", () => {
 
   it("can be minimized", async () => {
     let run = await simulate({ ...options(1), durationMs: 2_000 });
-    for (let seed = 2; seed < 50 && !run.probes.has("leader crashed"); seed += 1)
+    for (let seed = 2; seed < 50 && !run.probes.has("leader crashed"); seed += 1) {
       run = await simulate({ ...options(seed), durationMs: 2_000 });
+    }
     const small = await minimize(
       run.schedule,
       async (tried) => {

@@ -11,8 +11,9 @@ const further = { tags: [fullTag], timeout: 1_800_000 };
 itWithSeeds("five nodes have no violation", { count: 200, inGate: 12 }, coverage.run);
 
 it("checks liveness and convergence in at least 95% of the seeds", further, () => {
-  for (const probe of ["checked liveness", "checked convergence"])
+  for (const probe of ["checked liveness", "checked convergence"]) {
     expect(coverage.seeds.get(probe)).toBeGreaterThanOrEqual(Math.floor(0.95 * coverage.runs));
+  }
 });
 
 /** The commands that no seed applies, and why. */

@@ -174,8 +174,9 @@ export function itSeparatesTransactions(create: () => Postgres): void {
   it("keeps two transactions of one process and the test's queries apart", () =>
     inDatabase(create(), async ({ a, b, db }) => {
       const transact = async (client: Client, id: number, end: string) => {
-        for (const text of ["BEGIN", `INSERT INTO t VALUES (${id})`, end])
+        for (const text of ["BEGIN", `INSERT INTO t VALUES (${id})`, end]) {
           await client.query(text).then(() => sleep(100));
+        }
       };
       const seen = sleep(170).then(() => column(db, "SELECT id FROM t"));
       await Promise.all([transact(a, 3, "ROLLBACK"), sleep(30).then(() => transact(b, 4, "COMMIT"))]);
@@ -228,19 +229,21 @@ export function itSeparatesSessions(create: () => Postgres): void {
         "current_setting('search_path'), current_setting('timezone'), current_setting('app.tenant', true)";
       const read = async (client: Client, at: number) =>
         (await client.query({ name: "read", text: `SELECT concat(${at}, ${settings})` })).rows[0].concat;
-      for (const _round of [1, 2])
+      for (const _round of [1, 2]) {
         expect(await Promise.all([a, b, c].map(read))).toEqual([
           "0aAsia/Tokyo",
           expect.stringMatching(/^1.*publicUTCb$/),
           "2cUTC",
         ]);
+      }
     }));
 
   it("delivers committed notifications to the connections that listen", () =>
     inDatabase(create(), async ({ a, b, db }) => {
       const heard: string[] = [];
-      for (const [name, client] of Object.entries({ a, b }))
+      for (const [name, client] of Object.entries({ a, b })) {
         await client.on("notification", ({ payload }) => heard.push(name + payload)).query("LISTEN Jobs");
+      }
       await db.query("NOTIFY jobs, '1'");
       await a.query("UNLISTEN *");
       await a.query("BEGIN; NOTIFY jobs, '2'; ROLLBACK");

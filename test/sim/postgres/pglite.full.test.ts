@@ -53,11 +53,12 @@ it.each([
     setup: (db) => db.query("CREATE TABLE t (); CREATE TABLE u ()"),
     async replica() {
       const client = await connect();
-      for (;;)
+      for (;;) {
         await client
           .query(text)
           .then(() => sleep(1_000))
           .then(() => client.query("COMMIT"));
+      }
     },
     eventually: { "the database answers": async (db) => (await db.query("TABLE t")).rowCount === 0 },
   });
@@ -78,8 +79,9 @@ it("shows the writes to the row that a condition has found", async () => {
     setup: () => db.query("CREATE TABLE stock AS SELECT generate_series(100, 199) AS id, 5 AS n"),
     async replica() {
       const client = await connect();
-      for (let id = 100; id < 200; id += 1, await sleep(500))
+      for (let id = 100; id < 200; id += 1, await sleep(500)) {
         await client.query("UPDATE stock SET n = n - $2 WHERE id = $1", [id, id === 137 ? 6 : 1]);
+      }
     },
     eventually: {
       "no stock is negative": async () => !(await db.query(atEnd)).rowCount,

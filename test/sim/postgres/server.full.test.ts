@@ -128,13 +128,14 @@ describe("postgres(url)", () => {
     ];
     const answers = async (client: Client): Promise<unknown[]> => {
       const results: unknown[] = [];
-      for (const text of texts)
+      for (const text of texts) {
         results.push(
           await client.query(text.includes("CONCURRENTLY") ? { text, name: "index" } : { text }).then(
             (result) => [result].flat().map(({ command, rowCount, rows }) => [command, rowCount, rows]),
             ({ code }) => code,
           ),
         );
+      }
       return results;
     };
     const real = new Client(url.replace("tester:secret@", "postgres@"));

@@ -46,8 +46,9 @@ class Player {
   async play(step: Step): Promise<void> {
     if (step.kind === "command") return this.#send(step.words);
     if (step.kind === "expiry") {
-      for (const words of [["DISCARD"], ["MULTI"], ["PEXPIRE", step.key, "20"], step.then, ["EXEC"]])
+      for (const words of [["DISCARD"], ["MULTI"], ["PEXPIRE", step.key, "20"], step.then, ["EXEC"]]) {
         await this.#send(words);
+      }
       return sleep(30);
     }
     const { byHash, commands, method, resp } = step;
@@ -90,8 +91,9 @@ class Player {
       const all = items.map((item, at) =>
         this.#describe(item, typeof shape === "string" ? shape : (shape[at] ?? "")),
       );
-      if (verb === "XPENDING" && items[2]?.type === ":")
+      if (verb === "XPENDING" && items[2]?.type === ":") {
         all[2] = `idle for ${Math.round(Number(items[2].text) / 100_000)} × 100 s`;
+      }
       return `${type}[${unordered.test(verb) ? all.sort() : verb === "TIME" ? all[0] : all}]`;
     }
     const number = Number(text);

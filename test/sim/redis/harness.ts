@@ -57,8 +57,9 @@ export class Client {
   async drain(): Promise<Value[]> {
     const values: Value[] = [];
     this.send("PING drained");
-    for (let next = await this.next(); !next.raw.includes("drained"); next = await this.next())
+    for (let next = await this.next(); !next.raw.includes("drained"); next = await this.next()) {
       values.push(next);
+    }
     return values;
   }
 }

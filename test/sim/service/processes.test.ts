@@ -34,7 +34,7 @@ const waits: Record<string, Main> = {
 
 describe.each(["a", "n1"])("the process %s", (name) => {
   it.each(Object.entries(waits))("does not continue after %s while it is paused or dead", async (_, wait) => {
-    for (const fault of ["pause", "crash"] as const)
+    for (const fault of ["pause", "crash"] as const) {
       await inWorld(async (world) => {
         let hasContinued = false;
         world.process(name, async (context) => {
@@ -49,6 +49,7 @@ describe.each(["a", "n1"])("the process %s", (name) => {
         await sleep(3_000);
         expect(hasContinued).toBe(fault === "pause");
       });
+    }
   });
 
   const { nextTick } = process;

@@ -71,12 +71,13 @@ it("calls a listener only while its process runs, and until it is removed", () =
   inWorld(async (world) => {
     const listeners = new Set<() => void>();
     const heard: string[] = [];
-    for (const name of ["a", "b", "c"])
+    for (const name of ["a", "b", "c"]) {
       world.process(name, async ({ remote }) => {
         const listener = (): void => void heard.push(name);
         await remote(listeners).add(listener);
         if (name === "c") await remote(listeners).delete(listener);
       });
+    }
     await sleep(100);
     world.pause("a", 500);
     world.crash("b");

@@ -45,12 +45,13 @@ export async function runCluster(given: ParsedOptions): Promise<number> {
         specs.map((_, index) => options.basePort + index),
         lock.wasStale,
       );
-      if (etcdBasePort !== undefined)
+      if (etcdBasePort !== undefined) {
         await expectFreePorts(
           specs.map((_, index) => etcdBasePort + index),
           lock.wasStale,
           "--etcd-base-port",
         );
+      }
       return await supervise(specs, dataDir, options);
     } finally {
       lock.release();

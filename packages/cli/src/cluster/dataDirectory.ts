@@ -95,8 +95,9 @@ function readRecord(dataDir: string): number | undefined {
     throw new CommandFailure(exitCodes.failed, `Cannot read ${path}: ${errorText(error)}.`);
   }
   const record = parseRecord(content);
-  if (record?.formatVersion === formatVersion && Number.isSafeInteger(record.nodes))
+  if (record?.formatVersion === formatVersion && Number.isSafeInteger(record.nodes)) {
     return Number(record.nodes);
+  }
   throw new CommandFailure(
     exitCodes.failed,
     `${path} has an unsupported format. ` +

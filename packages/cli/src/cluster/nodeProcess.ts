@@ -68,9 +68,11 @@ export const startNodeProcess: StartNode = (args, handlers) => {
       resumer?.kill();
       resumer = signal === "SIGSTOP" ? resumeOnExit(child, handlers) : undefined;
       // On Windows, every signal kills the process at once.
-      if (signal === "SIGTERM" && process.platform === "win32" && child.connected)
+      if (signal === "SIGTERM" && process.platform === "win32" && child.connected) {
         child.send(signal, () => {});
-      else child.kill(signal);
+      } else {
+        child.kill(signal);
+      }
     },
     send(states): void {
       // Ignore a send error, which means that the node is exiting. The `exited` handler reports the exit.

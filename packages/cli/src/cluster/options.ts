@@ -64,8 +64,9 @@ export function nodeSpecs(
   minRevision?: number,
   etcdBasePort?: number,
 ): readonly NodeSpec[] {
-  if (etcdBasePort !== undefined && Math.abs(etcdBasePort - basePort) < count)
+  if (etcdBasePort !== undefined && Math.abs(etcdBasePort - basePort) < count) {
     throw new UsageError(`--etcd-base-port and --base-port must be at least ${count} apart.`);
+  }
   const ids = nodeNames.slice(0, count);
   const endpointOf = (index: number): string => `ws://127.0.0.1:${basePort + index}`;
   const peers = ids.map((id, index) => `${id}=${endpointOf(index)}`).join(",");

@@ -180,8 +180,9 @@ export class Supervisor {
   #reportWarnings(slot: Slot, summary: NodeSummary): void {
     const known = slot.summary?.warnings.map(({ message }) => message) ?? [];
     for (const { code, message } of summary.warnings) {
-      if (!known.includes(message))
+      if (!known.includes(message)) {
         this.#options.report({ kind: "warning", id: slot.spec.id, code, message });
+      }
     }
   }
 

@@ -20,8 +20,9 @@ export async function runAccess(
   const { json, lines } = await withCluster(connectionOptions(options), (cluster) =>
     run(cluster, positionals, options),
   );
-  for (const line of options.json ? json.map((item) => JSON.stringify(item)) : lines)
+  for (const line of options.json ? json.map((item) => JSON.stringify(item)) : lines) {
     process.stdout.write(`${line}\n`);
+  }
   return exitCodes.done;
 }
 
@@ -65,12 +66,14 @@ async function roleCommand(
     const given = (option: "read" | "write"): string[] => [textOption(options, option) ?? []].flat();
     await roles.add(name, { read: given("read"), write: given("write") });
   } else if (action === "grant") {
-    if (first !== "read" && first !== "write")
+    if (first !== "read" && first !== "write") {
       throw new UsageError(`ACCESS must be "read" or "write", but is "${first}".`);
-    if ((second === "") !== (options.all === true))
+    }
+    if ((second === "") !== (options.all === true)) {
       throw new UsageError(
         "Specify either a PREFIX that is not empty, or --all to grant access to everything.",
       );
+    }
     await roles.grant(name, { [first]: [second] });
   } else if (action === "revoke") await roles.revoke(name, first);
   else await roles.remove(name);

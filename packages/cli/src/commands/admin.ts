@@ -161,8 +161,9 @@ function actionOf(positionals: readonly string[], given: ParsedOptions): Action 
   const [name, id = "", endpoint = ""] = positionals;
   const options = changeOptions(given);
   if (name === "list") return (cluster) => cluster.members.list();
-  if (name === "promote" || name === "demote" || name === "remove")
+  if (name === "promote" || name === "demote" || name === "remove") {
     return (cluster) => cluster.members[name](id, options);
+  }
   if (name === "target") {
     if (!/^\d{1,3}$/.test(id)) throw new UsageError(`N must be a number of voters, but is "${id}".`);
     return (cluster) => cluster.members.setTargetVoters(Number(id), options);

@@ -24,17 +24,19 @@ export function completionScript(shell: string | undefined): string {
   const cases = all.map(([path, words]) => `    "${path}"*) choices="${words}" ;;`).join("\n");
   const choose = (typed: string): string =>
     `_quorate() {\n  local choices\n  case "${typed} " in\n${cases}\n  esac`;
-  if (shell === "bash")
+  if (shell === "bash") {
     return `${choose(`\${COMP_WORDS[*]:1:COMP_CWORD-1}`)}
   COMPREPLY=($(compgen -W "$choices" -- "\${COMP_WORDS[COMP_CWORD]}"))
 }
 complete -o default -F _quorate quorate\n`;
-  if (shell === "zsh")
+  }
+  if (shell === "zsh") {
     return `${choose(`\${words[2,CURRENT-1]}`)}
   compadd -- \${=choices} || _files
 }
 compdef _quorate quorate\n`;
-  if (shell === "fish")
+  }
+  if (shell === "fish") {
     return `function __quorate
   set -l typed (commandline -opc)
   set -e typed[1]
@@ -43,5 +45,6 @@ ${all.map(([path, words]) => `    case "${path}*"; printf '%s\\n' ${words}`).joi
   end
 end
 complete -c quorate -a '(__quorate)'\n`;
+  }
   throw new UsageError(`Unknown shell "${shell}". Use bash, zsh or fish.`);
 }

@@ -28,8 +28,9 @@ function failureOnWarning(
 ): CommandFailure | undefined {
   for (const { id, endpoint, warnings } of nodes) {
     const warning = warnings.find((each) => each.code === code);
-    if (warning !== undefined)
+    if (warning !== undefined) {
       return new CommandFailure(exitCode, escapeControls(`${id ?? endpoint}: ${code}: ${warning.message}`));
+    }
   }
   return undefined;
 }
@@ -71,8 +72,9 @@ export async function runOkToStop(options: ParsedOptions): Promise<number> {
 
 /** Returns a failure if the cluster could lose its quorum when one more voter stops. */
 export function quorumFailure({ nodes }: ClusterStatus, { members }: MemberList): CommandFailure | undefined {
-  if (members.some(({ leaving }) => leaving))
+  if (members.some(({ leaving }) => leaving)) {
     return unavailable(["Do not stop a voter. The voters are being changed."]);
+  }
   const voters = members.filter(({ role }) => role === "voter");
   const silent = members.filter(({ id }) =>
     nodes.some((node) => node.id === id && node.role === "unreachable"),

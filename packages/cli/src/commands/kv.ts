@@ -38,8 +38,9 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
     requireCondition(key, entry, condition);
     if (chosen !== undefined) return chosen;
     // In `quorate get KEY | quorate put KEY -`, a failure of `get` must not erase the value.
-    if (isPiped && input.length === 0 && entry?.bytes.length !== 0)
+    if (isPiped && input.length === 0 && entry?.bytes.length !== 0) {
       throw new UsageError("Standard input is empty. To store an empty value, add --format text or bytes.");
+    }
     inferred = entry?.format ?? formatOfNewValue(input);
     return valueIn(
       inferred,
@@ -126,19 +127,22 @@ export function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">)
 
 /** Returns the prefix that `--prefix` or `--all` selects, or undefined if `key` is given instead. */
 function selectedPrefix(key: string | undefined, options: ParsedOptions): string | undefined {
-  if ([key, options.prefix, options.all].filter((given) => given !== undefined).length !== 1)
+  if ([key, options.prefix, options.all].filter((given) => given !== undefined).length !== 1) {
     throw new UsageError("Specify either KEY or --prefix PREFIX, or --all for every key.");
+  }
   // Users of Redis expect `jobs/*` to match the keys that start with `jobs/`.
-  if (key?.endsWith("*"))
+  if (key?.endsWith("*")) {
     process.stderr.write("quorate: * is not a wildcard here. It matches only itself.\n");
+  }
   return options.all ? "" : textOption(options, "prefix");
 }
 
 export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = ""] = positionals;
   const prefix = selectedPrefix(positionals[0], options);
-  if (prefix !== undefined && options["if-revision"])
+  if (prefix !== undefined && options["if-revision"]) {
     throw new UsageError("--if-revision cannot be used with --prefix or --all.");
+  }
   const condition = writeCondition(options);
   const deleted = await withCluster<number | boolean>(connectionOptions(options), ({ kv }) =>
     prefix === undefined
@@ -196,8 +200,9 @@ export async function runList(positionals: readonly string[], options: ParsedOpt
       next = { cursor: readerGone ? undefined : page.cursor, revision: page.revision };
     } while (next.cursor !== undefined && limit === undefined);
   });
-  if (next.cursor !== undefined && !options.json)
+  if (next.cursor !== undefined && !options.json) {
     process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${next.cursor}\n`);
+  }
   return exitCodes.done;
 }
 
@@ -222,8 +227,9 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
   const prefix = selectedPrefix(positionals[0], options);
   const keys: KeySet = prefix === undefined ? { key } : { prefix };
   const advice = prefixAdvice(key, "--prefix PREFIX");
-  if (advice !== "")
+  if (advice !== "") {
     process.stderr.write(`quorate: Watching only the key ${JSON.stringify(key)}.${advice}\n`);
+  }
   const from = integerOption(options, "from", { from: 1, to: Number.MAX_SAFE_INTEGER });
   const readerGone = new AbortController();
   process.stdout.once("error", () => readerGone.abort());

@@ -96,9 +96,11 @@ function parseTime(text: string, nowMs: number): number {
 async function list(cluster: Cluster, prefix: string, options: ParsedOptions): Promise<number> {
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
   const found = await cluster.lease.list({ prefix, limit });
-  if (options.json)
+  if (options.json) {
     for (const info of found) process.stdout.write(`${JSON.stringify(withBase64(info, "data"))}\n`);
-  else process.stdout.write(`${leaseLines(found).join("\n")}\n`);
+  } else {
+    process.stdout.write(`${leaseLines(found).join("\n")}\n`);
+  }
   noteLimit(found, limit);
   return exitCodes.done;
 }
@@ -141,8 +143,9 @@ function leaseLines(leases: readonly LeaseInfo[]): readonly string[] {
 export function runShards([name = ""]: readonly string[], options: ParsedOptions): Promise<number> {
   return withCluster(connectionOptions(options), async (cluster) => {
     const status = await cluster.shards(name).status();
-    if (status === undefined)
+    if (status === undefined) {
       throw new CommandFailure(exitCodes.notFound, `Shard set ${JSON.stringify(name)} not found.`);
+    }
     const workers = status.workers.map(({ holder, session, assigned, concurrency }) =>
       [holder || "-", session, assigned, concurrency].map(String),
     );
@@ -166,14 +169,18 @@ export async function runSession(positionals: readonly string[], options: Parsed
   const [action, id] = positionals;
   const user = textOption(options, "user");
   const force = options.force === true;
-  if (action === "list")
+  if (action === "list") {
     return withCluster(connectionOptions(options), (cluster) => listSessions(cluster, options));
-  if ((id === undefined) === (user === undefined))
+  }
+  if ((id === undefined) === (user === undefined)) {
     throw new UsageError("Specify either a session ID or --user.");
-  if (user !== undefined)
+  }
+  if (user !== undefined) {
     return withCluster(connectionOptions(options), (cluster) => closeSessionsOf(cluster, user, options));
-  if (!/^[1-9]\d{0,15}$/.test(id ?? ""))
+  }
+  if (!/^[1-9]\d{0,15}$/.test(id ?? "")) {
     throw new UsageError(`Invalid session ID "${id}". See quorate session list.`);
+  }
   return withCluster(connectionOptions(options), (cluster) => closeSession(cluster, Number(id), force));
 }
 
@@ -189,8 +196,9 @@ async function* sessionPages(cluster: Cluster, user: string | undefined): AsyncG
 async function listSessions(cluster: Cluster, options: ParsedOptions): Promise<number> {
   const maxCount = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? Infinity;
   const found: SessionInfo[] = [];
-  for await (const page of sessionPages(cluster, textOption(options, "user")))
+  for await (const page of sessionPages(cluster, textOption(options, "user"))) {
     if (found.push(...page.slice(0, maxCount - found.length)) === maxCount) break;
+  }
   if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
   else process.stdout.write(`${sessionLines(found).join("\n")}\n`);
   noteLimit(found, maxCount);
@@ -222,8 +230,9 @@ async function closeSessionsOf(cluster: Cluster, user: string, options: ParsedOp
       if (error.code !== "IN_USE") throw error;
       refused += 1;
     });
-  for (let at = 0; at < closable.length; at += closesInFlight)
+  for (let at = 0; at < closable.length; at += closesInFlight) {
     await Promise.all(closable.slice(at, at + closesInFlight).map(close));
+  }
   const closed = found.length - refused;
   const text = options.json
     ? JSON.stringify({ closed, refused })

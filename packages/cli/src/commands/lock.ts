@@ -35,16 +35,18 @@ export interface WaitOptions {
 
 export async function runLock(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const waiting = waitingOptions(options);
-  if (options.reacquire && waiting.waitMs !== undefined)
+  if (options.reacquire && waiting.waitMs !== undefined) {
     throw new UsageError("--reacquire cannot be used with --try or --wait.");
+  }
   return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
     const [name = "", ...argv] = positionals;
     const acquire = (): Promise<Lease> => acquireLease(cluster, name, waiting, interruption);
     for (let lease = await acquire(); ; lease = await acquire().catch(rejectAfterRun)) {
       const result = await runUnder(lease, argv, waiting.ttlMs, interruption);
       // Do not wait again after a termination signal, even if the lease was also lost.
-      if (!options.reacquire || result.kind !== "lost" || interruption.signal.aborted)
+      if (!options.reacquire || result.kind !== "lost" || interruption.signal.aborted) {
         return exitCodeOfResult(result);
+      }
       process.stderr.write(
         `quorate: Released or lost lease ${JSON.stringify(name)} (term ${lease.term}); waiting for it again.\n`,
       );

@@ -117,8 +117,9 @@ async function isOfApplication(directory: string): Promise<boolean> {
 
 function refuseStoreOptions(given: ParsedOptions, path: string): void {
   const wrong = (["skip-grace-period", "min-revision"] as const).find((name) => given[name] !== undefined);
-  if (wrong !== undefined)
+  if (wrong !== undefined) {
     throw new UsageError(`--${wrong} does not apply, because ${path} holds data of quorate/raft.`);
+  }
 }
 
 function progressOf(given: ParsedOptions): OnProgress | undefined {
@@ -332,8 +333,9 @@ export function reportLines(report: Report): readonly string[] {
   for (const { index, bytes, intact } of report.snapshots) {
     lines.push(`snapshot: entry ${index}, ${bytes} bytes, ${intact ? "intact" : "DAMAGED"}`);
   }
-  if (recoveryTarget)
+  if (recoveryTarget) {
     lines.push(`recovery target: entry ${recoveryTarget.lastIndex} (term ${recoveryTarget.lastTerm})`);
+  }
   lines.push(`free space: ${(report.freeBytes / 2 ** 20).toFixed(1)} MiB`);
   lines.push(...report.findings.map((finding) => `- ${finding}`), report.verdict);
   return [directory, ...lines.map((line) => `  ${line}`)];

@@ -16,14 +16,16 @@ const maxInputBytes = 1024 * 1024;
 export async function runQueue(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = "", argument] = positionals;
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
-  if (action === "redrive" && (argument === undefined) !== (options.all === true))
+  if (action === "redrive" && (argument === undefined) !== (options.all === true)) {
     throw new UsageError("Specify either ID, or --all to redrive every dead letter.");
+  }
   const sending = sendOptions(options);
   const selector = action === "cancel" ? selectorOf(argument, sending.deduplicationId) : "";
   const body = action === "send" ? await readBody(argument ?? "") : undefined;
   const print = (json: object, text?: unknown): void => {
-    if (options.json || text !== undefined)
+    if (options.json || text !== undefined) {
       process.stdout.write(`${options.json ? JSON.stringify(json) : text}\n`);
+    }
   };
   await withCluster(connectionOptions(options), async (cluster) => {
     if (action === "list") return printStats(cluster, name, limit, options);
@@ -31,11 +33,13 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);
     if (body !== undefined) {
       const sent = await queue.send(body.value, sending);
-      if (sent.duplicate)
+      if (sent.duplicate) {
         process.stderr.write(
           "quorate: The message was dropped, because it is a duplicate. Use --replace to replace the original.\n",
         );
-      else noteType(body.format, body.input);
+      } else {
+        noteType(body.format, body.input);
+      }
       return print(sent, sent.id);
     }
     if (action === "redrive") {
@@ -62,8 +66,9 @@ const purgeOrder: readonly MessageState[] = ["delayed", "heldBack", "ready", "in
 
 async function purge(queue: Queue, state: string | undefined): Promise<number> {
   let purged = 0;
-  for (const each of state === "all" ? purgeOrder : [state as MessageState])
+  for (const each of state === "all" ? purgeOrder : [state as MessageState]) {
     purged += await queue.purge(each);
+  }
   return purged;
 }
 
@@ -81,13 +86,15 @@ function sendOptions(options: ParsedOptions): SendOptions {
   const atMs =
     text === undefined ? undefined : Date.parse(/^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? text : "");
   if (atMs !== undefined && delayMs !== undefined) throw new UsageError("--at cannot be used with --delay.");
-  if (Number.isNaN(atMs))
+  if (Number.isNaN(atMs)) {
     throw new UsageError(`--at must be a date and time such as 2030-01-31T03:00Z, but is "${text}".`);
+  }
   const orderingKey = textOption(options, "ordering-key");
   const deduplicationId = textOption(options, "deduplication-id");
   const replace = options.replace === true;
-  if (replace && deduplicationId === undefined)
+  if (replace && deduplicationId === undefined) {
     throw new UsageError("--replace requires --deduplication-id.");
+  }
   return {
     replace,
     ...(delayMs !== undefined && { delayMs }),

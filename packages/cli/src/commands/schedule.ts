@@ -25,8 +25,9 @@ export async function runSchedule(positionals: readonly string[], options: Parse
   if (action === "run") return runReplica(name, argument, argv, options);
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? (action === "show" ? 20 : 1_000);
   const waitMs = durationOption(options, "wait");
-  if (action === "rewind" && (name === "") !== (options.all === true))
+  if (action === "rewind" && (name === "") !== (options.all === true)) {
     throw new UsageError("Specify either NAME, or --all to rewind every schedule that is ahead.");
+  }
   await withCluster(
     connectionOptions(options),
     async (cluster) => {
@@ -70,8 +71,9 @@ async function trigger(schedule: ScheduleControl, waitMs: number | undefined, op
   }
   const record = await schedule.trigger({ wait: true, timeoutMs: waitMs });
   printRows([record], recordColumns, options);
-  if (record.status !== "completed")
+  if (record.status !== "completed") {
     throw new CommandFailure(exitCodes.failed, `Run ${record.id} has the status ${record.status}.`);
+  }
 }
 
 async function cancel(schedule: ScheduleControl, id: string): Promise<void> {
@@ -155,8 +157,9 @@ function runReplica(
     const schedule = cluster.schedule(name, cron, job, { ...policies, onError });
     void whenAborted(interruption.signal).then(() => schedule.close());
     await schedule.closed;
-    if (!interruption.signal.aborted)
+    if (!interruption.signal.aborted) {
       process.stderr.write(`quorate: Schedule ${JSON.stringify(name)} was removed.\n`);
+    }
     return exitCodes.done;
   });
 }

@@ -27,8 +27,9 @@ export function noteType(format: Format, input: Buffer): void {
 
 function typeName(format: Format, input: Buffer): string {
   if (format === "bytes") return "bytes";
-  if (format === "text")
+  if (format === "text") {
     return "text, because it would not read back the same as JSON. To store JSON, add --format json";
+  }
   const value: unknown = JSON.parse(input.toString());
   if (value === null) return "JSON null";
   // A key that holds the number 1.9 stores "1.10" as 1.1.

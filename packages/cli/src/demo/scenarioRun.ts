@@ -63,8 +63,9 @@ export class ScenarioRun {
 
   recordCharge({ by, customer, term, accepted }: ChargeResult): void {
     this.record(by, { kind: accepted ? "accepted" : "refused" });
-    if (!accepted)
+    if (!accepted) {
       this.log(`${by}'s charge of customer ${customer} under term ${term} is REFUSED by the database`);
+    }
   }
 
   record(scheduler: string, details: EventDetails): void {

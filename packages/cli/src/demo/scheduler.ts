@@ -48,10 +48,12 @@ async function send(
 ): Promise<void> {
   const headers = term === undefined ? {} : termHeaders(term);
   const { status, body } = await postJson(`${billingUrl}/${what}`, { period, customer, by: name }, headers);
-  if (status === 409)
+  if (status === 409) {
     throw new TermRefused(`The billing service refused customer ${customer} under term ${term}.`);
-  if (status !== 200)
+  }
+  if (status !== 200) {
     throw new Error(`The billing service returned status ${status}: ${JSON.stringify(body)}`);
+  }
 }
 
 async function pay({ paymentUrl, period, fenced }: SchedulerConfig, customer: number): Promise<void> {

@@ -114,10 +114,11 @@ class Guard {
     // Sending fails if the group belongs to another user, for example because the command uses sudo. In that case, only
     // fencing protects the resource.
     const error = signalGroup(this.#groupId, signal);
-    if (error)
+    if (error) {
       process.stderr.write(
         `quorate: Cannot send ${signal} (${error.message}). The command is still running.\n`,
       );
+    }
   };
 
   /**

@@ -19,8 +19,10 @@ export function applyFlags(
   for (const { name, path, schema } of flagged) {
     const text = given[name];
     // A flag without a value turns its option on, unless its name is negative.
-    if (text === true) assign(options, path, !name.startsWith("no-"));
-    else if (text !== undefined)
+    if (text === true) {
+      assign(options, path, !name.startsWith("no-"));
+    } else if (text !== undefined) {
       assign(options, path, parseValue(schema, parseText(schema, text, `--${name}`), `--${name}`));
+    }
   }
 }

@@ -48,8 +48,9 @@ function openWriter(level: LogLevel, nodeId: string): Pino {
 function terminalLine(line: string): string {
   const { time, level, msg, node: _node, ...fields } = JSON.parse(line);
   // An error with a code is expected, so its stack would only hide the message.
-  if (fields.err?.code !== undefined)
+  if (fields.err?.code !== undefined) {
     fields.err = msg.includes(fields.err.message) ? undefined : fields.err.message;
+  }
   // pino numbers its levels in steps of 10, with debug at 20.
   const label = logLevels[level / 10 - 2]?.toUpperCase();
   const json = JSON.stringify(fields);

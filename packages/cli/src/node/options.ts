@@ -43,21 +43,24 @@ export async function nodeOptions(
   const id = required(options.id, "--id", "id");
   const listen = required(options.listen ?? options.peers?.[id], "--listen", "listen");
   const { seeds, advertise, etcd } = options;
-  if (seeds !== undefined && options.peers !== undefined)
+  if (seeds !== undefined && options.peers !== undefined) {
     throw new UsageError(
       "Specify either --peers to bootstrap a cluster or --seeds to join one, but not both.",
     );
+  }
   // Default to a single-node cluster.
   const peers = seeds === undefined ? (options.peers ?? { [id]: listen }) : undefined;
   if (options.learner && seeds === undefined) throw new UsageError("--learner requires --seeds.");
-  if (etcd !== undefined && etcd.listen === undefined)
+  if (etcd !== undefined && etcd.listen === undefined) {
     throw new UsageError("--etcd-advertise requires --etcd-listen.");
+  }
   const credentials = chooseCredentials(given, file, environment);
   const { tls } = credentials;
   checkScheme(listen, "--listen", tls);
   if (advertise !== undefined) checkScheme(advertise, "--advertise", tls);
-  for (const [peer, address] of Object.entries(peers ?? {}))
+  for (const [peer, address] of Object.entries(peers ?? {})) {
     checkScheme(address, `The address of peer ${peer}`, tls);
+  }
   for (const address of seeds ?? []) checkScheme(address, "--seeds", tls);
   const logLevel =
     textOption(given, "log-level") ?? file.logLevel ?? readVariable(variables, "QUORATE_LOG_LEVEL");

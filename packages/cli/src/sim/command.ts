@@ -23,8 +23,9 @@ export async function runSim(options: ParsedOptions): Promise<number> {
       ? await runOne(only, settings, tally)
       : await runRange(sim, tasks, settings, tally);
   print(settings.json ? [JSON.stringify(tally.summary(settings.probes))] : tally.lines(settings.probes));
-  if (isPassed && more.length > 0 && options.seed === undefined && !settings.json)
+  if (isPassed && more.length > 0 && options.seed === undefined && !settings.json) {
     print(["To search longer, add a larger range, such as --seed 1..100."]);
+  }
   return isPassed ? exitCodes.done : exitCodes.failed;
 }
 
@@ -78,8 +79,9 @@ async function runRange(
     return false;
   }
   const missing = tally.missing(sim.requiredProbesFor({ seeds: tasks.length, profile, layer, nodes }));
-  if (missing.length > 0)
+  if (missing.length > 0) {
     process.stderr.write(`quorate: No seed reached these required probes: ${missing.join(", ")}\n`);
+  }
   return missing.length === 0;
 }
 

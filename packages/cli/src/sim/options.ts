@@ -44,10 +44,11 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
     throw new UsageError(`--${forOneRun} requires --seed with one seed, or --replay.`);
   }
   const durationMs = durationOption(options, "time") ?? (partition ? partition.healMs + 3_000 : 8_000);
-  if (partition && partition.healMs >= durationMs)
+  if (partition && partition.healMs >= durationMs) {
     throw new UsageError(
       `The partition heals at ${partition.healMs} ms, so --time must be longer than that.`,
     );
+  }
   return {
     from,
     to,
@@ -84,8 +85,9 @@ function partitionOption(options: ParsedOptions, count: number): ScriptedPartiti
     );
   }
   const atMs = durationOption(options, "at") ?? 2_000;
-  if (atMs < 1_000)
+  if (atMs < 1_000) {
     throw new UsageError("--at must be at least 1s, because a new cluster needs all its nodes to form.");
+  }
   const healMs = durationOption(options, "heal") ?? atMs + 3_000;
   if (healMs > atMs) return { sides, atMs, healMs };
   throw new UsageError(`--heal counts from the start of the run, so it must be after --at (${atMs} ms).`);

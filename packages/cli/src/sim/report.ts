@@ -119,8 +119,9 @@ export class SimTally {
     this.#seeds += 1;
     this.#events += outcome.events;
     if (outcome.failure !== undefined) this.#violations += 1;
-    for (const list of counted)
+    for (const list of counted) {
       for (const name of outcome[list]) this.#counts[list][name] = (this.#counts[list][name] ?? 0) + 1;
+    }
     this.#hashes.update(outcome.traceHash);
     this.#lastHash = outcome.traceHash;
   }

@@ -22,8 +22,9 @@ export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteStri
       `The ${label} ${JSON.stringify(key)} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
-  if (bytes.length < minBytes)
+  if (bytes.length < minBytes) {
     throw invalidArgument(`The ${label} is empty; it must have 1 to ${maxKeyBytes} bytes.`);
+  }
   if (bytes.length > maxKeyBytes) {
     throw new QuorateError(
       "TOO_LARGE",

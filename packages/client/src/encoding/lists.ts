@@ -20,8 +20,9 @@ const descendingMark = "\x01d";
 
 /** Validates list options, so that a typo does not silently select the opposite behaviour. */
 export function requireListOptions(order: unknown, keysOnly: unknown): void {
-  if (order !== "ascending" && order !== "descending")
+  if (order !== "ascending" && order !== "descending") {
     throw invalidArgument(`order must be "ascending" or "descending", not ${showValue(order)}.`);
+  }
   if (typeof keysOnly === "boolean") return;
   throw invalidArgument(`keysOnly must be true or false, not ${showValue(keysOnly)}.`);
 }
@@ -34,8 +35,9 @@ export function requireRevision(name: string, revision: number): number {
 /** Validates the sort target and the filters of a list. */
 export function selectionOf(options: ListSelection): Selection {
   const { sortBy = "key" } = options;
-  if (sortBy !== "key" && !sortTargets.includes(sortBy))
+  if (sortBy !== "key" && !sortTargets.includes(sortBy)) {
     throw invalidArgument(`sortBy must be one of key, ${sortTargets.join(", ")}, not ${showValue(sortBy)}.`);
+  }
   const filters = revisionFilters.flatMap((name) =>
     options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]],
   );
@@ -59,8 +61,9 @@ export function rangeFrom(
   const clusterId = /^[0-9a-f]*/.exec(bytes)?.[0] ?? "";
   const lastKey = bytes.slice(clusterId.length + mark.length);
   const isInRange = lastKey >= range.from && (range.to === "" || lastKey < range.to);
-  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange)
+  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange) {
     throw invalidArgument("Invalid cursor. Use a cursor from a list call with the same keys and order.");
+  }
   const rest =
     order === "ascending" ? { from: keyAfter(lastKey), to: range.to } : { from: range.from, to: lastKey };
   return { range: rest, clusterId };

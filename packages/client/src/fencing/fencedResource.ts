@@ -175,10 +175,11 @@ export class FencedResource {
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted)
+  if (signal?.aborted) {
     throw new QuorateError("ABORTED", "The operation was aborted before it started.", {
       cause: signal.reason,
     });
+  }
 }
 
 /** Matches a term file, such as `{"quorateTerm":42,"again":42}`. The term is stored twice to detect a corrupt digit. */

@@ -16,8 +16,9 @@ export function termHeaders(term: number): Record<string, string> {
  * invalid.
  */
 export function termFrom(headers: Readonly<Record<string, string | string[] | undefined>>): number {
-  if (!isRecord(headers as unknown))
+  if (!isRecord(headers as unknown)) {
     throw invalidArgument(`termFrom() needs the headers of a request, but got ${showValue(headers)}.`);
+  }
   const text = headers[termHeader];
   const term = typeof text === "string" && /^[1-9]\d{0,15}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(term)) return term;

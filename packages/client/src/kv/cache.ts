@@ -101,10 +101,11 @@ export class Cache<T> implements KeyValueCache<T> {
 
   list(...given: readonly unknown[]): KeyValue<T>[] {
     // Ignoring a prefix, as `kv.list` takes one, could show one customer the keys of all others.
-    if (given.length > 0)
+    if (given.length > 0) {
       throw invalidArgument(
         "cache.list() takes no arguments. Filter its result, or open a cache with a longer prefix.",
       );
+    }
     return refusingPairs(this.#sorted().map(copyOf));
   }
 
@@ -130,8 +131,9 @@ export class Cache<T> implements KeyValueCache<T> {
   async waitFor(first?: number | RequestOptions, second: RequestOptions = {}): Promise<void> {
     const revision = isRecord(first) ? undefined : (first as number | undefined);
     const options = isRecord(first) ? (first as RequestOptions) : second;
-    if (revision !== undefined && !Number.isSafeInteger(revision))
+    if (revision !== undefined && !Number.isSafeInteger(revision)) {
       throw invalidArgument(`revision is ${showValue(revision)}; it must be an integer.`);
+    }
     const { signal } = this.#end;
     await runCall(this.#ports, checkOptions("cache.waitFor", options), async (call) => {
       signal.throwIfAborted();

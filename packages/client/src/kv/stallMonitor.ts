@@ -31,11 +31,12 @@ export class StallMonitor {
 
   /** The cause and the remedy, if the watch has stalled. */
   get stall(): string | undefined {
-    if (this.#lateMs >= reportAfterMs)
+    if (this.#lateMs >= reportAfterMs) {
       return (
         "Its changes keep arriving more than 5 s late, because this client's link or event loop is too slow for " +
         "them. Watch fewer keys, or write less to them."
       );
+    }
     return (this.#ongoing(this.#silences)?.count ?? 0) < maxSilences
       ? undefined
       : "Each connection goes silent before it delivers the next change. Check the MTU between this client and the nodes.";

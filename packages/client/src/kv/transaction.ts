@@ -70,8 +70,9 @@ export function encodeTransaction(
   readonly transaction: Transaction;
   readonly clusterId: string | undefined;
 } {
-  if (!isRecord(given))
+  if (!isRecord(given)) {
     throw invalidArgument(`A transaction must be an object { if, then, else }, but is ${showValue(given)}.`);
+  }
   const own = encodeLevel(given, fence === undefined ? 1 : 2);
   const transaction: Transaction =
     fence === undefined
@@ -146,8 +147,9 @@ function hintFor(name: string): string | undefined {
 }
 
 function encodeCompare(compare: TxnCompare): Compare {
-  if (!isRecord(compare as unknown))
+  if (!isRecord(compare as unknown)) {
     throw invalidArgument(`A compare must be an object, but is ${showValue(compare)}.`);
+  }
   const names = "holds" in compare ? holdsNames : compareNames;
   rejectUnknownOptions(compare, { call: "a compare", names });
   if ("holds" in compare) {
@@ -179,20 +181,23 @@ function encodeCompare(compare: TxnCompare): Compare {
 }
 
 function comparedValue(wanted: Value, operator: CompareOperator): { value: Uint8Array; format: Format } {
-  if (wanted === undefined)
+  if (wanted === undefined) {
     throw invalidArgument(
       "The value of a compare is undefined. To require a missing key, compare version: 0",
     );
+  }
   const { bytes, format } = encodeValue(wanted);
-  if (isOrdering(operator) && format === "json" && typeof wanted !== "number")
+  if (isOrdering(operator) && format === "json" && typeof wanted !== "number") {
     throw invalidArgument(
       `${operator} compares numbers, strings or bytes, but the value is ${showValue(wanted)}. Store a time as a number.`,
     );
+  }
   // `increment` counts such a string as a number, so "9" >= "30" would allow an overdraft.
-  if (isOrdering(operator) && typeof wanted === "string" && /^-?\d+(\.\d+)?$/.test(wanted))
+  if (isOrdering(operator) && typeof wanted === "string" && /^-?\d+(\.\d+)?$/.test(wanted)) {
     throw invalidArgument(
       `${operator} would compare ${showValue(wanted)} as text. Pass a number, or pass bytes to compare text.`,
     );
+  }
   return { value: bytes, format };
 }
 
@@ -241,8 +246,9 @@ function deletedRange(keys: KeySet): KeyRange {
 }
 
 function encodeLevel(given: Txn, depth: number): Transaction {
-  if (depth > maxTransactionDepth)
+  if (depth > maxTransactionDepth) {
     throw invalidArgument(`A transaction can have at most ${maxTransactionDepth} levels.`);
+  }
   rejectUnknownOptions(given, { call: "a transaction", names: partNames, hintFor });
   for (const name of Object.keys(partNames)) {
     const part: unknown = Reflect.get(given, name);
@@ -256,8 +262,9 @@ function encodeLevel(given: Txn, depth: number): Transaction {
     if (Array.isArray(part) || (name === "if" ? !(name in given) : part === undefined)) continue;
     throw invalidArgument(`The \`${name}\` of a transaction must be an array, but is ${showValue(part)}.`);
   }
-  if (given.else !== undefined && given.if === undefined)
+  if (given.else !== undefined && given.if === undefined) {
     throw invalidArgument("A transaction with `else` requires `if`.");
+  }
   const { if: compares = [], then: onSuccess = [], else: onFailure = [] } = given;
   const encode = (op: TxnOp): TransactionOp => encodeOp(op, depth);
   // Unlike `map`, `Array.from` does not skip the holes of a sparse array.

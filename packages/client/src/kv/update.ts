@@ -34,8 +34,9 @@ export async function updateKey<T extends Value>(
 ): Promise<Updated<T> | undefined> {
   const label = formatKey(keyBytes(givenKey, "key"));
   const key = copyKey(givenKey);
-  if (typeof updater !== "function")
+  if (typeof updater !== "function") {
     throw invalidArgument("The second argument of kv.update() must be a function.");
+  }
   const { clock, random, retrier } = ports;
   return runCall(ports, options, async (call) => {
     let conflicts = 0;
@@ -81,8 +82,9 @@ async function runUpdater<T>(
   // A value that is stored as bytes shares its memory with `bytes`.
   const stored = format === "bytes" ? Uint8Array.prototype.slice.call(bytes) : bytes;
   const result = await updater(value, entry);
-  if (isDeepStrictEqual(value, result) || isDeepStrictEqual(value, decodeValue({ value: stored, format })))
+  if (isDeepStrictEqual(value, result) || isDeepStrictEqual(value, decodeValue({ value: stored, format }))) {
     return result;
+  }
   throw invalidArgument(
     `The updater of ${label} changed its argument, but returned ${showValue(result)}. ` +
       "Return the argument, or leave it unchanged and return a new value.",

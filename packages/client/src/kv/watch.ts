@@ -153,8 +153,9 @@ class KeyWatch implements Watch<WatchEvent> {
     const { clock, hold, router } = this.#ports;
     const { timeoutMs = this.#ports.requestTimeoutMs } = options;
     using context = new CallContext(clock, { timeoutMs });
-    if (this.#startedAfter === undefined && !this.#isOver)
+    if (this.#startedAfter === undefined && !this.#isOver) {
       await this.#startedOrOver.wait(context).finally(hold());
+    }
     if (this.#startedAfter !== undefined) return { revision: this.#startedAfter };
     if (this.#isOver) throw this.#error ?? new QuorateError("CLOSED", "The watch was closed.");
     const endpoints = `Endpoints: ${router.endpointSet.report()}.`;
@@ -201,11 +202,12 @@ class KeyWatch implements Watch<WatchEvent> {
         if (end.kind === "failed") {
           if (!end.failure.retryable) this.finish(errorOf(end.failure, "none"));
           else router.reportFailure("current", connection, end.failure.message);
-          if (tries === triesBeforeWarning)
+          if (tries === triesBeforeWarning) {
             logger.warn(
               { err: errorOf(end.failure, "none") },
               "The nodes refuse a watch, which keeps trying.",
             );
+          }
         } else if (end.kind === "late") {
           router.reportFailure("current", connection, "too slow for the changes of a watch");
         } else if (end.kind === "lost") {
@@ -457,10 +459,12 @@ export class Watches {
   /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */
   open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
-    if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1))
+    if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
       throw invalidArgument(`The "from" option must be a revision (a positive integer), not ${from}.`);
-    if (filter !== undefined && filter !== "puts" && filter !== "deletes")
+    }
+    if (filter !== undefined && filter !== "puts" && filter !== "deletes") {
       throw invalidArgument(`filter must be "puts" or "deletes", not ${showValue(filter)}.`);
+    }
     const range = rangeOf(keys);
     if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
     if (this.#open.size >= maxWatches) {
@@ -482,7 +486,8 @@ export class Watches {
 
   close(reason: string, hasFailed: boolean): void {
     this.#closeReason ??= reason;
-    for (const watch of [...this.#open])
+    for (const watch of [...this.#open]) {
       watch.finish(hasFailed ? new QuorateError("CLOSED", reason) : undefined);
+    }
   }
 }

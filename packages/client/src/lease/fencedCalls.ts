@@ -73,8 +73,9 @@ export class FencedCalls {
         call.end({ kind: "aborted", reason: loss });
       });
     };
-    for (const lease of leases)
+    for (const lease of leases) {
       this.#listeners.set(lease, (this.#listeners.get(lease) ?? new Set()).add(onLoss));
+    }
     try {
       return await body(call);
     } catch (error) {

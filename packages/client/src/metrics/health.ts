@@ -149,8 +149,9 @@ function reports(replies: readonly StatusReply[], members: readonly ReportedMemb
     if (status === undefined) continue;
     const report = reportOf(endpoint, status);
     // Nodes of different clusters may have the same id.
-    if (!answered.some(({ id, clusterId }) => id === report.id && clusterId === report.clusterId))
+    if (!answered.some(({ id, clusterId }) => id === report.id && clusterId === report.clusterId)) {
       answered.push(report);
+    }
   }
   const unreachable: NodeReport[] = [];
   for (const { endpoint, status, problem } of replies) {

@@ -8,10 +8,11 @@ import type { ClusterMetrics, LeaseMetrics } from "../api/metrics.ts";
 
 /** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {
-  if (!isRecord(metrics?.requests))
+  if (!isRecord(metrics?.requests)) {
     throw invalidArgument(
       `prometheusText() needs the result of cluster.metrics(), but got ${showValue(metrics)}.`,
     );
+  }
   return [...metricLines(metricsOf(metrics))].join("");
 }
 
@@ -204,8 +205,9 @@ export function* metricLines(metrics: readonly Metric[]): Generator<string, void
   for (const { name, kind, help, samples } of metrics) {
     const full = name.startsWith("leader_election_") ? name : `quorate_${name}`;
     yield `# HELP ${full} ${help}\n# TYPE ${full} ${kind}\n`;
-    for (const { labels = {}, value, suffix = "" } of samples)
+    for (const { labels = {}, value, suffix = "" } of samples) {
       yield `${full}${suffix}${labelsText(labels)} ${value}\n`;
+    }
   }
 }
 

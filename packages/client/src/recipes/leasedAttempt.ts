@@ -69,8 +69,9 @@ export async function runLeasedAttempt<Result>(
   if (end.kind === "failed" && !(task.stopping.aborted && errorCode(end.error) === "CLOSED")) verdict = end;
   if (end.kind === "lost") verdict = { ...end, kind: verdictByLoss[end.error.reason] ?? "excused" };
   const cause = end.kind === "lost" && !isInterruption(end.error.cause) ? end.error.cause : undefined;
-  if (cause !== undefined || verdict.kind === "failed" || verdict.kind === "crashed")
+  if (cause !== undefined || verdict.kind === "failed" || verdict.kind === "crashed") {
     task.reportFailure(cause ?? ("error" in verdict ? verdict.error : undefined), log.options.shard);
+  }
   const recorded = record(verdict, end.hasTimedOut);
   if (lease.remainingMs() > 0) await recorded;
   return end;

@@ -85,8 +85,9 @@ const maxNameBytes = 240;
 
 /** Validates a recipe name or a part of a key. `what` describes the argument in errors, as in "queue name". */
 export function requireRecipeName(what: string, name: string): void {
-  if (typeof name !== "string")
+  if (typeof name !== "string") {
     throw invalidArgument(`The ${what} must be a string, but has type ${typeof name}.`);
+  }
   const { length } = keyBytes(name, what);
   if (length > maxNameBytes) {
     throw new QuorateError(
@@ -94,8 +95,9 @@ export function requireRecipeName(what: string, name: string): void {
       `The ${what} has ${length} bytes; at most ${maxNameBytes} are allowed.`,
     );
   }
-  if (name.includes(recipeSeparator))
+  if (name.includes(recipeSeparator)) {
     throw invalidArgument(`The ${what} ${JSON.stringify(name)} must not contain "${recipeSeparator}".`);
+  }
 }
 
 /** Returns the options for the reads that a fenced call makes. */

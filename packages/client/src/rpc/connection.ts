@@ -109,8 +109,9 @@ export async function dialNode(
   connection.announcement = announcementIn(hello);
   connection.seesOtherCluster = hello["other-cluster"] !== undefined;
   if (relay === undefined) connection.directTo = hello.node;
-  if (typeof negotiated === "string")
+  if (typeof negotiated === "string") {
     connection.close("REFUSED", `${endpoint} is incompatible: ${negotiated}`);
+  }
   return connection;
 }
 
@@ -271,8 +272,9 @@ export class Connection {
       cancelEnd = context.onEnd(() => {
         const attempt = this.#cancel(id);
         // Unless the node is told, it keeps an aborted long poll until the timeout and counts it towards its limits.
-        if (due === 0 && attempt.kind === "unanswered" && context.ended?.kind === "aborted")
+        if (due === 0 && attempt.kind === "unanswered" && context.ended?.kind === "aborted") {
           this.#notify({ kind: "unwatch", watch: id });
+        }
         finish(attempt);
       });
       if (isOver) return;
@@ -318,12 +320,17 @@ export class Connection {
     }
     for (const { id, body } of responses) {
       const pending = this.#pending.get(id);
-      if (pending !== undefined) pending.finish({ kind: "answered", body });
-      else if (body.kind === "announcement") this.#announced(body);
-      else if (body.kind === "watchProgress")
+      if (pending !== undefined) {
+        pending.finish({ kind: "answered", body });
+      } else if (body.kind === "announcement") {
+        this.#announced(body);
+      } else if (body.kind === "watchProgress") {
         for (const stream of [...this.#streams.values()]) stream.received(body);
-      else if (id === 0) this.lag.probeAnswered(body.kind === "status" ? body.status.revision : undefined);
-      else this.#streams.get(id)?.received(body);
+      } else if (id === 0) {
+        this.lag.probeAnswered(body.kind === "status" ? body.status.revision : undefined);
+      } else {
+        this.#streams.get(id)?.received(body);
+      }
     }
   }
 

@@ -179,8 +179,9 @@ export type BoundOptions = RequestOptions & Pick<CallOptions, "clusterId">;
 
 export function callOptions(options: BoundOptions, defaultTimeoutMs: number): CallOptions {
   const timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
-  if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs))
+  if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
     throw invalidArgument(`timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms.`);
+  }
   return { timeoutMs, signal: options.signal, clusterId: options.clusterId };
 }
 

@@ -52,8 +52,9 @@ export class Dialer {
    */
   reportLeader(id: string): void {
     const atMs = this.#ports.clock.nowMs();
-    if (id !== "" || atMs - this.#reportedLeader.atMs >= unreachableLeaderMs)
+    if (id !== "" || atMs - this.#reportedLeader.atMs >= unreachableLeaderMs) {
       this.#reportedLeader = { id, atMs };
+    }
   }
 
   /**
@@ -89,8 +90,9 @@ export class Dialer {
   }
 
   async #dialDirectly(endpoint: string, limits: ConnectionLimits, signal: AbortSignal): Promise<Connection> {
-    for (const known of this.#reachability.keys())
+    for (const known of this.#reachability.keys()) {
       if (!this.#endpoints.all.includes(known)) this.#reachability.delete(known);
+    }
     const record = this.#reachability.get(endpoint) ?? { wasReached: false, failingSinceMs: undefined };
     this.#reachability.set(endpoint, record);
     record.failingSinceMs ??= this.#ports.clock.nowMs();

@@ -73,9 +73,11 @@ export class Discovery {
     for (let tries = 0; this.#waiters.size > 0; tries += 1) {
       this.#isHurried = false;
       const found = await this.#round();
-      if (found !== undefined) this.#settle(found);
-      else if (!this.#isHurried && this.#waiters.size > 0)
+      if (found !== undefined) {
+        this.#settle(found);
+      } else if (!this.#isHurried && this.#waiters.size > 0) {
         await this.#delay.sleep(this.#clock, backoffMs(this.#random, searchBackoff, tries));
+      }
     }
     this.#isSearching = false;
   }

@@ -115,8 +115,9 @@ export class ConnectionPool {
     this.#redialUntilMs.set(endpoint, this.#ports.clock.nowMs() + redial.forMs);
     if (isRunning) return;
     while (await sleep(this.#ports.clock, redial.delayMs, this.#dials.signal)) {
-      if (this.#open.has(endpoint) || this.#ports.clock.nowMs() > Number(this.#redialUntilMs.get(endpoint)))
+      if (this.#open.has(endpoint) || this.#ports.clock.nowMs() > Number(this.#redialUntilMs.get(endpoint))) {
         break;
+      }
       // `#dial` records the failure.
       await Promise.allSettled([this.#dial(endpoint, redial.timeoutMs)]);
     }
@@ -126,8 +127,9 @@ export class ConnectionPool {
   #adopt(connection: Connection): void {
     const { endpoint } = connection;
     // Otherwise the clients of a busy node would give up one connection after the other.
-    if (this.#lastClosed?.endpoint === endpoint)
+    if (this.#lastClosed?.endpoint === endpoint) {
       connection.silence.recentWaitMs = this.#lastClosed.silence.recentWaitMs;
+    }
     this.#open.set(endpoint, connection);
     this.#endpoints.record(endpoint, "connected");
     connection.onClosed(() => {

@@ -125,8 +125,9 @@ export class Retrier {
       const isPlainRead = tries === 0 && !policy.hasEffect && context.ended === undefined;
       const known = isPlainRead ? this.#router.known(target) : undefined;
       const connection = known ?? (await this.#pick(target, context, unanswered && policy.hasEffect));
-      if (connection === undefined)
+      if (connection === undefined) {
         throw this.finalError(lastFailure, context, unanswered && policy.hasEffect);
+      }
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
       requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
@@ -147,8 +148,9 @@ export class Retrier {
       if (outcome === "unknown") clusterId = connection.clusterId;
       // The next iteration throws the error that matches the reason for the cancellation.
       if (context.ended !== undefined) continue;
-      if (isFinal(failure) || (policy.resend === "ifNone" && mayRunTwice(failure)))
+      if (isFinal(failure) || (policy.resend === "ifNone" && mayRunTwice(failure))) {
         throw errorOf(failure, outcome);
+      }
     }
   }
 

@@ -262,8 +262,9 @@ export class Router {
     const routed = [this.#leader.connection, this.#home.connection];
     for (const connection of this.#pool.open.values()) {
       const isInUse = routed.includes(connection) || kept.includes(connection.endpoint);
-      if (!isInUse && connection.requestsInFlight === 0)
+      if (!isInUse && connection.requestsInFlight === 0) {
         connection.close("UNUSED", "the client closed an idle connection");
+      }
     }
   }
 
@@ -285,13 +286,15 @@ export class Router {
       const { configuration } = connection.announcement;
       const attempt = await connection.request({ kind: "status" }, context);
       if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
-      if (attempt.body.kind !== "status")
+      if (attempt.body.kind !== "status") {
         return this.#failed(endpoint, "unexpected response to a status request");
+      }
       const { status } = attempt.body;
       connection.clusterId ||= status.clusterId;
       // An embedded client belongs to the cluster of its own node, even if another cluster responds first.
-      if (endpoint === this.#options.preferred && connection.clusterId !== "")
+      if (endpoint === this.#options.preferred && connection.clusterId !== "") {
         this.servedBy(connection, status.revision);
+      }
       if (this.#isInOtherCluster(connection)) {
         this.endpointSet.record(endpoint, this.#cluster.describe(connection.clusterId, status.revision));
       } else {
@@ -493,8 +496,9 @@ export class Router {
     // that its cluster was replaced.
     const seesOther = [...this.#pool.open.values()].some((open) => this.#isInOtherCluster(open));
     const leader = seesOther ? await this.#searchLeader() : undefined;
-    if (connection === undefined || !this.#isUsable(connection))
+    if (connection === undefined || !this.#isUsable(connection)) {
       return leader instanceof QuorateError ? leader : this.#refusal();
+    }
     this.#home.use(connection);
     this.#warmConnections.start();
     this.trim();
@@ -504,9 +508,11 @@ export class Router {
   /** Connects, and asks for the cluster id if the node did not report one in the handshake. Never rejects. */
   async #identify(endpoint: string): Promise<Connection | undefined> {
     const connection = await this.#pool.connect(endpoint).catch(() => undefined);
-    if (connection?.clusterId === "") await this.fetchStatus(endpoint);
-    else if (connection?.announcement.notCurrent && this.#isUsable(connection))
+    if (connection?.clusterId === "") {
+      await this.fetchStatus(endpoint);
+    } else if (connection?.announcement.notCurrent && this.#isUsable(connection)) {
       this.endpointSet.record(endpoint, "not current, so it is behind or has no quorum");
+    }
     return connection;
   }
 
@@ -605,8 +611,9 @@ export class Router {
       this.#membersChanged();
       if (this.#ports.clientId === undefined) return;
       const { endpoint } = connection;
-      if (connection === this.#leader.connection || this.#warmEndpoints.includes(endpoint))
+      if (connection === this.#leader.connection || this.#warmEndpoints.includes(endpoint)) {
         void this.#pool.redial(endpoint);
+      }
       this.#ports.connectionClosed?.();
     });
   }

@@ -205,8 +205,9 @@ export class CommandStream {
     const { clock, random } = this.#router;
     using waiting = new CallContext(clock, { timeoutMs: maxRequestTimeoutMs });
     this.#waiting = waiting;
-    if (this.#isStalled && ++this.#tries > 1)
+    if (this.#isStalled && ++this.#tries > 1) {
       await sleep(clock, backoffMs(random, retryBackoff, this.#tries - 2), waiting);
+    }
     const connection = await this.#router.pick("leader", waiting).catch((error: unknown) => {
       for (const call of [...this.#calls.values()]) this.#fail(call, error);
     });
@@ -247,8 +248,9 @@ export class CommandStream {
     while (after >= ackedBelow && !this.#calls.has(after)) after -= 1;
     if (sequence === ackedBelow) this.unacknowledgedBytes = 0;
     try {
-      for (const expected of [this.#options.clusterId, context.clusterId ?? clusterId])
+      for (const expected of [this.#options.clusterId, context.clusterId ?? clusterId]) {
         if (expected !== clusterId) throw clusterChanged(expected, clusterId);
+      }
       const origin = { kind: "session", session: this.#session, sequence, ackedBelow, after } as const;
       return encodeProposal({ origin, command }, Buffer.allocUnsafe);
     } catch (error) {

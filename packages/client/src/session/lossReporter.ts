@@ -46,8 +46,9 @@ export class SessionLossReporter {
 
   /** Returns a function that removes the listener. */
   subscribe(listener: (event: SessionLostEvent) => unknown): () => void {
-    if (typeof listener !== "function")
+    if (typeof listener !== "function") {
       throw invalidArgument("The listener of onSessionLost() must be a function.");
+    }
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }

@@ -140,8 +140,9 @@ export class Renewals {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       // After a denial, renew each session separately, because the denial may concern only one of them.
-      if (error.code === "PERMISSION_DENIED")
+      if (error.code === "PERMISSION_DENIED") {
         for (const session of sessions) void session.renewIndividually(timeoutMs);
+      }
       // The failure is not fatal. Only the server decides that a session has expired, and the next renewal may succeed.
       const fields = { sessions: sessions.length, err: error };
       this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");

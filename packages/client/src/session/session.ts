@@ -278,8 +278,9 @@ export class ClientSession implements Renewable {
     this.#unverified.get(sequence)?.();
     this.#unverified.delete(sequence);
     this.#subscribers.delete(sequence);
-    if (this.#polled.delete(sequence) && this.#polled.size === 0)
+    if (this.#polled.delete(sequence) && this.#polled.size === 0) {
       this.#pollContext?.end({ kind: "closed", reason: "The session has no subscribers." });
+    }
   }
 
   /** Renews the session now and waits for the response. */
@@ -454,8 +455,9 @@ export class ClientSession implements Renewable {
           failures = 0;
         } catch (error) {
           if (!(error instanceof QuorateError)) throw error;
-          if (["UNAUTHENTICATED", "PROTOCOL_MISMATCH", "WRONG_CLUSTER"].includes(error.code))
+          if (["UNAUTHENTICATED", "PROTOCOL_MISMATCH", "WRONG_CLUSTER"].includes(error.code)) {
             for (const each of this.#subscribers.values()) each.refused?.(error);
+          }
           if (error.code !== "TIMED_OUT") failures += 1;
           if (failures > 0) await sleep(clock, backoffMs(random, backoff, failures - 1), context);
         }

@@ -120,8 +120,9 @@ export function failureText(error: unknown, room: number = maxErrorChars): strin
     const errors = new Set([error]);
     for (const each of errors) {
       const { cause, errors: inner } = propertiesOf(each);
-      for (const next of [cause, ...Object.values(typeof inner === "object" ? { ...inner } : {})])
+      for (const next of [cause, ...Object.values(typeof inner === "object" ? { ...inner } : {})]) {
         if (next && errors.size < maxErrors) errors.add(next);
+      }
     }
     const parts = [...errors].map(describeError);
     // Shorten the longest parts, so that a long message does not hide its cause.

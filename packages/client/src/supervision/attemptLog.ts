@@ -115,8 +115,9 @@ export class AttemptLog {
     this.#last = { term: lease.term, verdict };
     if (this.#isWorking && !hasTimedOut) this.failures = 0;
     this.#isWorking = false;
-    if (verdict.kind === "failed")
+    if (verdict.kind === "failed") {
       this.#dueMs = clock.nowMs() + retryWaitMs(random, this.options, ++this.failures, maxRetryDelayMs);
+    }
     await withTimeout(clock, recordWaitMs, this.#record(lease, verdict));
   }
 
@@ -126,12 +127,14 @@ export class AttemptLog {
       let isDone = false;
       while (!isDone) isDone = await this.#recordEnd(lease, verdict, ttlMs);
     } catch (error) {
-      if (error instanceof InvariantError) this.#task.reportFailure(error, this.options.shard);
-      else
+      if (error instanceof InvariantError) {
+        this.#task.reportFailure(error, this.options.shard);
+      } else {
         this.#ports.logger.debug(
           { lease: lease.name, err: error },
           "Failed to record the end of an attempt.",
         );
+      }
     }
   }
 

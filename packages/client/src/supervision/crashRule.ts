@@ -146,8 +146,9 @@ async function remainingMs(
 export function describeWait({ reason, crashesInRow, untilMs }: Wait): string {
   const crashes = crashesInRow === 1 ? "a crash" : `${crashesInRow} crashes in a row`;
   const time = new Date(Math.ceil(untilMs / 1_000) * 1_000).toJSON()?.replace(".000Z", "Z");
-  if (reason === "delay")
+  if (reason === "delay") {
     return `waits until ${time} after ${crashes}, so that it does not start together with other work.`;
+  }
   const why =
     reason === "voter"
       ? "a voter is down and another crash would cost the quorum. This wait ends when that voter is back"

@@ -316,8 +316,9 @@ export class Supervisor implements TaskOwner {
     const [first] = unheard;
     const others = unheard.length > 1 ? ` and ${unheard.length - 1} more` : "";
     this.ports.logger.warn({ err: error }, "Recipes cannot use the cluster.");
-    if (first !== undefined)
+    if (first !== undefined) {
       this.ports.warn(failingCode, `The ${first.subject}${others} cannot work: ${errorText(error)}`);
+    }
   }
 }
 

@@ -224,8 +224,9 @@ export class SupervisedTask<Context = never> {
     using waiting = new AbortScope();
     // Racing the check against each timer would add a reaction to its promise each time, and so leak memory.
     const report = async (): Promise<void> => {
-      while ((await sleep(this.clock, reportAfterMs, waiting)) && !waiting.ended)
+      while ((await sleep(this.clock, reportAfterMs, waiting)) && !waiting.ended) {
         this.setWarning(waiting, new QuorateError("UNHEALTHY", "Its health check does not pass."));
+      }
     };
     void report();
     await health.until("healthy", signal);
@@ -245,8 +246,9 @@ export class SupervisedTask<Context = never> {
   /** Reports that work has stopped for good. */
   reportStop(error: unknown, context?: Context): void {
     this.#warnedMs.delete("stopped");
-    if (this.options.onError === undefined || error !== this.#failure?.error)
+    if (this.options.onError === undefined || error !== this.#failure?.error) {
       this.#report("stopped", `Work of the ${this.subject} has stopped`, error, context);
+    }
   }
 
   recentFailure(): string | undefined {
@@ -271,8 +273,9 @@ export class SupervisedTask<Context = never> {
         this.#attempts -= 1;
         untrack?.();
         this.#attemptEndMs = this.clock.nowMs();
-        if (this.#isClosing)
+        if (this.#isClosing) {
           void sleep(this.clock, recordWaitMs, this.#ended).then(() => this.#endIfCutOff());
+        }
       },
     };
   }
@@ -322,10 +325,15 @@ export class SupervisedTask<Context = never> {
     if (timeoutMs === Infinity) await within(whenAborted(this.#interrupted), signal);
     else if (timeoutMs > 0) await within(sleep(this.clock, timeoutMs, this.#interrupted), signal);
     this.interrupt();
-    if (await sleep(this.clock, abandonAfterMs, this.#ended))
+    if (await sleep(this.clock, abandonAfterMs, this.#ended)) {
       this.#supervisor.ports.logger.warn({}, `The ${this.subject} did not stop in time.`);
-    if (this.#attempts === 0 && this.clock.nowMs() - Math.max(startMs, this.#attemptEndMs) >= abandonAfterMs)
+    }
+    if (
+      this.#attempts === 0 &&
+      this.clock.nowMs() - Math.max(startMs, this.#attemptEndMs) >= abandonAfterMs
+    ) {
       this.#supervisor.markCutOff();
+    }
     this.end();
     this.#supervisor.forget(this as SupervisedTask<never>);
     release();

@@ -99,9 +99,9 @@ export class Connection {
     const { unsent } = this.ports.services.backend;
     this.#unsentBytes += bytes;
     // Responses to anonymous callers must not use up the bound that authenticated clients share.
-    if (this.#unsentBytes === 0 || this.owner === undefined || this.ports.socket.destroyed)
+    if (this.#unsentBytes === 0 || this.owner === undefined || this.ports.socket.destroyed) {
       unsent.forget(this);
-    else {
+    } else {
       unsent.track(this, this.#unsentBytes);
       unsent.startPolling();
     }

@@ -140,13 +140,16 @@ export class Exchange implements Call<Method> {
     const { clock, limits } = services.backend;
     const { method } = this.#channel;
     if (this.connection.calls.size > limits.maxRequestsPerConnection) throw etcdError("tooManyRequests");
-    if (!isStream(method))
+    if (!isStream(method)) {
       this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
+    }
     this.#handler = await services.open(method, this);
     const { guard } = this.#handler;
-    if (this.isEnded) this.#handler.close();
-    else if (guard !== undefined && !(attribute(guard) && this.#charge.moveTo(guard.account)))
+    if (this.isEnded) {
+      this.#handler.close();
+    } else if (guard !== undefined && !(attribute(guard) && this.#charge.moveTo(guard.account))) {
       throw etcdError("tooManyRequests");
+    }
     this.#received(0); // Applies the limit to the bytes that arrived earlier.
     if (!this.isEnded && this.#mayUpload()) this.#resumeUpload?.();
     return this.#handler;
@@ -225,8 +228,9 @@ export class Exchange implements Call<Method> {
   end(error?: unknown): void {
     if (this.isEnded) return;
     this.#error = error === undefined ? undefined : toEtcdError(error);
-    if (this.#error?.code === codes.internal && !(error instanceof EtcdError))
+    if (this.#error?.code === codes.internal && !(error instanceof EtcdError)) {
       this.connection.ports.services.backend.logger.error({ err: error }, "Failed to serve an etcd request.");
+    }
     this.#stop();
     this.#endIfWritten();
   }

@@ -55,9 +55,9 @@ export function serveHttp(
     respondError(response, new EtcdError(7, refusal.reason));
   } else if (url === "/metrics" && request.method === "GET") {
     serveMetrics(connection, request, response).catch(connection.failed);
-  } else if (url === "/version")
+  } else if (url === "/version") {
     respond(response, 200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, "0") });
-  else if (url === "/health") {
+  } else if (url === "/health") {
     // Liveness probes set this parameter, so that the lack of a leader does not cause the node to be restarted.
     const isLiveness = new URLSearchParams(query).get("serializable") === "true";
     const reason = isLiveness ? undefined : node.status().notReadyReason;
@@ -65,11 +65,13 @@ export function serveHttp(
   } else if (url === "/livez" || url === "/readyz") {
     const reason = url === "/livez" ? undefined : node.status().notReadyReason;
     respondText(response, reason === undefined ? 200 : 503, "text/plain", `${reason ?? "ok"}\n`);
-  } else if (path === undefined) respondError(response, new EtcdError(codes.notFound, "Not Found"));
-  else if (method === undefined)
+  } else if (path === undefined) {
+    respondError(response, new EtcdError(codes.notFound, "Not Found"));
+  } else if (method === undefined) {
     respondError(response, new EtcdError(codes.unimplemented, "Not Implemented"));
-  else if (request.method === "POST") serveMethod(connection, charge, method, request, body, response);
-  else {
+  } else if (request.method === "POST") {
+    serveMethod(connection, charge, method, request, body, response);
+  } else {
     response.setHeader("allow", "POST");
     respondError(response, new EtcdError(codes.unimplemented, "Method Not Allowed"), 405);
   }

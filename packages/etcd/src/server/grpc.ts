@@ -111,12 +111,15 @@ function route(connection: Connection, stream: ServerHttp2Stream, headers: Incom
   const method = methodsByPath.get(path);
   const unimplemented = (message: string): void =>
     finish(stream, new EtcdError(codes.unimplemented, message));
-  if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc"))
+  if (headers[":method"] !== "POST" || !type?.startsWith("application/grpc")) {
     serveGateway(connection, charge, stream, headers);
-  else if (method === undefined) unimplemented(`unknown method ${path}${adviceFor(path)}`);
-  else if (encoding !== "identity")
+  } else if (method === undefined) {
+    unimplemented(`unknown method ${path}${adviceFor(path)}`);
+  } else if (encoding !== "identity") {
     unimplemented(`grpc: Decompressor is not installed for grpc-encoding "${encoding}"`);
-  else serve(connection, charge, method, stream, headers);
+  } else {
+    serve(connection, charge, method, stream, headers);
+  }
 }
 
 function serveGateway(

@@ -213,8 +213,9 @@ export class EtcdListener {
     const { account } = guard;
     const { channels } = this.#budget.limits;
     if (owner === undefined && account.total("etcdConnections") >= channels) return false;
-    if (connection.account !== account && account.refusal("etcdConnections", channels) !== undefined)
+    if (connection.account !== account && account.refusal("etcdConnections", channels) !== undefined) {
       return false;
+    }
     owner?.release();
     const unprotect = this.#budget.protect(ports.socket);
     const stopListening = guard.onRevoked(() => {

@@ -19,8 +19,9 @@ export class Requests {
   readonly #changed = new Wakeup();
 
   add(chunk: Buffer): void {
-    if (this.#start + this.bytes + chunk.length > this.#buffer.length)
+    if (this.#start + this.bytes + chunk.length > this.#buffer.length) {
       this.#resize(2 * this.bytes + chunk.length);
+    }
     this.bytes += chunk.copy(this.#buffer, this.#start + this.bytes);
     this.#changed.wake();
   }
@@ -38,8 +39,9 @@ export class Requests {
 
   /** Yields each gRPC message together with its size on the wire. */
   async *messages(): AsyncGenerator<[Buffer, number]> {
-    for await (const message of this.#read(() => this.#takeMessage()))
+    for await (const message of this.#read(() => this.#takeMessage())) {
       yield [message, prefixBytes + message.length];
+    }
     if (this.bytes > 0) throw new EtcdError(codes.unknown, "unexpected EOF");
   }
 
@@ -60,11 +62,12 @@ export class Requests {
     if (this.bytes < prefixBytes) return undefined;
     const flag = this.#buffer[this.#start];
     const length = this.#buffer.readUInt32BE(this.#start + 1);
-    if (length > maxMessageBytes)
+    if (length > maxMessageBytes) {
       throw new EtcdError(
         codes.resourceExhausted,
         `grpc: received message larger than max (${length} vs. ${maxMessageBytes})`,
       );
+    }
     if (flag !== 0) throw new EtcdError(codes.internal, `grpc: received unexpected payload format ${flag}`);
     return this.bytes < prefixBytes + length ? undefined : this.#take(prefixBytes, length);
   }

@@ -210,8 +210,9 @@ function deleteOf(request: RequestOf<"DeleteRange">): TransactionOp {
 function compareOf(compare: Decoded<"Compare">): Compare {
   const { result, target } = compare;
   const { from, to } = rangeOf(compare);
-  if (result === "UNKNOWN" || target === "UNKNOWN")
+  if (result === "UNKNOWN" || target === "UNKNOWN") {
     throw new EtcdError(codes.invalidArgument, "A compare has an unknown target or result.");
+  }
   const subject = { key: from, operator: operators[result], ...(compare.range_end !== "" && { to }) };
   if (target === "VALUE") return { kind: "value", ...subject, value: compare.value };
   if (target === "LEASE") return { kind: "alias", ...subject, alias: compare.lease };
@@ -250,8 +251,9 @@ function validate(transaction: Transaction): boolean {
     if ("value" in part) bytes += part.value.length;
   }
   if (bytes > maxValueBytes) throw etcdError("tooLarge");
-  if (problem !== undefined)
+  if (problem !== undefined) {
     throw new EtcdError(codes.invalidArgument, `The request is invalid: ${problem}.`);
+  }
   return ops.every(({ kind }) => kind === "list" || kind === "transaction");
 }
 
@@ -297,11 +299,13 @@ function* responsesOf(
   for (const result of results) {
     if (result.kind !== "nested" && changesKeys(result)) progress.seen = progress.revision;
     const header = { revision: progress.seen };
-    if (result.kind === "listed")
+    if (result.kind === "listed") {
       responses.push({ response_range: { header, ...(yield* rangeResponse(result)) } });
-    if (result.kind === "put")
+    }
+    if (result.kind === "put") {
       responses.push({ response_put: { header, prev_kv: result.previous && keyValueOf(result.previous) } });
-    if (result.kind === "deleted")
+    }
+    if (result.kind === "deleted") {
       responses.push({
         response_delete_range: {
           header,
@@ -309,7 +313,8 @@ function* responsesOf(
           prev_kvs: result.previous?.map(keyValueOf) ?? [],
         },
       });
-    if (result.kind === "nested")
+    }
+    if (result.kind === "nested") {
       responses.push({
         response_txn: {
           header: {},
@@ -317,6 +322,7 @@ function* responsesOf(
           responses: yield* responsesOf(result.results, progress),
         },
       });
+    }
   }
   return responses;
 }

@@ -50,11 +50,13 @@ export async function timeToLive(
   await context.backend.catchUp();
   const lease = context.backend.lease(ID);
   const time = lease && (await context.leader.request({ kind: "sessionTime", session: lease.session }));
-  if (lease === undefined || time?.kind !== "sessionTime" || time.remainingMs < 0)
+  if (lease === undefined || time?.kind !== "sessionTime" || time.remainingMs < 0) {
     return { header: context.header(), ID, TTL: -1 };
+  }
   const keys = request.keys ? await context.step(() => lease.keys()) : [];
-  for (let at = 0; at <= keys.length; at += keysPerStep)
+  for (let at = 0; at <= keys.length; at += keysPerStep) {
     await context.step(() => context.authorize("sessionTime", keys.slice(at, at + keysPerStep).map(mayRead)));
+  }
   return {
     header: context.header(),
     ID,
@@ -126,8 +128,9 @@ export function keepAliveStream(context: Context, call: Call<"LeaseKeepAlive">):
         },
         (error) => call.end(error),
       );
-      if (inFlight >= maxKeepAlivesPerStream || shared.keepAlivesInFlight >= maxKeepAlivesPerNode)
+      if (inFlight >= maxKeepAlivesPerStream || shared.keepAlivesInFlight >= maxKeepAlivesPerNode) {
         await answered;
+      }
     },
     finish: () => void answered.then(() => call.end()),
     close() {},

@@ -90,10 +90,12 @@ export class Services {
     // A client does not resume a stream that fails here, so a stream waits during an election or a restart.
     const mayWait = isStream(method) && (node.isCurrent || !node.hasCaughtUp);
     if (call.requiresLeader && !mayWait && node.status().leader === undefined) throw etcdError("noLeader");
-    if (method === "Check")
+    if (method === "Check") {
       return unary(call, (request) => health(this.backend, request as RequestOf<"Check">));
-    if (method === "Authenticate")
+    }
+    if (method === "Authenticate") {
       return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
+    }
     if (this.isPublic(method, caller)) return unary(call, () => anonymousMemberList(this.backend));
     // Before its first catch-up, a restarted node would go back in time. A new store must reach revision 1, because
     // clients treat revision 0 as "no revision".
@@ -106,7 +108,7 @@ export class Services {
       });
     }
     const guard = await this.#guardOf(caller);
-    if (guard === undefined)
+    if (guard === undefined) {
       throw etcdError(
         caller.kind === "token"
           ? "invalidToken"
@@ -114,6 +116,7 @@ export class Services {
             ? "noUser"
             : "permissionDenied",
       );
+    }
     if (this.#isClosed) throw etcdError("stopped");
     if (wouldMissChanges()) throw this.#refuseWatch(call, openedMs);
     const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
@@ -199,8 +202,9 @@ function isAuthEnabled(backend: Backend, caller: Caller): boolean {
 
 function handlerOf(method: Method, context: Context, call: Call<Method>): Handler<Method> {
   if (method === "Watch") return new WatchStream(context, call as Call<"Watch">) as Handler<Method>;
-  if (method === "LeaseKeepAlive")
+  if (method === "LeaseKeepAlive") {
     return keepAliveStream(context, call as Call<"LeaseKeepAlive">) as Handler<Method>;
+  }
   const serve = unaryMethods[method as keyof typeof unaryMethods] as Unary<Method>;
   return unary(call, (request) => serve(context, request, call.caller));
 }

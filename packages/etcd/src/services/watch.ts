@@ -97,18 +97,22 @@ export class WatchStream implements Handler<"Watch"> {
     const range = rangeOf({ key, range_end });
     const refuse = (cancel_reason: string): void =>
       this.#send({ watch_id: noWatch, created: true, canceled: true, cancel_reason });
-    if (!(await this.#context.permits("watch", [mayRead(range)])))
+    if (!(await this.#context.permits("watch", [mayRead(range)]))) {
       return refuse(`rpc error: code = PermissionDenied desc = ${etcdError("permissionDenied").message}`);
+    }
     if (this.#call.isEnded) return;
-    if (range_end !== "" && range_end !== "\0" && key >= range_end)
+    if (range_end !== "" && range_end !== "\0" && key >= range_end) {
       return refuse("mvcc: watcher range is empty");
-    if (chosen !== 0n && this.#isTaken(chosen))
+    }
+    if (chosen !== 0n && this.#isTaken(chosen)) {
       return refuse("mvcc: duplicate watch ID provided on the WatchStream");
+    }
     if (
       this.#watches.size >= backend.limits.maxWatchesPerConnection ||
       guard.account.refusal("watches") !== undefined
-    )
+    ) {
       return refuse(etcdError("tooManyRequests").message);
+    }
     while (chosen === 0n && this.#isTaken(this.#nextId)) this.#nextId += 1n;
     const id = chosen === 0n ? this.#nextId++ : chosen;
     const noPut = filters.includes("NOPUT");
@@ -152,8 +156,9 @@ export class WatchStream implements Handler<"Watch"> {
 
   #cancel(id: bigint): void {
     this.#watches.get(idKey(id))?.source.remove();
-    if (this.#watches.delete(idKey(id)) || this.#compacted.delete(idKey(id)))
+    if (this.#watches.delete(idKey(id)) || this.#compacted.delete(idKey(id))) {
       this.#send({ watch_id: id, canceled: true });
+    }
   }
 
   /** A large revision also waits for the node's memory, because many streams may receive it at the same time. */
@@ -180,9 +185,11 @@ export class WatchStream implements Handler<"Watch"> {
     }
     if (more || watch.partsBytes > 0) watch.partsBytes += bytes;
     const { maxBytes } = this.#context.shared.largeReads;
-    if (watch.partsBytes > maxBytes)
+    if (watch.partsBytes > maxBytes) {
       this.#endCompacted(watch, revision, `The events of revision ${revision} exceed ${maxBytes} bytes.`);
-    else if (!more) this.#sendRevision(watch, revision);
+    } else if (!more) {
+      this.#sendRevision(watch, revision);
+    }
   }
 
   /**
@@ -230,8 +237,9 @@ export class WatchStream implements Handler<"Watch"> {
     const { watches, clock } = this.#context.backend;
     const revision = watches.deliveredRevision(this.#context.guard.account);
     if ([...this.#watches.values()].every((watch) => this.#isAt(watch, revision))) {
-      for (; (this.#progressDue[0] ?? Infinity) <= revision; this.#progressDue.shift())
+      for (; (this.#progressDue[0] ?? Infinity) <= revision; this.#progressDue.shift()) {
         this.#send({ watch_id: noWatch }, revision);
+      }
     }
     if (this.#progressDue.length === 0) return;
     // Increase the delay with each retry, because a watch that starts at a future revision can postpone the response
@@ -252,8 +260,9 @@ export class WatchStream implements Handler<"Watch"> {
   *#notifyIdle(): Steps {
     for (const watch of this.#watches.values()) {
       const revision = this.#context.backend.watches.deliveredRevision(this.#context.guard.account);
-      if (watch.notifies && watch.isIdle && this.#isAt(watch, revision) && this.#call.awaitRoom())
+      if (watch.notifies && watch.isIdle && this.#isAt(watch, revision) && this.#call.awaitRoom()) {
         this.#send({ watch_id: watch.id }, revision);
+      }
       watch.isIdle = true;
       yield;
     }

@@ -75,8 +75,9 @@ export function emptyMessage(name: MessageName): Fields {
 
 /** Stores a decoded value. Setting one field of a `oneof` clears the other fields of that `oneof`. */
 export function setField(name: MessageName, message: Fields, field: Field, value: unknown): void {
-  if (field.label === "oneof")
+  if (field.label === "oneof") {
     for (const other of fieldsOf[name]) if (other.label === "oneof") message[other.name] = other.absent;
+  }
   if (field.label === "repeated") (message[field.name] as unknown[]).push(value);
   else message[field.name] = value;
 }

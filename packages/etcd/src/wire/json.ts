@@ -71,8 +71,13 @@ function readScalar(field: Field, value: unknown): unknown {
     const text = value.replace(/[\r\n]+/g, "");
     const bytes = Buffer.from(text, "base64");
     // Validate the text here, because the base64 decoder of Node.js silently skips invalid characters.
-    if (text.length % 4 !== 0 || bytes.length !== Buffer.byteLength(text, "base64") || /[^\w+/=-]/.test(text))
+    if (
+      text.length % 4 !== 0 ||
+      bytes.length !== Buffer.byteLength(text, "base64") ||
+      /[^\w+/=-]/.test(text)
+    ) {
       return undefined;
+    }
     return kind === "key" ? bytes.toString("latin1") : bytes;
   }
   const digits = /^#?(-?\d{1,20})$/.exec(value)?.[1];
@@ -163,8 +168,9 @@ export class JsonSplitter {
 
   #stateAfter(char: string): "structure" | "number" | "string" {
     if (char <= " ") return "structure";
-    if (this.#depth === 0 && char !== "{")
+    if (this.#depth === 0 && char !== "{") {
       throw new EtcdError(codes.invalidArgument, "a request must be a JSON object");
+    }
     if (char === "{" || char === "[") this.#depth += 1;
     else if (char === "}" || char === "]") this.#depth -= 1;
     this.#tokens += 1;

@@ -76,15 +76,17 @@ function read(name: MessageName, bytes: Uint8Array, depth: number, used: { field
 function readScalar(reader: Reader, field: Field): unknown {
   const { kind } = field;
   if (kind === "bytes") return reader.bytes();
-  if (kind === "key" || kind === "string")
+  if (kind === "key" || kind === "string") {
     return (reader.bytes() as Buffer).toString(kind === "key" ? "latin1" : "utf8");
+  }
   // Decode the integer here instead of calling `reader.int64`. That method loses precision without the optional `long`
   // package, and protobufjs cannot load that package in a bundle.
   const start = reader.pos;
   if (reader.skip().pos - start > 10) throw new Error("integer overflow");
   let value = 0n;
-  for (let at = reader.pos - 1; at >= start; at -= 1)
+  for (let at = reader.pos - 1; at >= start; at -= 1) {
     value = (value << 7n) | BigInt((reader.buf[at] as number) & 0x7f);
+  }
   if (kind === "bool") return value !== 0n;
   return integerOf(
     field,

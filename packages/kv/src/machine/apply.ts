@@ -133,8 +133,9 @@ export function* applyInSteps(state: StoreState, entry: AppliedEntry): Steps<App
 
 function* runCommand(context: ApplyContext, command: Command): Steps<CommandResult> {
   // The fence comes first, because any other condition is irrelevant to a client that has lost its lease.
-  if ("fence" in command && command.fence !== undefined && !holdsLease(context.state, command.fence))
+  if ("fence" in command && command.fence !== undefined && !holdsLease(context.state, command.fence)) {
     return { kind: "staleFence", term: currentTermOf(context.state, command.fence.name) };
+  }
   const { bytes, access } = context.state;
   const keyBytes = sharedKeyBytes(context.state);
   let result: CommandResult | undefined;

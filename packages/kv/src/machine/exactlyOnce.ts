@@ -69,8 +69,9 @@ export function areResponsesFull(context: ApplyContext): boolean {
   let bytes = state.responseBytes;
   if (bytes < limit) return false;
   // The reserves of many sessions can take a user above its share. That must not make other users wait.
-  for (const user of state.access.users.values())
+  for (const user of state.access.users.values()) {
     if (isLimited(user)) bytes -= Math.max(0, heldBy(state, "responseBytes", user.id) - limit * userShare);
+  }
   return bytes >= limit;
 }
 
@@ -129,11 +130,13 @@ function raiseAcknowledged(state: StoreState, session: SessionState, ackedBelow:
   const { responses } = session;
   if (ackedBelow <= session.ackedBelow) return;
   if (ackedBelow - session.ackedBelow <= responses.size) {
-    for (let sequence = session.ackedBelow; sequence < ackedBelow; sequence += 1)
+    for (let sequence = session.ackedBelow; sequence < ackedBelow; sequence += 1) {
       dropResponse(state, session, sequence);
+    }
   } else {
-    for (const sequence of responses.keys())
+    for (const sequence of responses.keys()) {
       if (sequence < ackedBelow) dropResponse(state, session, sequence);
+    }
   }
   session.ackedBelow = ackedBelow;
   if (responses.size === 0) session.lastSequence = 0;

@@ -23,8 +23,9 @@ export function admitWrites(
   );
   const limit = limitOf(state, "headroomBytes") * share;
   const held = (accounts.get(user) ?? 0) + growth;
-  if (usedHeadroom(state) + growth > limit || (isLimited && held > limit * userShare))
+  if (usedHeadroom(state) + growth > limit || (isLimited && held > limit * userShare)) {
     return quotaExceeded(context, growth);
+  }
   accounts.set(user, held);
   return undefined;
 }

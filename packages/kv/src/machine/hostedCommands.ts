@@ -71,11 +71,12 @@ export function hostedMachine({ machines }: StoreState, name: string): HostedMac
 export function machineProblem(state: StoreState, name: string, version: number): Notice | undefined {
   const machine = state.machines.get(name);
   const needed = Math.max(version, machine?.version ?? 1);
-  if ((state.machineCode.get(name)?.version ?? 0) < needed)
+  if ((state.machineCode.get(name)?.version ?? 0) < needed) {
     return notice(
       "MACHINE_MISSING",
       `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that version in its "machines" option.`,
     );
+  }
   if (machine?.failure === undefined) return undefined;
   return notice(
     "MACHINE_HALTED",

@@ -152,8 +152,9 @@ export function machineSizes(
 
 /** Splits an image into pieces of at most `maxBytes`. */
 export function* piecesOf({ pieces }: Image, maxBytes: number): Iterable<Uint8Array> {
-  for (const piece of pieces)
+  for (const piece of pieces) {
     for (let at = 0; at < piece.length; at += maxBytes) yield piece.subarray(at, at + maxBytes);
+  }
 }
 
 export function bytesIn({ pieces }: Pick<Image, "pieces">): number {

@@ -113,8 +113,9 @@ export function dropAll(context: ApplyContext, gone: readonly Acquisition[], end
       continue;
     }
     removeFromSession(context, acquisition);
-    for (const name of acquisition.names)
+    for (const name of acquisition.names) {
       waiters.set(name, (waiters.get(name) ?? new Set()).add(acquisition));
+    }
   }
   for (const [name, ofName] of waiters) dequeue(context, leaseOf(context.state, name), ofName);
 }
@@ -175,8 +176,9 @@ export function canGrant(state: Pick<StoreState, "leases" | "graceMs">, waiter: 
 }
 
 function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState): void {
-  if (first !== undefined && term !== context.revision && canGrant(context.state, first))
+  if (first !== undefined && term !== context.revision && canGrant(context.state, first)) {
     grantTo(context, first);
+  }
 }
 
 /**

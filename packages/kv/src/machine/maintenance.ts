@@ -28,8 +28,9 @@ export const maintenanceHandlers: Handlers<"startRevision" | "compact" | "raiseR
  */
 function compact(state: StoreState, revision: number): CommandResult {
   if (revision > state.revision) return rejected("futureRevision", state.revision);
-  if (revision <= state.compactRevision)
+  if (revision <= state.compactRevision) {
     return rejected("compacted", Math.max(state.compactRevision, state.history.oldestRevision));
+  }
   state.compactRevision = revision;
   // Keep the changes of `revision` itself, because a watch that starts at that revision needs them.
   compactThrough(state.history, revision - 1);

@@ -302,8 +302,9 @@ function updateLine(queue: QueueState, message: Message, sign: 1 | -1): void {
   if (previous !== undefined && byFailures(previous, message) === 0) return;
   update(queue.firstRetries, message, undefined, sign);
   const next = queue.retries.nextHigherKey(message);
-  if (next !== undefined && byFailures(next, message) === 0)
+  if (next !== undefined && byFailures(next, message) === 0) {
     update(queue.firstRetries, next, undefined, -sign);
+  }
 }
 
 /** Returns the message whose turn it is among those with the ordering key of `message`, if it has a key. */

@@ -114,8 +114,9 @@ function* select(
   for (const pair of candidates(view, read, revision, page)) {
     meter.visits +=
       pair === undefined ? 1 : visitsFor(pair.key.length + (read.sortBy === "value" ? pair.value.length : 0));
-    if (pair !== undefined && pair.modRevision <= revision && isLatest(view, pair) && passes(read, pair))
+    if (pair !== undefined && pair.modRevision <= revision && isLatest(view, pair) && passes(read, pair)) {
       page.add(pair);
+    }
     if (meter.visits < pauseAt) continue;
     pauseAt = meter.visits + visitsPerStep;
     yield;
@@ -141,8 +142,9 @@ function* candidates(
     yield pair;
     if (page.range !== range) break;
   }
-  for (const [key, pair] of view.pending ?? [])
+  for (const [key, pair] of view.pending ?? []) {
     if (pair !== undefined && isInRange(key, page.range)) yield pair;
+  }
   for (const change of changesAfter(view.history, revision)) {
     const before = isInRange(change.key, page.range) ? change.before : undefined;
     yield before !== undefined && before.modRevision <= revision ? before : undefined;
@@ -186,8 +188,9 @@ class PageCandidates {
       this.#bytes -= this.#bytesOf(last);
       last = pairs.maxKey() as PairRecord;
     }
-    if (read.sortBy === undefined)
+    if (read.sortBy === undefined) {
       this.range = read.reverse ? { ...this.range, from: last.key } : { ...this.range, to: last.key };
+    }
   }
 
   #overflows(count: number, bytes: number): boolean {

@@ -132,8 +132,9 @@ const visitsPerNumber = 16;
 
 export function* runTransaction(context: ApplyContext, transaction: Transaction): Steps<CommandResult> {
   const { state, sender } = context;
-  if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached))
+  if (sender === undefined && allOps(transaction).some((op) => op.kind === "put" && op.attached)) {
     return noSession;
+  }
   const plan = createPlan(state, sender?.session);
   const result = yield* planTransaction(plan, transaction);
   if (result.kind !== "transacted") return result;
@@ -185,8 +186,9 @@ function* planTransaction(plan: Plan, transaction: Transaction): Steps<CommandRe
   plan.refusal = refusalOf(plan);
   // As in etcd, an error of any put takes precedence over an error of a read.
   for (const op of plan.ops) if (op.kind === "put") plan.refusal ??= putRejection(state, op);
-  for (const op of plan.ops)
+  for (const op of plan.ops) {
     if (op.kind === "list") plan.refusal ??= revisionRejection(state, op.revision ?? state.revision);
+  }
   const results = yield* planBranch(plan, branch);
   return (
     refusalOf(plan) ?? { kind: "transacted", revision: state.revision, succeeded: branch.succeeded, results }
@@ -200,14 +202,16 @@ function* planTransaction(plan: Plan, transaction: Transaction): Steps<CommandRe
 function refusalOf(plan: Plan): CommandResult | undefined {
   if (plan.refusal !== undefined) return plan.refusal;
   if (plan.visits > maxTransactionVisits) return tooManyVisits;
-  if (plan.readBytes > maxValueBytes || plan.responseBytes > maxTransactionResponseBytes)
+  if (plan.readBytes > maxValueBytes || plan.responseBytes > maxTransactionResponseBytes) {
     return readsTooLarge;
+  }
   return plan.deletes > maxRangeDeletes ? deletesTooLarge : undefined;
 }
 
 function putRejection(state: StoreState, op: OpOf<"put">): CommandResult | undefined {
-  if ((op.keepValue || op.keepSession) && !state.pairs.has(op.key))
+  if ((op.keepValue || op.keepSession) && !state.pairs.has(op.key)) {
     return rejected("keyNotFound", state.revision);
+  }
   return op.alias === undefined || state.aliases.has(op.alias)
     ? undefined
     : rejected("aliasNotFound", state.revision);
@@ -263,18 +267,21 @@ function holdsFor(
   pair: PairRecord | undefined,
 ): boolean {
   if (compare.kind === "alias") return isOrdered(Number(aliasOf(pair) - compare.alias), compare.operator);
-  if (compare.kind !== "value")
+  if (compare.kind !== "value") {
     return isOrdered((pair?.[compare.kind] ?? 0) - compare.number, compare.operator);
+  }
   const { value, format, operator } = compare;
-  if (pair === undefined)
+  if (pair === undefined) {
     return number === undefined ? format !== undefined && operator === "!=" : isOrdered(-number, operator);
+  }
   if (number !== undefined) {
     const stored = numberIn(bytesOfValue(pair));
     if (stored !== undefined) return isOrdered(stored - number, operator);
     return refuseCompare(plan, pair, `with the number ${number}, because its value is not a number`);
   }
-  if (format === "text" && isOrdering(operator) && pair.format === "json")
+  if (format === "text" && isOrdering(operator) && pair.format === "json") {
     return refuseCompare(plan, pair, `with a string using ${operator}, because its value is JSON`);
+  }
   return isOrdered(byteOrder(pair.value, value), operator);
 }
 
@@ -376,10 +383,11 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   // does not bound it.
   if (op.keepValue) plan.visits += visitsFor(value.length);
   addWrite(plan, { key, before, put: { value, format, session: sessionOf(plan, op, before), expiry } });
-  if (!op.sequential)
+  if (!op.sequential) {
     return op.previous && before
       ? { kind: "put", previous: returned(plan, pairOf(before)) }
       : { kind: "put" };
+  }
   if (before !== undefined) plan.refusal = sequenceKeyInUse;
   plan.sequenceKeys.set(key, true);
   plan.responseBytes += key.length;
@@ -417,8 +425,9 @@ function planIncrement(plan: Plan, { key, by, ttlMs }: OpOf<"increment">): Trans
 function* planDelete(plan: Plan, op: OpOf<"delete" | "deleteRange">): Steps<TransactionOpResult> {
   const isRange = op.kind === "deleteRange";
   const [created] = plan.sequenceKeys.getPairOrNextHigher(isRange ? op.range.from : op.key) ?? [];
-  if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key))
+  if (created !== undefined && (isRange ? isInRange(created, op.range) : created === op.key)) {
     plan.refusal = sequenceKeyDeleted;
+  }
   const sparesRecipes = isRange && spansRecipes(op.range);
   const deleted: PairRecord[] = [];
   for (const before of isRange ? plan.state.pairs.records(op.range) : [plan.state.pairs.record(op.key)]) {

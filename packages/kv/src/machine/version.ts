@@ -21,8 +21,9 @@ export function raiseVersion(
 
 /** Throws `UnsupportedVersionError` if this release does not support the version. */
 export function setVersion(state: StoreState, required: RequiredVersion): void {
-  if (required.version > state.supportedVersion)
+  if (required.version > state.supportedVersion) {
     throw new UnsupportedVersionError(unsupportedVersion(required, state.supportedVersion));
+  }
   state.version = required.version;
   state.release = required.release;
 }

@@ -91,7 +91,8 @@ export function followingQuota(limits: ServerLimits, store: { readonly limits: S
   const factor = (): number =>
     Math.min(maxBufferFactor, Math.max(1, store.limits.quotaBytes / defaultStoreLimits.quotaBytes));
   const following = { ...limits };
-  for (const name of bufferLimits)
+  for (const name of bufferLimits) {
     Object.defineProperty(following, name, { get: () => Math.floor(limits[name] * factor()) });
+  }
   return following;
 }

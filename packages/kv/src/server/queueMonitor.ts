@@ -32,8 +32,9 @@ export class QueueMonitor {
     const { command, origin, timeMs = 0 } = proposal;
     if (Math.abs(timeMs - this.#sweptMs) > minuteMs) {
       this.#sweptMs = timeMs;
-      for (const name of this.#byName.keysArray())
+      for (const name of this.#byName.keysArray()) {
         if (!this.#isInUse(name, timeMs)) this.#byName.delete(name);
+      }
     }
     for (const [name, reason] of queues) {
       const known = this.#byName.get(name);
@@ -45,13 +46,16 @@ export class QueueMonitor {
         mayBePaused: true,
         resumedMs: 0,
       };
-      if (known === undefined && this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues)
+      if (known === undefined && this.#byName.size < this.#store.queues.byName.size + maxEmptyQueues) {
         this.#byName.set(name, activity);
+      }
       if (reason !== "") activity.lastError = reason;
-      if (("visibilityTimeoutMs" in command || "answer" in command) && "session" in origin)
+      if (("visibilityTimeoutMs" in command || "answer" in command) && "session" in origin) {
         activity.seenMs.set(origin.session, timeMs);
-      if (command.kind === "settleMessage" && command.answer === "ack")
+      }
+      if (command.kind === "settleMessage" && command.answer === "ack") {
         [activity.acked, activity.ackedMs] = [ackedAt(activity, timeMs) + 1, timeMs];
+      }
       if (command.kind !== "pauseQueue") continue;
       if (activity.mayBePaused && !command.isPaused) activity.resumedMs = timeMs;
       activity.mayBePaused = command.isPaused;
@@ -114,8 +118,9 @@ export class QueueMonitor {
   /** Also forgets the sessions that are no longer workers. */
   #workers(name: ByteString, nowMs: number): number {
     const seenMs = this.#byName.get(name)?.seenMs;
-    for (const [session, atMs] of seenMs ?? [])
+    for (const [session, atMs] of seenMs ?? []) {
       if (nowMs - atMs > minuteMs || !this.#store.sessions.has(session)) seenMs?.delete(session);
+    }
     return seenMs?.size ?? 0;
   }
 }

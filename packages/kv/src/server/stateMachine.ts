@@ -88,8 +88,9 @@ export function createMachineHost(
     if (result.kind === "machineResult" || result.kind === "nothing") features.check();
     queues.applied(applied);
     const command = applied.proposal?.command;
-    if (command?.kind === "machineCommand" || command?.kind === "machineImage")
+    if (command?.kind === "machineCommand" || command?.kind === "machineImage") {
       runs.get(command.name)?.wake();
+    }
     observers.applied(applied, entry);
     return result;
   };
@@ -179,8 +180,9 @@ function validateEntry({ version }: StoreState, data: Uint8Array): string | unde
   for (const proposal of decodeBatch(data) ?? [data]) {
     const decoded = decodeProposal(proposal);
     if (decoded.kind === "malformed") return decoded.reason;
-    if (decoded.version > version)
+    if (decoded.version > version) {
       return `The command needs cluster version ${decoded.version}, not ${version}.`;
+    }
   }
   return undefined;
 }

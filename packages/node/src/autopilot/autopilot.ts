@@ -147,8 +147,9 @@ export class Autopilot {
     if (autopilot === undefined) return;
     const status = node.status();
     const bootCount = bootCountOf(status, id);
-    if (isJoint(configuration) || status.commitIndex < status.configurationIndex || bootCount === undefined)
+    if (isJoint(configuration) || status.commitIndex < status.configurationIndex || bootCount === undefined) {
       throw postponed("The leader cannot record the stop yet.");
+    }
     let current = { index: status.configurationIndex, configuration };
     if (!isStopping(configuration, id, bootCount)) {
       this.#quietChecks = 0;
@@ -174,8 +175,9 @@ export class Autopilot {
     if (changes.length > 0) {
       await node.changeMembers(changes, { ifIndex: current.index });
       logger.info({ changes }, "A stopping voter handed its vote to a spare.");
-    } else if (this.#shouldAwaitSpare(id, autopilot))
+    } else if (this.#shouldAwaitSpare(id, autopilot)) {
       throw postponed("The cluster needs the vote of the stopping member until a spare has caught up.");
+    }
   }
 
   /** Returns true if the cluster would lose its quorum without this voter, and if a spare may soon take over. */
@@ -209,16 +211,17 @@ export class Autopilot {
     const retry = (error: unknown): void =>
       logger.debug({ changes, err: error }, "Autopilot will retry a membership change.");
     // A leader that demoted itself would leave the cluster without a leader for an election timeout.
-    if (configuration.voters.length > 1 && changes.some((one) => "id" in one && one.id === status.member))
+    if (configuration.voters.length > 1 && changes.some((one) => "id" in one && one.id === status.member)) {
       node.transferLeadership().catch(retry);
-    else {
+    } else {
       const removed = status.peers.find(({ member }) =>
         changes.some((one) => one.kind === "remove" && one.id === member),
       );
       node.changeMembers(changes, { ifIndex: configurationIndex }).then(() => {
         logger.info({ changes }, "Autopilot changed the membership.");
-        if (removed !== undefined && !view.healthOf(removed.member).isStopping)
+        if (removed !== undefined && !view.healthOf(removed.member).isStopping) {
           this.evictions.record({ id: removed.member, address: removed.address }, autopilot.deadAfterMs);
+        }
       }, retry);
     }
   }
@@ -278,7 +281,7 @@ export class Autopilot {
       leader,
       healthOf: (id) => {
         const hasAnnounced = isStopping(configuration, id, bootCountOf(status, id));
-        if (id === leader)
+        if (id === leader) {
           return {
             unreachableMs: 0,
             stalledMs: 0,
@@ -287,6 +290,7 @@ export class Autopilot {
             isVolatile: own.isVolatile === true,
             rank: rankOf(id, own),
           };
+        }
         const peer = peers.find(({ member }) => member === id);
         const { unreachableMs = 0, stalledMs = 0, healthyMs = 0 } = this.#samples.get(id) ?? {};
         return {
@@ -307,8 +311,9 @@ export class Autopilot {
 export function peersWarning(ports: AutopilotPorts, options: LeaderOptions): string | undefined {
   const { configuredPeers, mayBootstrap } = options;
   const { configuration } = ports.node.status();
-  if (configuration === undefined || (!mayBootstrap && Object.keys(configuredPeers).length <= 1))
+  if (configuration === undefined || (!mayBootstrap && Object.keys(configuredPeers).length <= 1)) {
     return undefined;
+  }
   const voters = configuration.voters.map(({ id }) => nodeIdOf(id));
   const named = voters.filter((id) => Object.hasOwn(configuredPeers, id));
   if (2 * named.length > voters.length) return undefined;

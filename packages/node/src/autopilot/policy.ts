@@ -109,13 +109,15 @@ export function nextChanges(view: ClusterView, settings: AutopilotSettings): rea
   const mayDemote = learners.length < maxLearners;
   if (failed !== undefined && voters.length > target && mayDemote) return [{ kind: "demote", id: failed.id }];
   const spare = bestSpare(view, isStable);
-  if (failed !== undefined && spare !== undefined && voters.length >= target)
+  if (failed !== undefined && spare !== undefined && voters.length >= target) {
     return [{ kind: "swap", id: failed.id, by: spare.id }];
+  }
   const stopped = voters.find(hasStopped);
   if (stopped !== undefined && voters.length >= target) return handOverChanges(view, stopped.id, isStable);
   const wanted = voters.length < target ? spare : bestSpare(view, (one) => isStable(one) && isPinned(one));
-  if (wanted !== undefined && plannedVoters(configuration) < maxVoters)
+  if (wanted !== undefined && plannedVoters(configuration) < maxVoters) {
     return [{ kind: "promote", id: wanted.id }];
+  }
 
   // The remaining steps are optional, so they wait until every voter is healthy.
   if (!voters.every(isStable)) return [];
@@ -157,8 +159,9 @@ export function handOverChanges(
   isUsable: (spare: Member) => boolean,
 ): readonly ConfigurationChange[] {
   const { configuration } = view;
-  if (!configuration.voters.some((voter) => voter.id === id) || pinOf(configuration, id) === "voter")
+  if (!configuration.voters.some((voter) => voter.id === id) || pinOf(configuration, id) === "voter") {
     return [];
+  }
   const spare = bestSpare(view, (one) => {
     const { isStopping, isVolatile } = view.healthOf(one.id);
     // If the whole cluster is stopping, votes on nodes without disks would be lost.
@@ -206,19 +209,21 @@ export function admit(
     if (former.some(({ id }) => healthOf(id).unreachableMs < replaceAfterMs)) return "idInUse";
   }
   if (change.kind !== "add" || maxSpares === undefined) return [change];
-  if (!votes)
+  if (!votes) {
     return [
       change,
       { kind: "setDirectives", directives: record(directives, { kind: "demote", id: member.id }) },
     ];
+  }
   const pin = pinOf(configuration, member.id);
   const spares = sparesOf(configuration).filter(({ id }) => healthOf(id).stalledMs < deadAfterMs);
   const stopped = spares.filter(({ id }) => healthOf(id).unreachableMs > 0);
   // During a scale-down, the next voter that stops needs a spare long before the stopped spares count as dead.
   const isUrgent = spares.every((one) => stopped.includes(one) || healthOf(one.id).isStopping);
   const spare = { ...change, promotes: false };
-  if (learners.length >= maxLearners)
+  if (learners.length >= maxLearners) {
     return isUrgent && stopped[0] !== undefined ? [{ kind: "remove", id: stopped[0].id }, spare] : [];
+  }
   const limit = pin === "voter" ? maxVoters : targetVoters(view);
   if (pin !== "learner" && plannedVoters(configuration) < limit) return [change];
   const isWanted = pin !== undefined || healthOf(member.id).rank > 0 || spares.length < maxSpares;
@@ -253,8 +258,9 @@ export function commandChanges(
 }
 
 function record(directives: Directives, command: Command): Directives {
-  if (command.kind === "setTargetVoters")
+  if (command.kind === "setTargetVoters") {
     return { ...directives, targetVoters: command.count, pinnedVoters: [] };
+  }
   const { kind, id } = command;
   if (kind === "move" || kind === "leave") return directives;
   return {

@@ -36,8 +36,9 @@ export class QuorumRisk {
     const target = !this.#ports.hasPeers && isSingleNode(status) ? 1 : targetVoters(status);
     // An operator who chose a target of one or two knows that no voter may fail.
     if (missing.length === 0 && voters.length >= target) return undefined;
-    if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id))))
+    if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id)))) {
       return undefined;
+    }
     // To a leader whose own link is saturated, healthy followers look slow. Its other warning has the remedy.
     const remedy = status.warnings.some(({ code }) => code === "NOT_CURRENT")
       ? ""

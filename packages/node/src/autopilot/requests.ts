@@ -97,12 +97,14 @@ async function change(
   { changes, ifIndex }: Extract<MemberRequest, { kind: "changeMembers" }>,
   autopilot: Decisions,
 ): Promise<void> {
-  if (changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave"))
+  if (changes.some(({ kind }) => kind === "remove" || kind === "demote" || kind === "leave")) {
     await autopilot.confirmPeers();
+  }
   const configuration = configurationOf(node);
   const [first] = changes;
-  if (first?.kind === "handOver" && changes.length === 1)
+  if (first?.kind === "handOver" && changes.length === 1) {
     return autopilot.handOver(configuration, memberNamed(configuration, first.member));
+  }
   const commands = changes.map((one): Command => {
     if (one.kind === "handOver") throw invalidArgument("handOver cannot be combined with other changes");
     if (one.kind === "setTargetVoters") {

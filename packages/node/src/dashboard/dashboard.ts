@@ -60,8 +60,9 @@ export class Dashboard {
 
   async status(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const atMs = this.#sources.clock.nowMs();
-    if (this.#round === undefined || atMs - this.#round.atMs > statusIntervalMs)
+    if (this.#round === undefined || atMs - this.#round.atMs > statusIntervalMs) {
       this.#round = { atMs, status: this.#sources.status({ timeoutMs: statusTimeoutMs }) };
+    }
     return this.#round.status.then(
       (cluster) =>
         this.#render(
@@ -139,19 +140,23 @@ export class Dashboard {
 
   control({ query, signal }: HttpRequest, guard: Guard): HttpResponse {
     const supervision = processSupervision();
-    if (supervision === undefined)
+    if (supervision === undefined) {
       return text(404, 'The dashboard can control only processes that were started by "quorate cluster".');
+    }
     const states = supervision.states();
     const node = query.get("node") ?? "";
     const action = processActions.find((each) => each === query.get("action"));
     if (action === undefined || !Object.hasOwn(states, node)) return text(400, "Unknown node or action.");
-    if (states[node]?.phase === "failed")
+    if (states[node]?.phase === "failed") {
       return text(409, 'This node has failed. See the output of "quorate cluster".');
-    if (action === "pause" && process.platform === "win32")
+    }
+    if (action === "pause" && process.platform === "win32") {
       return text(409, "Windows cannot pause a process.");
+    }
     const isLast = !Object.entries(states).some(([id, { phase }]) => id !== node && phase === "running");
-    if (isLast && (action === "kill" || action === "pause"))
+    if (isLast && (action === "kill" || action === "pause")) {
       return text(409, "One node must keep running to serve the dashboard.");
+    }
     this.#sources.server.access.audit.record(guard.actor, `${action}Process`, { node }, "requested");
     // Run the action only after the request has ended, because the action may kill or pause this node.
     onAbort(signal, () => supervision.control(node, action));
@@ -184,8 +189,9 @@ export class Dashboard {
     action: (cluster: Cluster) => Promise<unknown>,
   ): Promise<HttpResponse> {
     const user = guard.principal?.user;
-    if (this.#actions.filter((each) => each === user).length >= maxActions)
+    if (this.#actions.filter((each) => each === user).length >= maxActions) {
       return text(503, "Too many actions are in progress. Try again.");
+    }
     const cluster = this.#sources.local.clientFor(caller);
     this.#actions.push(user);
     try {

@@ -130,8 +130,9 @@ export const keysView: View<KeyRow | FolderRow> = {
     if (pair === undefined) return undefined;
     const folder = pair.key.slice(0, pair.key.indexOf("/", prefix.length) + 1);
     // The page cannot request a prefix that is not valid UTF-8.
-    if (folder === "" || !isUtf8(folder))
+    if (folder === "" || !isUtf8(folder)) {
       return { next: keyAfter(pair.key), row: () => keyRow(pair, query.get("open")) };
+    }
     const keys = prefixRange(folder);
     const row = (): FolderRow | undefined =>
       folder === recipeRoot && !query.has("internal")

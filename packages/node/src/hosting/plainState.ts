@@ -31,8 +31,9 @@ export const typedArrays: Record<
 export function plainClassOf(object: object): string {
   const name = classOf(object);
   if (!Object.isExtensible(object)) refuse("a frozen, sealed or non-extensible object");
-  if (name !== "Object" && name !== "Array" && hasProperties(object))
+  if (name !== "Object" && name !== "Array" && hasProperties(object)) {
     refuse(`a ${name} with properties of its own`);
+  }
   return name;
 }
 
@@ -54,10 +55,12 @@ function classOf(object: object): string {
   // Assigning to the key `__proto__` replaces an object's prototype. The new prototype inherits `constructor` from
   // `Object.prototype`, so the constructor's name alone does not identify a plain object.
   const type = prototype?.constructor;
-  if (typeof type !== "function" || type.prototype !== prototype)
+  if (typeof type !== "function" || type.prototype !== prototype) {
     refuse("an object with a missing or replaced prototype");
-  if (type.name !== loaded || !Function.prototype.toString.call(type).includes("[native code]"))
+  }
+  if (type.name !== loaded || !Function.prototype.toString.call(type).includes("[native code]")) {
     refuse(`an instance of ${type.name}`);
+  }
   builtInNames.set(prototype, loaded);
   return loaded;
 }
@@ -70,8 +73,9 @@ function loadedClassOf(object: object): string {
   if (!types.isTypedArray(object)) return "Object";
   const { buffer, [Symbol.toStringTag]: name } = object;
   if (!Object.hasOwn(typedArrays, name)) refuse(`a ${name}`);
-  if (types.isSharedArrayBuffer(buffer) || Reflect.get(buffer, "resizable"))
+  if (types.isSharedArrayBuffer(buffer) || Reflect.get(buffer, "resizable")) {
     refuse("a shared or resizable buffer");
+  }
   return name;
 }
 
@@ -79,8 +83,9 @@ function loadedClassOf(object: object): string {
 export function plainProperty(object: object, key: PropertyKey): unknown {
   if (typeof key === "symbol") refuse(`the property ${String(key)}`);
   const { value, writable, enumerable, configurable } = Object.getOwnPropertyDescriptor(object, key) ?? {};
-  if (!writable || !((enumerable && configurable) || (key === "length" && Array.isArray(object))))
+  if (!writable || !((enumerable && configurable) || (key === "length" && Array.isArray(object)))) {
     refuse(`the accessor, hidden or read-only property ${JSON.stringify(String(key).slice(0, 80))}`);
+  }
   return value;
 }
 

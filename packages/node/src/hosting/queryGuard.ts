@@ -79,8 +79,9 @@ export class QueryGuard {
 
   /** The view of a date or a typed array is a copy, which cannot refuse a change. */
   #hasChangedCopy(): boolean {
-    for (const [original, view] of this.#views)
+    for (const [original, view] of this.#views) {
       if (!types.isProxy(view) && !isDeepStrictEqual(contentOf(view), contentOf(original))) return true;
+    }
     return false;
   }
 
@@ -101,8 +102,9 @@ export class QueryGuard {
         if (top.size < sampledObjects && typeof value === "object" && value !== null) top.add(value);
       }
     }
-    for (const object of firstOf(this.#views.keys(), sampledObjects))
+    for (const object of firstOf(this.#views.keys(), sampledObjects)) {
       if (!top.has(object)) values.push(...sampleOf(object));
+    }
     return values;
   }
 }
@@ -211,8 +213,9 @@ function readOnly(
     countScan(collection, collection.size, key);
     if (key === "forEach") {
       return (fn: (...given: unknown[]) => void, self: unknown) => {
-        for (const [name, value] of collection.entries())
+        for (const [name, value] of collection.entries()) {
           fn.call(self, view(value), view(name), view(collection));
+        }
       };
     }
     return (argument: unknown) => {

@@ -19,17 +19,19 @@ export class ReducerError extends TypeError {
  * other values. It may have further fields only if the command names them, as with `{ ...state, [key]: value }`.
  */
 export function isChangedCopy(result: unknown, state: unknown, commandOf: () => unknown): boolean {
-  if (Array.isArray(state) && Array.isArray(result))
+  if (Array.isArray(state) && Array.isArray(result)) {
     return (
       result.length === state.length + 1 &&
       [result.slice(1), result.slice(0, -1)].some((rest) => isDeepStrictEqual(rest, state))
     );
+  }
   if (!isPlainObject(state) || !isPlainObject(result)) return false;
   const keys = Object.keys(state);
   if (!keys.every((key) => Object.hasOwn(result, key) && haveSameType(result[key], state[key]))) return false;
   const gained = Object.keys(result).filter((key) => !Object.hasOwn(state, key));
-  if (gained.length === 0)
+  if (gained.length === 0) {
     return keys.some((key) => !isDeepStrictEqual(result[key] ?? null, state[key] ?? null));
+  }
   const command = commandOf();
   return gained.every((key) => mentions(command, key));
 }

@@ -101,14 +101,16 @@ export async function loadMachines(
   longPauseMs: number = Infinity,
 ): Promise<ReadonlyMap<string, MachineCode>> {
   if (!Array.isArray(sources)) throw invalidArgument("machines must be an array.");
-  if (sources.length > maxFeatures)
+  if (sources.length > maxFeatures) {
     throw invalidArgument(`machines has ${sources.length} items, but the limit is ${maxFeatures}.`);
+  }
   const machines = new Map<string, MachineCode>();
   for (const [at, source] of sources.entries()) {
     try {
       const isModule = typeof source === "string" || isUrl(source);
-      if (typeof source === "string" && !URL.canParse(source))
+      if (typeof source === "string" && !URL.canParse(source)) {
         throw new Error(`"${source}" is not a URL. Convert a path with pathToFileURL() from node:url.`);
+      }
       const definition = resolveMachine(isModule ? await importDefault(new URL(String(source))) : source);
       const supervisor = new MachineSupervisor(definition, logger, clock, longPauseMs);
       // An initial state that cannot be saved fails the start.
@@ -302,8 +304,9 @@ class GuardedMachine implements MachineInstance {
 
   *digest(check: number): Steps<MachineDigest> {
     const { uncheckedQueries } = this;
-    if (this.#hash !== undefined || check % this.#checksPerHash !== 0)
+    if (this.#hash !== undefined || check % this.#checksPerHash !== 0) {
       return { results: this.#results, state: this.#hash ?? 0 };
+    }
     const { hash = 0, lines = 0 } = (yield* this.#examine(hashMachineState(this.#loaded.state))) ?? {};
     if (uncheckedQueries === this.uncheckedQueries) this.#hash = hash;
     this.#isLarge = lines !== 1;

@@ -129,8 +129,9 @@ class Encoder {
   #weight = 0;
 
   *encode(state: unknown, write: (line: string) => void): Steps {
-    if (typeof state !== "object" || state === null)
+    if (typeof state !== "object" || state === null) {
       throw new TypeError("The state must be an object, because apply() changes it in place.");
+    }
     this.#add(state);
     const flush = (): void => {
       write(JSON.stringify(this.#cells));
@@ -201,14 +202,18 @@ class Encoder {
   #objectCell(object: object, knownClass?: string): Cell {
     const number = this.#numbers.get(object);
     // A bare buffer is refused even if a typed array has already brought it in.
-    if (number !== undefined && (knownClass !== undefined || this.#classes[number] !== "ArrayBuffer"))
+    if (number !== undefined && (knownClass !== undefined || this.#classes[number] !== "ArrayBuffer")) {
       return [number];
+    }
     const name = knownClass ?? plainClassOf(object);
     const cell: Cell[] = [name];
-    if (name === "Date") cell.push(primitiveCell((object as Date).getTime()));
-    else if (name === "ArrayBuffer") cell.push((object as ArrayBuffer).byteLength);
-    else if (types.isTypedArray(object))
+    if (name === "Date") {
+      cell.push(primitiveCell((object as Date).getTime()));
+    } else if (name === "ArrayBuffer") {
+      cell.push((object as ArrayBuffer).byteLength);
+    } else if (types.isTypedArray(object)) {
       cell.push(this.#objectCell(object.buffer, "ArrayBuffer"), object.byteOffset, object.length);
+    }
     this.#numbers.set(object, this.#classes.push(name) - 1);
     return cell;
   }
@@ -225,8 +230,9 @@ function primitiveCell(value: unknown): Cell {
 
 function* base64Of({ buffer, byteOffset, byteLength }: ArrayBufferView): Iterable<string> {
   const bytes = Buffer.from(buffer, byteOffset, byteLength);
-  for (let at = 0; at < byteLength; at += bufferCellBytes)
+  for (let at = 0; at < byteLength; at += bufferCellBytes) {
     yield bytes.toString("base64", at, at + bufferCellBytes);
+  }
 }
 
 /** A piece may end at any byte. */
@@ -259,23 +265,31 @@ class Decoder {
         Set<unknown> &
         Map<unknown, unknown> &
         ArrayBuffer;
-      if (this.#state === undefined) this.#state = this.#read(cell);
-      else if (Array.isArray(cell) && cell.length === 0) {
+      if (this.#state === undefined) {
+        this.#state = this.#read(cell);
+      } else if (Array.isArray(cell) && cell.length === 0) {
         this.#current += 1;
         this.#bufferOffset = 0;
-      } else if (name === "Object") setProperty(object, this.#read(cell), this.#read(cells[++at]));
-      else if (name === "Map") object.set(this.#read(cell), this.#read(cells[++at]));
-      else if (name === "Set") object.add(this.#read(cell));
-      else if (name === "ArrayBuffer")
+      } else if (name === "Object") {
+        setProperty(object, this.#read(cell), this.#read(cells[++at]));
+      } else if (name === "Map") {
+        object.set(this.#read(cell), this.#read(cells[++at]));
+      } else if (name === "Set") {
+        object.add(this.#read(cell));
+      } else if (name === "ArrayBuffer") {
         this.#bufferOffset += Buffer.from(object, this.#bufferOffset).write(cell as string, "base64");
-      else if (Array.isArray(cell) && cell[0] === "keyed") this.#classes[this.#current] = "Object";
-      else object.push(this.#read(cell));
+      } else if (Array.isArray(cell) && cell[0] === "keyed") {
+        this.#classes[this.#current] = "Object";
+      } else {
+        object.push(this.#read(cell));
+      }
     }
   }
 
   finish(): unknown {
-    if (this.#state === undefined || this.#current !== this.#objects.length)
+    if (this.#state === undefined || this.#current !== this.#objects.length) {
       throw new Error("The saved state is incomplete.");
+    }
     return this.#state;
   }
 
@@ -307,7 +321,9 @@ class Decoder {
 
 /** An assignment to a key such as `__proto__` would reach the prototype. */
 function setProperty(object: object, key: string, value: unknown): void {
-  if (key in Object.prototype)
+  if (key in Object.prototype) {
     Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
-  else (object as Record<string, unknown>)[key] = value;
+  } else {
+    (object as Record<string, unknown>)[key] = value;
+  }
 }

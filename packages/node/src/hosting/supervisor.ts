@@ -160,8 +160,9 @@ export class MachineSupervisor {
     const message = `The machine "${machine}" can lose writes. ${problem} Correct the code and restart the node.`;
     this.logger.error({ machine, ...fields }, message);
     // The default logger is silent.
-    if (this.#changeWarning === undefined)
+    if (this.#changeWarning === undefined) {
       process.emitWarning(message, { code: "QUORATE_MACHINE_STATE_CHANGED" });
+    }
     this.#changeWarning ??= message;
   }
 
@@ -203,7 +204,8 @@ export class MachineSupervisor {
       `The machine "${machine}" started asynchronous work that failed: ` +
       `${messageOf(err).slice(0, maxMessageLength)}. Make its code synchronous and restart the node.`;
     // Log ever more rarely, because every command may cause such an error.
-    if (Number.isInteger(Math.log2(this.#strayErrors)))
+    if (Number.isInteger(Math.log2(this.#strayErrors))) {
       this.logger.error({ err, machine, count: this.#strayErrors }, "Asynchronous work of a machine failed.");
+    }
   }
 }

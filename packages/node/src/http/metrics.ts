@@ -318,8 +318,9 @@ export class NodeMetrics {
     const select = (names: { getPairOrNextHigher(from: ByteString): [ByteString, unknown] | undefined }) =>
       selectNames(host.store, leaseRoots, limit, (from) => names.getPairOrNextHigher(from)?.[0]);
     const allFlapping = createKeyMap<true>();
-    for (const name of server.leadership.current?.ready?.flapping.names ?? [])
+    for (const name of server.leadership.current?.ready?.flapping.names ?? []) {
       yield void allFlapping.set(name, true);
+    }
     const flapping = yield* select(allFlapping);
     // Elections are selected on their own, so that no number of other leases can displace one.
     const { elections, others } = yield* exportedLeases(host.store, clock.wallMs());

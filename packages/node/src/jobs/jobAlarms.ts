@@ -93,9 +93,11 @@ export function scheduleAlarms(
   // The cursor of a new schedule is the time of its creation.
   const isAbandoned =
     grants.length === 0 && nowMs - Math.max(past.at(-1)?.toMs ?? 0, state.cursorMs) > overdueMs;
-  if (nowMs - state.nextMs > overdueMs)
+  if (nowMs - state.nextMs > overdueMs) {
     alarms.push(alarm("overdue", grants.length === 0 ? "is overdue and has no runner" : "is overdue"));
-  else if (isAbandoned) alarms.push(alarm("overdue", "has no runner"));
+  } else if (isAbandoned) {
+    alarms.push(alarm("overdue", "has no runner"));
+  }
   return alarms;
 }
 
@@ -124,8 +126,9 @@ function queueAlarms({ store, queues }: MachineHost, key: ByteString, nowMs: num
   const [oldest] = peekMessages(store, { name: queue.name, state: "dead", from: 0, limit: 1 }).messages;
   if (oldest) raise("deadLetters", dead === 1 ? "a dead letter" : `${dead} dead letters`, oldest.reason);
   const backlog = `a backlog of ${Math.floor(ageMs / 60_000)} min${workers > 0 ? "" : " and no workers"}`;
-  if (queues.backlogMs(queue, nowMs) > (workers > 0 ? backlogMs : overdueMs))
+  if (queues.backlogMs(queue, nowMs) > (workers > 0 ? backlogMs : overdueMs)) {
     raise("backlog", backlog, queue.lastError);
+  }
   return alarms;
 }
 
@@ -136,11 +139,13 @@ function jobOf(
 ): Pick<Alarm, "kind" | "name"> & { readonly subject: string } {
   const job = textOfByteString(key.slice(root.length).slice(0, maxLeaseNameBytes));
   const [, set, shard] = shardLease.exec(job) ?? [];
-  if (set !== undefined)
+  if (set !== undefined) {
     return { kind: "shards", name: set, subject: `shard ${JSON.stringify(shard)} of ${JSON.stringify(set)}` };
+  }
   const [, kind, name = job] = scheduleOrQueue.exec(job) ?? [];
-  if (kind === "schedule" || kind === "queue")
+  if (kind === "schedule" || kind === "queue") {
     return { kind, name, subject: `the ${kind} ${JSON.stringify(name)}` };
+  }
   return { kind: "lead", name, subject: `the leader of ${JSON.stringify(name)}` };
 }
 

@@ -269,8 +269,9 @@ export class MachineAdapter<Result> {
     await this.#run(`restore() at entry ${index}`, async (call) => {
       source.on("drain", call.progressed);
       await this.#machine.restore?.(source, { index, signal });
-      if (!source.readableEnded)
+      if (!source.readableEnded) {
         throw new Error("It finished before it had read the whole snapshot. Await the end of the stream");
+      }
       if (isOnDisk) checkRestored(parsePosition(await this.#machine.lastApplied?.()), prefix, index);
     });
     if (isOnDisk) await this.#log.setRestoring(false);
@@ -294,6 +295,7 @@ function checkShape(machine: StateMachine<unknown>): void {
     if (typeof value === "function" || (value === undefined && name !== "apply")) continue;
     throw invalidArgument(`machine.${name} must be a function, but is ${showValue(value)}`);
   }
-  if ((machine.snapshot === undefined) !== (machine.restore === undefined))
+  if ((machine.snapshot === undefined) !== (machine.restore === undefined)) {
     throw invalidArgument("A state machine must have both snapshot() and restore(), or neither");
+  }
 }

@@ -60,8 +60,9 @@ export class PendingCalls {
     const progressed = (): void => {
       state.cancelTimer?.();
       state.warning = undefined;
-      if (this.#isWatching && this.#calls.has(state))
+      if (this.#isWatching && this.#calls.has(state)) {
         state.cancelTimer = clock.after(stallMs, () => stalled(1));
+      }
     };
     this.#calls.add(state);
     progressed();

@@ -49,10 +49,12 @@ export async function* chunksOf(
 function piecesOf(source: unknown): Iterable<unknown> | AsyncIterable<unknown> {
   if (typeof source === "string" || isBytes(source)) return [source];
   const object = propertiesOf(source);
-  if (typeof object.getReader === "function")
+  if (typeof object.getReader === "function") {
     return Readable.fromWeb(source as ReadableStream, { objectMode: true });
-  if (Symbol.asyncIterator in object || Symbol.iterator in object)
+  }
+  if (Symbol.asyncIterator in object || Symbol.iterator in object) {
     return source as Iterable<unknown> | AsyncIterable<unknown>;
+  }
   throw new TypeError(`It returned ${showValue(source)} instead of a stream, an iterable, a string or bytes`);
 }
 
@@ -62,8 +64,9 @@ class PieceEncoder {
 
   encode(piece: unknown): Uint8Array {
     if (isBytes(piece)) return this.#highSurrogate === "" ? piece : Buffer.concat([this.flush(), piece]);
-    if (typeof piece !== "string")
+    if (typeof piece !== "string") {
       throw new TypeError(`A chunk is ${showValue(piece)} instead of a string or bytes`);
+    }
     const text = this.#highSurrogate + piece;
     const end = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;
     this.#highSurrogate = text.slice(end);

@@ -49,8 +49,9 @@ export async function saveLog(directory: string, path: string, onProgress?: OnPr
 export async function inspectLog(path: string, file: DescribedSnapshot): Promise<LogSummary> {
   const log = logOfBackup(path, file);
   let commands = 0;
-  for await (const entries of log.entries())
+  for await (const entries of log.entries()) {
     commands += entries.filter(({ kind }) => kind === "command").length;
+  }
   return {
     path,
     clusterId: log.clusterId,

@@ -203,8 +203,9 @@ export async function replayStore(
   entries: AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>,
 ): Promise<StoreState> {
   const store = snapshot === undefined ? createStore() : await restoredStore(snapshot);
-  for await (const some of entries)
+  for await (const some of entries) {
     for (const entry of some) withVersionCheck(() => applyEntry(store, entry));
+  }
   return store;
 }
 

@@ -224,8 +224,9 @@ export function resultBytes(result: CommandResult): number {
 }
 
 function opResultBytes(result: TransactionOpResult): number {
-  if (result.kind === "nested")
+  if (result.kind === "nested") {
     return result.results.reduce((sum, each) => sum + opResultBytes(each), pairOverheadBytes);
+  }
   if (result.kind === "created") return pairOverheadBytes + result.key.length;
   return pairsOfResult(result).reduce((sum, pair) => sum + pairBytes(pair), pairOverheadBytes);
 }

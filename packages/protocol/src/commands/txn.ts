@@ -203,13 +203,16 @@ export function transactionProblem(transaction: Transaction): string | undefined
 
 function putProblem(op: ValueOf<typeof putOp>): string | undefined {
   const { key, value, sequential, alias } = op;
-  if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1)
+  if ([op.attached, alias, op.keepSession].filter(Boolean).length > 1) {
     return "a put names more than one session";
+  }
   if (op.keepValue && value.length > 0) return "a put with keepValue cannot also have a value";
-  if (sequential && (op.previous ?? op.keepValue ?? op.keepSession))
+  if (sequential && (op.previous ?? op.keepValue ?? op.keepSession)) {
     return "a sequential put cannot use previous, keepValue or keepSession";
-  if (sequential && key.length > maxSequencePrefixBytes)
+  }
+  if (sequential && key.length > maxSequencePrefixBytes) {
     return `the prefix of a sequence key is longer than ${maxSequencePrefixBytes} bytes`;
+  }
   return undefined;
 }
 
@@ -239,9 +242,11 @@ export function writesKeyTwice(transaction: Branches): boolean {
   const writes = new Map<TransactionOp, Written>();
   for (const op of allOps(transaction)) {
     const isPut = (op.kind === "put" && !op.sequential) || op.kind === "increment";
-    if (isPut || op.kind === "delete") writes.set(op, { isPut, from: boundOf(op.key), to: undefined });
-    else if (op.kind === "deleteRange")
+    if (isPut || op.kind === "delete") {
+      writes.set(op, { isPut, from: boundOf(op.key), to: undefined });
+    } else if (op.kind === "deleteRange") {
       writes.set(op, { isPut, from: boundOf(op.range.from), to: boundOf(op.range.to || afterAllKeys) });
+    }
   }
   if (bounds.length < 2) return false;
   bounds.sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -149,10 +149,11 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     tls,
     insecure,
   } = parsed;
-  if (memory === (dataDir !== undefined))
+  if (memory === (dataDir !== undefined)) {
     throw invalidArgument(
       `dataDir is ${showValue(dataDir)} and memory is ${memory}. Set either dataDir or memory`,
     );
+  }
   const address = peers[nodeId];
   if (typeof address !== "string") throw invalidArgument(`peers must include this node (${nodeId})`);
   for (const each of Object.values(peers)) parseAddress(each);
@@ -192,8 +193,9 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     await within(Promise.race([node.admitted, node.closed]), parsed.signal);
     throwIfStartAborted(parsed.signal);
     // With a logger, the node has already logged its failure.
-    if (parsed.logger === undefined)
+    if (parsed.logger === undefined) {
       node.closed.catch((error) => warn(`${errorText(error)} The node stopped.`));
+    }
     const closed = node.closed.finally(() => listener.close());
     return publicNode(node, adapter, closed);
   } catch (error) {
@@ -275,8 +277,9 @@ function copyOfCommand(data: Uint8Array): Uint8Array {
 
 /** An invalid change would make a configuration entry that no node can decode. */
 function copyOfChanges(changes: readonly MemberChange[]): MemberChange[] {
-  if (!Array.isArray(changes))
+  if (!Array.isArray(changes)) {
     throw invalidArgument(`The changes must be an array, but are ${showValue(changes)}`);
+  }
   return Array.from(changes, (change: MemberChange): MemberChange => {
     switch (change?.kind) {
       case "add":

@@ -290,11 +290,13 @@ function asDirectives(value: unknown): Directives | undefined {
   if (
     !isRecord(value) ||
     !hasOnly(value, ["targetVoters", "pinnedVoters", "pinnedLearners", "removed", "stopping"])
-  )
+  ) {
     return undefined;
+  }
   const { targetVoters, pinnedVoters, pinnedLearners, removed, stopping = [] } = value;
-  if (typeof targetVoters !== "number" || !Number.isInteger(targetVoters) || targetVoters < 0)
+  if (typeof targetVoters !== "number" || !Number.isInteger(targetVoters) || targetVoters < 0) {
     return undefined;
+  }
   if (!areIds(pinnedVoters, isNodeId) || !areIds(pinnedLearners, isNodeId)) return undefined;
   if (!areIds(removed, isMemberId) || !areIds(stopping, isRun)) return undefined;
   return { targetVoters, pinnedVoters, pinnedLearners, removed, stopping };

@@ -249,8 +249,9 @@ export function cachedBytes(log: LogState, from: Index, to: Index): number | und
   const first = firstCachedIndex(log);
   if (from < first) return undefined;
   let bytes = 0;
-  for (let index: number = from; index <= to; index += 1)
+  for (let index: number = from; index <= to; index += 1) {
     bytes += log.tail[log.head + (index - first)]!.data.length;
+  }
   return bytes;
 }
 

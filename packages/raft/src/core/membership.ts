@@ -56,8 +56,9 @@ function admitChange(
   const next = changeMembers(configuration, changes);
   if (typeof next === "string") return next;
   const keepsVoters = configuration.voters.every(({ id }) => isVoter(next, id));
-  if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id)))
+  if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id))) {
     return "quorumUnreachable";
+  }
   return nextConfiguration(configuration, next);
 }
 

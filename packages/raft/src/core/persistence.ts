@@ -72,8 +72,9 @@ export function nextWrite({
     term === disk.durable.term &&
     vote === disk.durable.vote &&
     recoveryTarget === disk.durable.recoveryTarget;
-  if (isHardStateDurable && disk.truncateFrom === undefined && disk.submittedIndex === log.lastIndex)
+  if (isHardStateDurable && disk.truncateFrom === undefined && disk.submittedIndex === log.lastIndex) {
     return undefined;
+  }
   const from = asIndex(disk.submittedIndex + 1);
   const entries = unwritten(log, from);
   const persist = {

@@ -36,11 +36,13 @@ function rejectRead(state: RaftState, id: number, reason: RefusalReason): void {
 export function onReadIndexRequest(state: RaftState, from: MemberId, request: ReadIndexRequest): void {
   const { leaderState } = state;
   const read: LeaderRead = { kind: "remote", from, requestId: request.requestId };
-  if (leaderState === undefined || request.term !== state.currentTerm)
+  if (leaderState === undefined || request.term !== state.currentTerm) {
     rejectLeaderRead(state, read, "notLeader");
-  else if (hasCommittedInTerm(state, leaderState) && isQuorumWith(state, from))
+  } else if (hasCommittedInTerm(state, leaderState) && isQuorumWith(state, from)) {
     respond(state, from, request.requestId, state.commitIndex);
-  else admitRead(state, leaderState, read);
+  } else {
+    admitRead(state, leaderState, read);
+  }
 }
 
 /** Until a leader has committed an entry of its own term, its commit index may be stale (etcd#7331). */

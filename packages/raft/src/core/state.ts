@@ -258,6 +258,7 @@ export function finishRecoveryIfCaughtUp(state: RaftState): void {
   const { durableIndex } = state.disk;
   const durableTerm = termAt(state.log, durableIndex);
   invariant(durableTerm !== undefined, "the durable index is within the log", { durableIndex });
-  if (reachesRecoveryTarget(state.recoveryTarget, durableIndex, durableTerm))
+  if (reachesRecoveryTarget(state.recoveryTarget, durableIndex, durableTerm)) {
     state.recoveryTarget = undefined;
+  }
 }

@@ -167,8 +167,9 @@ function onApplied(state: RaftState, upTo: Index): void {
 
 function receive(state: RaftState, from: MemberId, message: Message): void {
   if (from === state.options.self) return;
-  if (message.term > state.currentTerm && updatesTerm(message))
+  if (message.term > state.currentTerm && updatesTerm(message)) {
     becomeFollower(state, message.term, undefined);
+  }
   const isStale = message.term < state.currentTerm;
   const { leaderState } = state;
   switch (message.kind) {

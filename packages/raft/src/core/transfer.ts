@@ -107,8 +107,9 @@ export function flushTransfer(state: RaftState, leaderState: LeaderState): void 
     return;
   }
   if (peer.match !== log.lastIndex || state.commitIndex !== log.lastIndex) return;
-  if (transfer.timeoutNowSentMs !== undefined && nowMs - transfer.timeoutNowSentMs < options.heartbeatMs)
+  if (transfer.timeoutNowSentMs !== undefined && nowMs - transfer.timeoutNowSentMs < options.heartbeatMs) {
     return;
+  }
   transfer.timeoutNowSentMs = nowMs;
   post(state, peer.id, { kind: "timeoutNow", term, lastIndex: log.lastIndex, lastTerm: lastTerm(log) });
 }
@@ -121,8 +122,9 @@ export function onTargetLost(state: RaftState, leaderState: LeaderState, peer: M
 /** Aborts a transfer after one election timeout, which is enough time for a healthy target to take over. */
 export function expireTransfer(state: RaftState, leaderState: LeaderState): void {
   const { transfer } = leaderState;
-  if (transfer !== undefined && state.nowMs >= transfer.deadlineMs)
+  if (transfer !== undefined && state.nowMs >= transfer.deadlineMs) {
     abortTransfer(state, leaderState, "timedOut");
+  }
 }
 
 /** Keeps leadership and appends the buffered proposals in order. */

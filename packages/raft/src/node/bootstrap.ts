@@ -161,8 +161,9 @@ export class Bootstrapper {
       const { clusterId } = lifecycle.bootstrap;
       return `it is already a member of cluster ${clusterId}. A wiped node cannot bootstrap the cluster again.`;
     }
-    if (lifecycle.kind === "metadataLost")
+    if (lifecycle.kind === "metadataLost") {
       return "it lost its cluster metadata and must get it from an existing member.";
+    }
     if (this.#ports.isRuledOut) return "its bootstrap option is false.";
     const { kind } = this.#ports.standing();
     if (kind === "stopping" || kind === "closed") return "it is stopping.";
@@ -170,8 +171,9 @@ export class Bootstrapper {
     if (!sameNodes(peers, proposedPeers)) {
       return `its peers are ${list(peers)}, but the coordinator's are ${list(proposedPeers)}. Give every node the same peers.`;
     }
-    if (peers[0]?.nodeId !== nodeIdOf(coordinator))
+    if (peers[0]?.nodeId !== nodeIdOf(coordinator)) {
       return `only the node with the lowest id (${String(peers[0]?.nodeId)}) can be the coordinator.`;
+    }
     if (lifecycle.promisedTo !== undefined && lifecycle.promisedTo !== coordinator) {
       return `it already accepted coordinator ${lifecycle.promisedTo}. Wipe the data directory of the rejecting node. This loses nothing, because that node has no data yet.`;
     }

@@ -177,8 +177,9 @@ export class CoreDriver<Result> {
 
   /** See `RaftRequests.snapshot`. */
   async snapshot(signal: AbortSignal | undefined): Promise<SnapshotStatus> {
-    if (this.#snapshots === undefined)
+    if (this.#snapshots === undefined) {
       throw new QuorateError("INVALID_STATE", "The state machine has no snapshot() and restore().");
+    }
     this.#scheduleTurn();
     return this.#snapshots.request(this.appliedIndex, signal);
   }

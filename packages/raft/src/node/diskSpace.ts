@@ -147,8 +147,9 @@ export class DiskMonitor {
     const low: LowDisk[] = [];
     const own = this.#status?.level;
     if (isLow(own)) low.push({ member: self, level: own });
-    for (const [member, { level, untilMs }] of this.#reports)
+    for (const [member, { level, untilMs }] of this.#reports) {
       if (isLow(level) && untilMs > clock.nowMs()) low.push({ member, level });
+    }
     const log = state()?.log;
     return log === undefined ? [] : low.filter(({ member }) => isVoter(configurationOf(log), member));
   }
@@ -170,8 +171,9 @@ export class DiskMonitor {
       this.#hasFailed = false;
     } catch (error) {
       this.#status = undefined;
-      if (!this.#hasFailed && !this.#isStopped)
+      if (!this.#hasFailed && !this.#isStopped) {
         logger.warn({ err: error }, "Cannot measure the free disk space. A full disk will stop the node.");
+      }
       this.#hasFailed = true;
     }
     this.#isMeasuring = false;
@@ -196,8 +198,9 @@ export class DiskMonitor {
     const spareBytes = freeBytes + fallbackBytes - neededBytes;
     let level: DiskLevel = freeBytes - neededBytes < wholeBytes / 2 ? "tight" : "ok";
     // Require some extra space to leave the level `low`, so that the level does not change with every write.
-    if (spareBytes < (isLow(before) ? reserveBytes / 16 : 0))
+    if (spareBytes < (isLow(before) ? reserveBytes / 16 : 0)) {
       level = spareBytes < -reserveBytes / 2 ? "full" : "low";
+    }
     if (freeBytes + fallbackBytes + partialBytes < reserveBytes / 4) level = "exhausted";
     this.#reserveBytes = reserveBytes;
     this.#status = { freeBytes, sizeBytes, neededBytes, level };
@@ -209,8 +212,9 @@ export class DiskMonitor {
     const log = this.#ports.state()?.log;
     if (log === undefined || (!hasChanged && clock.nowMs() - this.#reportedAtMs < intervalMs / 2)) return;
     this.#reportedAtMs = clock.nowMs();
-    for (const { id } of membersOf(configurationOf(log)))
+    for (const { id } of membersOf(configurationOf(log))) {
       if (id !== self) transport.send(id, [{ kind: "diskReport", level }]);
+    }
   }
 }
 

@@ -298,8 +298,9 @@ export class PriorityTransfer {
   #target(): MemberId | undefined {
     const state = this.#ports.state();
     const { leaderState } = state ?? {};
-    if (state === undefined || leaderState === undefined || leaderState.transfer !== undefined)
+    if (state === undefined || leaderState === undefined || leaderState.transfer !== undefined) {
       return undefined;
+    }
     return this.#preferred().find(({ id }) => {
       const peer = leaderState.peers.get(id);
       if (peer === undefined || state.log.lastIndex - peer.match > maxLag) return false;

@@ -193,8 +193,9 @@ class RunningNode<Result> implements RaftNode<Result> {
     const driver = this.#readyDriver();
     if (driver instanceof QuorateError) return Promise.reject(driver);
     const reason = this.#options.machine.stallReason?.();
-    if (reason !== undefined)
+    if (reason !== undefined) {
       return Promise.reject(new QuorateError("UNAVAILABLE", reason, { retryable: true }));
+    }
     const refusal = this.#probe?.refusal;
     return refusal === undefined ? driver.readIndex(signal) : Promise.reject(refusal);
   }
@@ -301,9 +302,9 @@ class RunningNode<Result> implements RaftNode<Result> {
     const { lifecycle } = log;
     invariant(lifecycle.kind === "initialized", "a running node is initialized", { member: this.member });
     const { snapshot, lastIncluded } = lifecycle.restored;
-    if (snapshot === undefined || continuesFromLog(machine.storedIndex, lastIncluded))
+    if (snapshot === undefined || continuesFromLog(machine.storedIndex, lastIncluded)) {
       this.#drive(lifecycle.restored);
-    else {
+    } else {
       restoreMachine(machine, log.snapshots, snapshot, clock).then(
         () => this.#closing === undefined && this.#drive(lifecycle.restored),
         (error: unknown) => this.#fail(error),
@@ -372,9 +373,11 @@ class RunningNode<Result> implements RaftNode<Result> {
   #snapshotEvent(event: SnapshotEvent): void {
     const { kind, ...info } = event;
     this.#disk.refresh();
-    if (kind === "snapshotFailed")
+    if (kind === "snapshotFailed") {
       this.#options.logger.warn(info, "A snapshot operation failed and will be retried.");
-    else this.#options.logger.debug({ kind, ...info }, "Snapshot event.");
+    } else {
+      this.#options.logger.debug({ kind, ...info }, "Snapshot event.");
+    }
     this.#emit(event);
   }
 
@@ -397,8 +400,9 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #emit(event: NodeEvent): void {
-    if (event.kind === "roleChanged" || event.kind === "standingChanged")
+    if (event.kind === "roleChanged" || event.kind === "standingChanged") {
       this.#warnings.followLeader(this.status());
+    }
     for (const listener of this.#listeners) this.#guard(() => listener(event));
     this.#options.statusChanged?.();
   }

@@ -142,11 +142,12 @@ export function commandRefusal(
   { maxCommandBytes }: ResolvedRaftOptions,
   machine: MachinePort<unknown>,
 ): QuorateError | undefined {
-  if (data.byteLength > maxCommandBytes)
+  if (data.byteLength > maxCommandBytes) {
     return new QuorateError(
       "TOO_LARGE",
       `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`,
     );
+  }
   const problem = machine.validate?.(data);
   return problem === undefined ? undefined : invalidArgument(problem);
 }

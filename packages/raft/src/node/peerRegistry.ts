@@ -57,8 +57,9 @@ export class PeerRegistry {
 
   membershipChanged(view: MembershipView): void {
     this.#view = view;
-    for (const ids of [this.#wiped, this.#rolledBack])
+    for (const ids of [this.#wiped, this.#rolledBack]) {
       for (const id of ids) if (!this.isMember(id)) ids.delete(id);
+    }
     for (const peer of this.#disconnected) this.#forgetIfGone(peer);
   }
 
@@ -111,8 +112,9 @@ export class PeerRegistry {
 
   validate(peer: PeerHello): Refusal | undefined {
     const name = nodeIdOf(peer.member);
-    if (peer.member === this.#self)
+    if (peer.member === this.#self) {
       return refuse("SELF", `${name} connected to itself, because its own address is listed for a peer`);
+    }
     if (name === nodeIdOf(this.#self) && !this.#isOtherCluster(peer.clusterId)) {
       return refuse("SAME_ID", `both nodes have the id ${name}. Node ids must be unique within a cluster`);
     }
@@ -175,8 +177,9 @@ export class PeerRegistry {
     const { lifecycle } = this.#log;
     if (lifecycle.kind !== "initialized") return undefined;
     const { clusterId } = lifecycle.bootstrap;
-    if (peer.clusterId !== undefined)
+    if (peer.clusterId !== undefined) {
       return peer.clusterId === clusterId ? undefined : this.otherCluster(peer);
+    }
     if (this.isMember(peer.member)) return undefined;
     const known = this.#members.find((member) => nodeIdOf(member.id) === name);
     if (known === undefined) {
@@ -215,17 +218,21 @@ export class PeerRegistry {
 
   /** Records whether a hello, even a refused one, shows that a member's directory was wiped or rolled back. */
   recordIncarnation(peer: PeerHello): void {
-    if (this.isMember(peer.member) && this.#validateWatermark(peer, nodeIdOf(peer.member)) !== undefined)
+    if (this.isMember(peer.member) && this.#validateWatermark(peer, nodeIdOf(peer.member)) !== undefined) {
       this.#rolledBack.add(peer.member);
-    else this.#rolledBack.delete(peer.member);
+    } else {
+      this.#rolledBack.delete(peer.member);
+    }
     for (const { id } of this.#members) {
       if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
       // A hello from another incarnation normally means that the member was wiped. The exception is a sender that
       // already belongs to a cluster but is not in this node's configuration. Such a sender may have replaced the
       // member in a change that this node has not received yet, so no wipe is recorded.
-      if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
+      if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member))) {
         this.#wiped.add(id);
-      else this.#wiped.delete(id);
+      } else {
+        this.#wiped.delete(id);
+      }
     }
   }
 

@@ -214,8 +214,9 @@ export class PeerTraffic<Result> {
 
   #greetingTargets(): readonly PeerTarget[] {
     const state = this.#ports.driver()?.state;
-    if (state !== undefined)
+    if (state !== undefined) {
       return state.role === "follower" && state.leader !== undefined ? [] : this.registry.targets();
+    }
     return this.greetsItself
       ? [{ nodeId: nodeIdOf(this.#options.self), addresses: [this.#options.address] }]
       : [];

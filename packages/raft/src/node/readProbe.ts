@@ -104,8 +104,9 @@ export class ReadProbe {
     }
     if (nowMs >= this.#nextCheckMs) this.#check(nowMs);
     const contact = this.#contact;
-    if (contact !== undefined && !this.#isReading && (this.#isDue || !contact.hasRead))
+    if (contact !== undefined && !this.#isReading && (this.#isDue || !contact.hasRead)) {
       this.#read(contact, nowMs);
+    }
   }
 
   #check(nowMs: number): void {

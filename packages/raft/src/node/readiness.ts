@@ -44,19 +44,22 @@ export class Readiness {
   notReadyReason(brokenLinks: readonly BrokenLink[]): string | undefined {
     const { state } = this.#driver;
     if (this.diskWarning !== undefined) return diskWarning;
-    if (!isMember(newestConfiguration(state.log).configuration, state.options.self))
+    if (!isMember(newestConfiguration(state.log).configuration, state.options.self)) {
       return "This node is not a member of its cluster.";
+    }
     const { leader } = state;
     if (leader === undefined) return "This node has no leader.";
     // The leader's entries may still arrive, but this node cannot acknowledge them.
-    if (brokenLinks.some(({ nodeId }) => nodeId === nodeIdOf(leader)))
+    if (brokenLinks.some(({ nodeId }) => nodeId === nodeIdOf(leader))) {
       return "This node cannot reach its leader.";
+    }
     if (isBehind(state)) return "This node is receiving a snapshot.";
     if (state.recoveryTarget !== undefined) return "This node lost log entries and cannot vote yet.";
     // A follower can apply an entry before it has stored it, but only stored entries count towards a quorum.
     const { firstIndex, isCurrent } = this.#probe;
-    if (firstIndex === undefined || state.disk.durableIndex < firstIndex)
+    if (firstIndex === undefined || state.disk.durableIndex < firstIndex) {
       return "This node is catching up with the leader.";
+    }
     if (!isCurrent) return "This node is not current: its reads do not finish in time.";
     return awaitsVote(state) ? "This node is waiting to become a voter." : undefined;
   }

@@ -350,8 +350,9 @@ export class Warnings {
       if (nowMs < untilMs) all.push(warning);
       else this.#refusals.delete(peer);
     }
-    if (this.#otherCluster !== undefined && nowMs < this.#otherCluster.untilMs)
+    if (this.#otherCluster !== undefined && nowMs < this.#otherCluster.untilMs) {
       all.push(this.#otherCluster.warning);
+    }
     return all;
   }
 

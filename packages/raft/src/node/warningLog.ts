@@ -95,8 +95,9 @@ export class WarningLog {
     if (!isDue && messages.length <= known.length) return;
     if (isDue) period.loggedMs = nowMs;
     for (const message of messages) {
-      if (isDue || !known.includes(message))
+      if (isDue || !known.includes(message)) {
         this.#ports.logger[errorCodes.includes(code) ? "error" : "warn"]({ code }, message);
+      }
     }
   }
 }

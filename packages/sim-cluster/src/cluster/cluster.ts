@@ -126,10 +126,11 @@ export class SimulatedCluster {
 
   host(name: string): SimulatedHost {
     const found = this.hosts.find((host) => host.name === name);
-    if (found === undefined)
+    if (found === undefined) {
       throw invalidArgument(
         `Unknown node ${name}. Nodes: ${this.hosts.map((host) => host.name).join(", ")}.`,
       );
+    }
     return found;
   }
 
@@ -159,12 +160,14 @@ export class SimulatedCluster {
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
     // A node whose write has failed stops as soon as it notices.
-    if (host.stopping !== undefined || (host.isUp && host.diskProfile.hasFailed))
+    if (host.stopping !== undefined || (host.isUp && host.diskProfile.hasFailed)) {
       host.stopping = { restarts: true };
+    }
     // If a node's directory was rolled back, start the node only once. Further starts would raise its boot count and
     // hide the rollback from peers.
-    if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))
+    if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined)) {
       return;
+    }
     host.isCopyStarted = host.damage === "rolledBack";
     host.starts += 1;
     host.stopReason = undefined;
@@ -204,8 +207,9 @@ export class SimulatedCluster {
   /** Called by the node factory when the log is open. */
   opened(host: SimulatedHost, log: LogStore): MemberHistory {
     const member = `${log.identity.nodeId}.${log.identity.incarnation}` as MemberHistory["member"];
-    if (host.isForeign)
+    if (host.isForeign) {
       this.checks.history.fail("identity", `${host.name} opened the directory of ${member}`);
+    }
     host.log = log;
     // A wiped node joins as a new member, so it no longer counts as having lost data.
     const isNew = (host.joins ?? host.autopilot) !== undefined && log.lifecycle.kind === "uninitialized";
@@ -313,8 +317,9 @@ export class SimulatedCluster {
       .then(
         () => history.probe("membership changed on request"),
         (error: unknown) => {
-          if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED")
+          if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED") {
             history.probe("change refused");
+          }
         },
       );
   }

@@ -64,8 +64,9 @@ export class ExitChecker {
       case "STORAGE_FAILED":
         return host.diskProfile.hasFailed || (host.diskProfile.hasSnapshotFailed && host.log === undefined);
       case "DATA_LOST":
-        if ((error.cause as Notice | undefined)?.code === "QUORUM_LOST")
+        if ((error.cause as Notice | undefined)?.code === "QUORUM_LOST") {
           return !areQuorum(this.#cluster, () => true);
+        }
         return host.damage === "rot" || host.damage === "rolledBack";
       default:
         return false;
@@ -86,8 +87,9 @@ export class ExitChecker {
 
   powerLost({ member }: SimulatedHost): void {
     const { paths, scheduler } = this.#cluster.world;
-    if (member !== undefined)
+    if (member !== undefined) {
       this.#halfOpenUntilMs.set(member.member, scheduler.nowMs + paths.link.silenceMs);
+    }
   }
 
   /** Samples the cluster until the host's current process has joined or ended. */

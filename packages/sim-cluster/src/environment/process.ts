@@ -168,8 +168,9 @@ export class SimulatedProcess {
     this.clock.recordSuspend(forMs);
     this.#scheduler.retime(this, (trueMs) => trueMs + forMs);
     this.#scheduler.reschedule(held.filter((one) => !one.isTimer));
-    for (const timer of held.filter((one) => one.isTimer))
+    for (const timer of held.filter((one) => one.isTimer)) {
       this.#scheduler.reschedule([timer], timer.atMs + forMs);
+    }
   }
 }
 

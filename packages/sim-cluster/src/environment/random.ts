@@ -41,8 +41,9 @@ function naturalLog(value: number): number {
 }
 
 export function createRandom(seed: number, stream: string): DeterministicRandom {
-  if (typeof seed !== "number" || typeof stream !== "string")
+  if (typeof seed !== "number" || typeof stream !== "string") {
     throw invalidArgument("createRandom() needs a number as its seed, and a string that names the stream.");
+  }
   let a = hashNumber(hashText(0x811c9dc5, stream), seed);
   let b = hashNumber(a, seed + 1);
   let c = hashNumber(b, seed + 2);

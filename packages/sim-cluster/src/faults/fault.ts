@@ -438,8 +438,9 @@ export function describePartition(fault: FaultOf<"partition">): string {
   const isBridged = shape === "bridge" || shape === "chain";
   if (paths.every(([from, to]) => isCut(from, to))) {
     if (cuts.length === paths.length) return `one way from ${senders.join(" ")} to ${receivers.join(" ")}`;
-    if (cuts.length === 2 * paths.length && paths.every(([from, to]) => isCut(to, from)))
+    if (cuts.length === 2 * paths.length && paths.every(([from, to]) => isCut(to, from))) {
       return `${senders.join(" ")} | ${receivers.join(" ")}${isBridged ? " (others reach both)" : ""}`;
+    }
   }
   if (shape !== "ring" && shape !== "chain") return cuts.map(([from, to]) => `${from}↛${to}`).join(" ");
   const links = hosts.flatMap((from) =>

@@ -93,8 +93,9 @@ function generateMachineCrash(
   random: DeterministicRandom,
   forMs: number,
 ): Fault | undefined {
-  if ((usesDisk || usesDirectory) && random.happens(0.35))
+  if ((usesDisk || usesDirectory) && random.happens(0.35)) {
     return { kind: "crash", node, inMachine: "apply", forMs };
+  }
   if (!hasSnapshots || random.happens(0.25)) return undefined;
   return {
     kind: "crash",

@@ -297,8 +297,9 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     const { cluster } = context;
     const host = cluster.host(node);
     const other = cluster.host(from);
-    if (host === other || !host.isUp || host.directory.isEmpty || other.directory.isEmpty || host.isForeign)
+    if (host === other || !host.isUp || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) {
       return;
+    }
     // Skip the fault if `other` is itself using a copied directory, because that directory could belong to `host`.
     if (other.isForeign) return;
     cluster.useDirectoryOf(host, other);

@@ -94,8 +94,9 @@ function checkMatch(history: History, member: MemberHistory, state: RaftState, f
 function probeCommit(history: History, state: RaftState, before: number): void {
   const first = termAt(state.log, asIndex(before + 1));
   if (first !== undefined && first < state.currentTerm) history.probe("older entry committed indirectly");
-  if (state.disk.durableIndex < state.commitIndex)
+  if (state.disk.durableIndex < state.commitIndex) {
     history.probe("committed while not yet durable on the leader");
+  }
 }
 
 /**

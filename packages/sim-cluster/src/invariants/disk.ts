@@ -54,8 +54,9 @@ function checkTruncation(history: History, member: MemberHistory, persist: Persi
     }
   }
   const committed = history.committed[from - 1];
-  if (cut === undefined || cut.hash !== committed?.hash || persist.entries[0]?.term === committed.term)
+  if (cut === undefined || cut.hash !== committed?.hash || persist.entries[0]?.term === committed.term) {
     return;
+  }
   if (persist.term < committed.commitTerm) {
     history.probe("an uncounted copy of a committed entry was replaced");
     return;

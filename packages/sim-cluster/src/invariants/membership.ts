@@ -125,8 +125,9 @@ function probeAppended(
     history.probe("joint configuration");
     history.onPhase?.("jointAppended", leader);
   } else if (isJoint(previous.configuration)) {
-    if (termAt(state.log, previous.index) !== state.currentTerm)
+    if (termAt(state.log, previous.index) !== state.currentTerm) {
       history.probe("joint change completed by another leader");
+    }
     history.onPhase?.("leaveAppended", leader);
   }
   for (const { id, replaces } of previous.configuration.learners) {

@@ -78,12 +78,14 @@ function probeRole(history: History, member: MemberHistory, state: RaftState, ev
     case "candidate":
       if (from === "tick") probeNoWinner(history, member);
       if (isSameTerm && from === "voteResponse" && state.role === "follower") history.probe("election lost");
-      if (isSameTerm && (from === "appendRequest" || from === "heartbeat"))
+      if (isSameTerm && (from === "appendRequest" || from === "heartbeat")) {
         history.probe("candidate found a leader");
+      }
       return;
     case "preCandidate":
-      if (isSameTerm && from === "preVoteResponse" && state.role === "follower")
+      if (isSameTerm && from === "preVoteResponse" && state.role === "follower") {
         history.probe("pre-vote lost");
+      }
       return;
     default:
       return;

@@ -193,11 +193,12 @@ export class Transitions<S, I, O> {
     const output = part.outputs[operation] as O | typeof noResponse;
     const after = requireSynchronous(model.step(this.stateOf(state), input, output), "The model's step()");
     if (after === undefined) {
-      if (output === noResponse)
+      if (output === noResponse) {
         throw this.#wrongModel(
           input,
           "rejected an operation that has no response, but step() must accept every such operation",
         );
+      }
       return illegalStep;
     }
     const next = this.#idOf(after);

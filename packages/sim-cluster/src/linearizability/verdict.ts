@@ -62,8 +62,9 @@ const shownOperations = 12;
  */
 export function explain<S, I, O>(model: Model<S, I, O>, verdict: Verdict<S, I, O>): string {
   requireModel(model);
-  if (verdict?.effort === undefined)
+  if (verdict?.effort === undefined) {
     throw invalidArgument(`Expected the result of checkLinearizability(), but got ${showValue(verdict)}.`);
+  }
   const { operations, parts, steps } = verdict.effort;
   const effort = `${operations} operations on ${parts} object(s), ${steps} steps`;
   switch (verdict.kind) {

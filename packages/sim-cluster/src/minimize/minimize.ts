@@ -173,8 +173,9 @@ class Search {
   async #classes(): Promise<void> {
     if (sizeOf(this.#best) > 0) {
       if (this.#best.faults.length > 0) await this.#attempt({ ...this.#best, faults: [] }, seedsForLargeStep);
-      if (this.#best.operations?.length !== 0)
+      if (this.#best.operations?.length !== 0) {
         await this.#attempt({ ...this.#best, operations: [] }, seedsForLargeStep);
+      }
     }
     for (const kind of new Set(this.#best.faults.map(({ fault }) => fault.kind))) {
       await this.#attempt(withoutKind(this.#best, kind));

@@ -150,8 +150,9 @@ function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean
 /** Replaces the fault at index `at` with a crash of its node, which is easier to understand. */
 export function withPlainCrash(schedule: Schedule, at: number): Schedule | undefined {
   const { atMs = 0, fault } = schedule.faults[at] ?? {};
-  if (fault === undefined || !("node" in fault) || (fault.kind === "crash" && !fault.inMachine))
+  if (fault === undefined || !("node" in fault) || (fault.kind === "crash" && !fault.inMachine)) {
     return undefined;
+  }
   const crash = { kind: "crash", node: fault.node, forMs: 0 } as const;
   return { ...schedule, faults: schedule.faults.with(at, { atMs, fault: crash }) };
 }

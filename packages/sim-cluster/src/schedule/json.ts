@@ -103,10 +103,11 @@ export function requireSchedule(value: unknown, where: string = "the schedule"):
     );
     parseOptions(lists, { faults, operations }, "a schedule");
     const late = [...faults, ...(operations ?? [])].find(({ atMs }) => atMs > durationMs);
-    if (late)
+    if (late) {
       throw invalidArgument(
         `An event at ${late.atMs} ms would not run, because durationMs is ${durationMs}.`,
       );
+    }
   } catch (error) {
     throw error instanceof QuorateError ? invalidArgument(`${where}: ${error.message}`) : error;
   }

@@ -45,8 +45,9 @@ export function partitionSchedule(
   ];
   for (let call = firstCallMs / callGapMs; call * callGapMs < durationMs; call += 1) {
     const kind = call % 2 === 0 ? "read" : "write";
-    for (const node of nodes)
+    for (const node of nodes) {
       operations.push({ atMs: call * callGapMs, operation: { kind, node, timeoutMs: callTimeoutMs } });
+    }
   }
   return {
     version: scheduleVersion,

@@ -34,8 +34,9 @@ const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsaf
 
 /** Returns an HTML page that shows the run. Throws if the package has not been built. */
 export function renderPage(recording: RunRecording): string {
-  if (recording?.version !== 1)
+  if (recording?.version !== 1) {
     throw invalidArgument(`Expected the result of recorder.recording(), but got ${showValue(recording)}.`);
+  }
   return `<!doctype html>
 <html lang="en">
 <head>

@@ -14,8 +14,9 @@ import {
 export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {
   if (typeof subject?.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
   if (subject.invariant !== undefined) parseValue(callback, subject.invariant, "invariant");
-  if (Reflect.get(subject, "encode") !== undefined)
+  if (Reflect.get(subject, "encode") !== undefined) {
     throw invalidArgument("Omit encode, because the commands of a machine definition are JSON");
+  }
   const { definition } = runnerOf(subject.machine);
   return {
     ...subject,

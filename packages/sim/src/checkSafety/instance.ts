@@ -252,15 +252,17 @@ export class CheckedInstance {
       if (isThenable(returned)) used.length = 0;
       return returned;
     });
-    if (used.length > 0)
+    if (used.length > 0) {
       history.fail("determinism", `${node} calls ${used[0]} while it applies entry ${entry.index}`);
+    }
     this.#instances.applied(node, entry, formatValue(result), this.state);
     if (subject.invariant === undefined) return result;
     const commands = this.#instances.commandsUpTo(entry.index);
     const applied = { command: commands.at(-1), result, index: entry.index, node, commands };
     const check = (): unknown => subject.invariant?.(this.#machine, applied);
-    if ((await this.#call(`invariant() after ${where}`, check, "machine invariant")) === false)
+    if ((await this.#call(`invariant() after ${where}`, check, "machine invariant")) === false) {
       history.fail("machine invariant", `${node}, after ${where}, in the state ${this.state}`);
+    }
     return result;
   }
 
@@ -335,11 +337,12 @@ export class CheckedInstance {
     const context = { index, signal: this.#ending.signal };
     await this.#change("restore", name, () => {
       const check = (): void => {
-        if (!source.readableEnded)
+        if (!source.readableEnded) {
           this.#fail(
             "no unexpected stop",
             `${name} finishes before it has read the whole snapshot. Await the end of the stream`,
           );
+        }
       };
       return Promise.resolve(this.#machine?.restore?.(source, context)).then(check);
     });

@@ -65,8 +65,9 @@ export class CommandWorkload implements Workload {
 
   perform(operation: ClientOperation): void {
     // An error from the user's `encode` is thrown here and ends the run.
-    if (operation.kind === "command")
+    if (operation.kind === "command") {
       void this.#deliver(operation, this.#instances.encode(operation.command));
+    }
     if (operation.kind !== "read") return;
     const host = this.#cluster.hosts.find(({ name }) => name === operation.node);
     if (host?.running !== undefined && !host.isPaused) void this.read(host, operation.timeoutMs);

@@ -74,8 +74,9 @@ export async function checkService<State = undefined>(
   let report: ServiceReport;
   try {
     const found = await (replay === undefined ? search.find() : search.replay(replay));
-    if (found !== undefined)
+    if (found !== undefined) {
       throw await search.explain(replay === undefined ? await search.shrink(found) : found);
+    }
     report = await search.report();
   } catch (error) {
     // If the server is gone, the first error says more.
@@ -98,8 +99,9 @@ function* simpler(scenario: Scenario): Generator<Scenario> {
   if (faults.length > 2) for (const fault of faults) yield { ...scenario, faults: [fault] };
   for (const at of faults.keys()) yield { ...scenario, faults: faults.toSpliced(at, 1) };
   // Two faults may merely have added up to a longer one.
-  if (faults.length > 1)
+  if (faults.length > 1) {
     for (const fault of faults) yield { ...scenario, faults: [{ ...fault, forMs: 2 * fault.forMs }] };
+  }
   for (const [index, fault] of faults.entries()) {
     for (const at of new Set([0, 1, fault.at >> 1])) {
       if (faults.length > 1 && at !== fault.at) yield { ...scenario, faults: [{ ...fault, at }] };
@@ -107,9 +109,11 @@ function* simpler(scenario: Scenario): Generator<Scenario> {
     }
   }
   // Less happens during a shorter fault.
-  for (const [index, fault] of faults.entries())
-    if (["pause", "lateRequest"].includes(fault.kind) && fault.forMs > precisionMs)
+  for (const [index, fault] of faults.entries()) {
+    if (["pause", "lateRequest"].includes(fault.kind) && fault.forMs > precisionMs) {
       yield { ...scenario, faults: faults.with(index, { ...fault, forMs: fault.forMs >> 2 }) };
+    }
+  }
 }
 
 function failsLate({ stage }: ServiceRun): boolean {
@@ -130,8 +134,9 @@ class Search {
 
   constructor(options: ResolvedServiceOptions) {
     this.#options = options;
-    for (const [name, condition] of Object.entries(options.sometimes))
+    for (const [name, condition] of Object.entries(options.sometimes)) {
       this.#unmet.set(name, types.isAsyncFunction(condition) || condition.length > 1 ? "end" : "event");
+    }
   }
 
   /** Returns the first run that fails. */
@@ -205,8 +210,9 @@ class Search {
     if (!failsLate(found) || this.#options.withinMs <= shrinkWithinMs) return this.#shrinkFaults(found);
     const quick = new Search({ ...this.#options, withinMs: shrinkWithinMs });
     let result = await quick.#run(found.effective);
-    if (result.failure === found.failure)
+    if (result.failure === found.failure) {
       result = await this.#run((await quick.#shrinkFaults(result)).effective);
+    }
     return result.failure === found.failure ? result : this.#shrinkFaults(found);
   }
 
@@ -259,18 +265,20 @@ class Search {
       timeline: isRepeatable && timeline,
     });
     Reflect.defineProperty(propertiesOf(error), "replay", { value: replay, configurable: true });
-    if (found.withoutResult.has(String(found.failure)))
+    if (found.withoutResult.has(String(found.failure))) {
       withStory(
         error,
         "The condition returned undefined, which counts as false. After assertions, return true.",
       );
+    }
     return isRepeatable ? error : withStory(error, `The failure did not repeat. ${causes}`);
   }
 
   async #search(scenario: Scenario): Promise<ServiceRun> {
     const { runs, signal } = this.#options;
-    if (signal?.aborted)
+    if (signal?.aborted) {
       throw new QuorateError("ABORTED", `The search was aborted after ${this.#totals.runs} of ${runs} runs.`);
+    }
     return this.#observe(await this.#run(scenario, {}, this.#unmet));
   }
 
@@ -340,10 +348,12 @@ function requireWork(survey: ServiceRun): void {
   if (
     networks.get(run)?.hasLoad &&
     !steps.some(({ outcome, subkind }) => outcome === "ok" && subkind === "inbound")
-  )
+  ) {
     problem ??= "No request of the load succeeded";
-  if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok"))
+  }
+  if (!steps.some(({ kind, outcome }) => kind === "lease" || outcome === "ok")) {
     problem ??= "No call of a replica succeeded";
+  }
   if (problem === undefined) return;
   const remedy = remedyOf(
     survey,

@@ -173,10 +173,11 @@ export class EntryFile {
 
   /** Returns each key and value of `modules` by the id under which the registry asks for it. */
   #replacements(modules: unknown): Map<string, [string, unknown]> {
-    if (!isRecord(modules) || isThenable(modules))
+    if (!isRecord(modules) || isThenable(modules)) {
       throw invalidArgument(
         `modules must return an object synchronously, but returned ${showValue(modules)}.`,
       );
+    }
     return new Map(
       Object.entries(modules).map(([key, value]) => {
         this.#imported.set(key, this.#imported.get(key) ?? false);
@@ -189,13 +190,15 @@ export class EntryFile {
   #environment(name: string, { nodes }: VirtualWorld): Record<string, string> {
     const { env = {} } = this.#options;
     const given = typeof env === "function" ? env(name) : env;
-    if (!isRecord(given) || isThenable(given))
+    if (!isRecord(given) || isThenable(given)) {
       throw invalidArgument(`env must return an object synchronously, but returned ${showValue(given)}.`);
+    }
     // A thread has one time zone. A zone with the same offsets in winter and summer is as good as the test's.
     const offsets = (timeZone: string | undefined): string =>
       [0, 6].map((month) => new Date(2030, month).toLocaleString("en", { timeZone })).join();
-    if (given.TZ !== undefined && offsets(given.TZ) !== offsets(undefined))
+    if (given.TZ !== undefined && offsets(given.TZ) !== offsets(undefined)) {
       throw invalidArgument(`env cannot change the time zone. Run the test with TZ=${given.TZ}.`);
+    }
     const all = {
       ...Object.fromEntries(inherited.map((key) => [key, process.env[key]])),
       NODE_ENV: "production",

@@ -104,10 +104,11 @@ export function parseScenario(text: string): Scenario {
   const fault = `/(${serviceFaultKinds.join("|")}):(\\d{1,9}):([\\w.-]+):(\\d{1,9})`;
   const [, seed, durationMs, noCluster] =
     new RegExp(`^(\\d+)/(\\d{1,9})(/noCluster)?(?:${fault})*(?:/afterErrors:\\d+)?$`).exec(text) ?? [];
-  if (seed === undefined)
+  if (seed === undefined) {
     throw invalidArgument(
       `replay must be the value from the message of a failure, but is ${JSON.stringify(text)}.`,
     );
+  }
   const faults = [...text.matchAll(new RegExp(fault, "g"))].map(([, kind, forMs, target = "", at]) => ({
     kind: kind as ServiceFaultKind,
     forMs: Number(forMs),
@@ -268,8 +269,9 @@ export class FaultPlanner {
   constructor(options: PlannerOptions, baseline: Observed) {
     this.#options = options;
     this.learn(baseline, true);
-    for (const target of options.replicas)
+    for (const target of options.replicas) {
       this.#addAims(clockVariants, { target, count: options.durationMs, prefix: undefined });
+    }
   }
 
   /** Adds the points that a run has reached. */
@@ -355,11 +357,13 @@ export class FaultPlanner {
       faults.push({ kind, forMs, target: aim.target, at: Math.floor(draw.at * aim.count) });
       aim.cost += aim.price;
       if (aim.site !== undefined) this.#onceLead += aim.site.runsOnce ? 1 : -1;
-      if (aim.prefix !== undefined)
+      if (aim.prefix !== undefined) {
         return { ...aim.prefix, faults: [...aim.prefix.faults, ...faults].slice(0, maxFaults) };
+      }
     }
-    if (faults.length === 0 && drawn.length > 0 && kinds.length > 0)
+    if (faults.length === 0 && drawn.length > 0 && kinds.length > 0) {
       throw invalidArgument(`The replicas make no call that these faults can affect: ${kinds.join(", ")}.`);
+    }
     return { seed, durationMs, hasCluster: this.#hasCluster, faults };
   }
 
@@ -367,8 +371,9 @@ export class FaultPlanner {
     let aims = this.#aims.filter(
       ({ kind, prefix }) => allowed.includes(kind) && (isFirst || prefix === undefined),
     );
-    if (this.#onceLead > 0 && aims.some(({ site }) => site?.runsOnce === false))
+    if (this.#onceLead > 0 && aims.some(({ site }) => site?.runsOnce === false)) {
       aims = aims.filter(({ site }) => !site?.runsOnce);
+    }
     const least = Math.min(...aims.map(({ cost }) => cost));
     return pick(
       aims.filter(({ cost }) => cost === least),

@@ -9,8 +9,9 @@ const listenWithinMs = 5_000;
 
 export function addHosts(world: VirtualWorld, { hosts = {} }: ResolvedServiceOptions, state: unknown): void {
   const record: unknown = typeof hosts === "function" ? hosts(state) : hosts;
-  if (!isRecord(record) || "then" in record)
+  if (!isRecord(record) || "then" in record) {
     throw invalidArgument(`hosts must return an object, but returned ${showValue(record)}.`);
+  }
   for (const [name, host] of Object.entries(record)) world.host(name, host as Host);
 }
 

@@ -205,10 +205,12 @@ export async function resolveServiceOptions(
 ): Promise<ResolvedServiceOptions> {
   const parsed = parseOptions(serviceOptions, options, "checkService()");
   parseOptions(clientOptions, parsed.client, "client");
-  if (parsed.embedded && options.replicas !== undefined)
+  if (parsed.embedded && options.replicas !== undefined) {
     throw invalidArgument("With embedded, each node is a replica. Set nodes instead of replicas.");
-  if ((parsed.entry === undefined) === (parsed.replica === undefined))
+  }
+  if ((parsed.entry === undefined) === (parsed.replica === undefined)) {
     throw invalidArgument("Set either entry, the file that starts the service, or replica, a function.");
+  }
   if (parsed.entry === undefined) {
     if ((parsed.env ?? parsed.modules) === undefined) return Object.freeze(parsed);
     throw invalidArgument("env and modules need entry. A replica function shares both with the test.");
@@ -222,7 +224,8 @@ export async function resolveServiceOptions(
 export function withEmbeddedNodes(options: ResolvedServiceOptions): ResolvedServiceOptions {
   const { embedded, replicas, nodes = replicas } = options;
   if (embedded) return options;
-  if (embedded === undefined && nodes === replicas)
+  if (embedded === undefined && nodes === replicas) {
     return Object.freeze({ ...options, embedded: true, nodes });
+  }
   throw invalidArgument("The service calls join(), so each replica is a node. Remove nodes and embedded.");
 }

@@ -55,11 +55,12 @@ function clientOptionsOf(
   given: object,
 ): ResolvedClientOptions {
   const refused = unsupported.find((name) => Reflect.get(given, name));
-  if (refused !== undefined)
+  if (refused !== undefined) {
     throw runtime.run.refuse(
       `${runtime.name} set the option ${refused}`,
       "The simulated cluster does not support it. Omit it in this test.",
     );
+  }
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const options = resolveClientOptions({ ...defaults, ...set, endpoints: world.nodes.map(addressOf) });
   onClient(options);
@@ -84,10 +85,11 @@ async function join(access: ClusterAccess, options: JoinOptions): Promise<NodeCl
   const { electionTimeoutMs, heartbeatMs, peers = {}, priority, seeds } = parsed;
   const { endpoints: _, ...clientOptions } = clientOptionsOf(access, given);
   const machines: client.AnyMachineDefinition[] = [];
-  for (const each of parsed.machines ?? [])
+  for (const each of parsed.machines ?? []) {
     machines.push(
       resolveMachine(typeof each === "string" || isUrl(each) ? (await access.import(each)).default : each),
     );
+  }
   const timing = {
     heartbeatMs,
     electionTimeoutMinMs: electionTimeoutMs.min,
@@ -95,10 +97,11 @@ async function join(access: ClusterAccess, options: JoinOptions): Promise<NodeCl
   };
   const hasTiming = (given.heartbeatMs ?? given.electionTimeoutMs) !== undefined;
   access.requireNode({ clientOptions, machines, timeouts: { priority, ...(hasTiming && timing) } });
-  if (world.nodes.length > 1 && seeds === undefined && Object.keys(peers).every((id) => id === parsed.id))
+  if (world.nodes.length > 1 && seeds === undefined && Object.keys(peers).every((id) => id === parsed.id)) {
     throw runtime.run.refuse(
       `${runtime.name} called join() without peers`,
       "Each replica would form a cluster of its own. Pass the peers through env, or set replicas to 1.",
     );
+  }
   return world.node(runtime.name);
 }

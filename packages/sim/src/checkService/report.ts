@@ -54,12 +54,13 @@ export function identityOf(uncaught: UncaughtError): string {
 }
 
 export function warnOfUncaughtErrors({ uncaughtErrors }: ServiceReport): void {
-  for (const { count, message, place, replay } of uncaughtErrors)
+  for (const { count, message, place, replay } of uncaughtErrors) {
     process.emitWarning(
       `Replicas died ${counted(count, "time")} of an uncaught error${place && ` at ${place}`}: ${message}\n` +
         `For its story, add the options failOnUncaughtError: true, replay: "${replay}"`,
       { code: "QUORATE_UNCAUGHT_ERROR" },
     );
+  }
 }
 
 export function warnOfSkippedSites({ callSites, callSitesWithoutFault: skipped, runs }: ServiceReport): void {

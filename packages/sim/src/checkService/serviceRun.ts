@@ -130,12 +130,14 @@ export class ServiceRun {
   }
 
   async play(): Promise<this> {
-    if (this.scenario.hasCluster) this.stage.cluster.startAll();
-    else
+    if (this.scenario.hasCluster) {
+      this.stage.cluster.startAll();
+    } else {
       this.stage.world.network.onDial = () => {
         this.lacksCluster = true;
         this.run.fail(new QuorateError("UNAVAILABLE", "This run has no cluster."));
       };
+    }
     await play(this.stage, this.run, (world) => this.#script(world), Infinity);
     if (this.run.hasSilence) this.run.story.remedies.add(withoutSilence);
     if (this.#created !== undefined) await this.#options.teardown?.(this.#created.state);
@@ -150,10 +152,12 @@ export class ServiceRun {
     this.#created = { state };
     addHosts(world, this.#options, state);
     if (setup) await this.#hook("setup", () => setup(state, cluster));
-    for (const [name, condition] of Object.entries(always))
+    for (const [name, condition] of Object.entries(always)) {
       world.always(name, () => this.#noted(name, condition(state)));
-    if (this.#unmet.size > 0)
+    }
+    if (this.#unmet.size > 0) {
       world.until(() => this.#checkSometimes(state, cluster)).catch((error) => this.run.fail(error));
+    }
     this.#startReplicas(state);
     if (load) await untilListening(world, this.replicas);
     const stopLoad = load && startLoad(world, this.#options, { state, cluster });
@@ -175,12 +179,14 @@ export class ServiceRun {
       this.lastNewMs = world.nowMs - this.#startMs;
     };
     await this.#checkEventually(state, cluster);
-    for (const [name, when] of this.#unmet)
+    for (const [name, when] of this.#unmet) {
       if (
         when === "end" &&
         (await this.#holds(name, () => sometimes[name]?.(state, cluster)).catch(falseIfAssertion))
-      )
+      ) {
         this.#unmet.delete(name);
+      }
+    }
   }
 
   async #holds(name: string, condition: () => unknown): Promise<boolean> {
@@ -248,8 +254,9 @@ export class ServiceRun {
     };
     const random = this.run.random("eventually");
     this.run.story.pin();
-    if (this.scenario.durationMs > this.faultsEndMs)
+    if (this.scenario.durationMs > this.faultsEndMs) {
       this.run.story.boundariesMs.push(this.#calmAtMs, world.nowMs);
+    }
     for (let found = await firstFalse(); found !== undefined; found = await firstFalse()) {
       if (world.nowMs >= endMs) {
         this.run.story.note("", `the condition has not become true in ${duration(this.#options.withinMs)}`);
@@ -294,15 +301,18 @@ export class ServiceRun {
       },
     });
     for (const name of this.replicas) {
-      if (program) world.processes.install(name, program);
-      else
+      if (program) {
+        world.processes.install(name, program);
+      } else {
         world.process(
           name,
           (context) => replica?.(Object.assign(context, { state })),
           embedded ? undefined : client,
         );
-      for (const fault of scenario.faults.filter(({ target }) => target === name))
+      }
+      for (const fault of scenario.faults.filter(({ target }) => target === name)) {
         world.clock.after(fault.at, () => this.#isCalm || this.#inject(fault, fault, name));
+      }
     }
   }
 
@@ -316,8 +326,9 @@ export class ServiceRun {
       if (
         (fault.target === site && fault.at === visits.count) ||
         (fault.target === method && fault.at === count)
-      )
+      ) {
         this.#inject(fault, { ...fault, target: method, at: count }, point.process, point);
+      }
     }
     visits.count += 1;
     this.visits.set(site, visits);

@@ -63,8 +63,9 @@ export class Database {
     };
     const write = (bytes: Buffer): void => {
       // The first message of the protocol begins with its length, whose high byte is zero.
-      if (isFirst && bytes[0] !== 0)
+      if (isFirst && bytes[0] !== 0) {
         session.refuse("postgres() got another protocol", 'Name each host with its port, as in "db:5432".');
+      }
       isFirst = false;
       for (const task of decoder.push(bytes)) {
         // A cancellation arrives on a connection of its own, which the server then closes.
@@ -94,8 +95,9 @@ export class Database {
     run.setHold(this, true);
     try {
       this.#engine ??= await acquire(this.#url);
-      for (let next = this.#next(this.#engine); next && !run.isOver; next = this.#next(this.#engine))
+      for (let next = this.#next(this.#engine); next && !run.isOver; next = this.#next(this.#engine)) {
         await next.advance(this.#engine);
+      }
     } catch (error) {
       run.fail(error);
     } finally {

@@ -27,18 +27,21 @@ export class DatabaseName {
 
   /** Notes the name in a request, and returns how to translate its SQL. */
   follow(statements: readonly Statement[], peer: Peer): Rewrite {
-    for (const { code, text } of statements)
+    for (const { code, text } of statements) {
       if (code.includes("pg_database")) this.use(lookup.exec(text)?.[1]);
-    if (statements.length === 1 && statements[0]?.code.match(/^grant .* on database /))
+    }
+    if (statements.length === 1 && statements[0]?.code.match(/^grant .* on database /)) {
       return () => "DO $$BEGIN END$$";
+    }
     const token = creation.exec(statements[0]?.text ?? "")?.[1];
     if (token === undefined) return (text) => (this.value ? withName(text, this.value) : withAnyName(text));
     const name = token.startsWith('"') ? unquoted(token) : token.toLowerCase();
     const before = this.value;
     this.use(name);
     const remedy = `This host has one database, "${before}". Give ${token} its own postgres() under another host name.`;
-    if (name !== this.value && !maintenance.test(name))
+    if (name !== this.value && !maintenance.test(name)) {
       throw peer.refuse(`Cannot simulate CREATE DATABASE ${token}`, remedy);
+    }
     const error = `RAISE duplicate_database USING MESSAGE = ${quoted(`database "${name}" already exists`)};`;
     return () => `DO $$BEGIN ${this.value === before ? error : ""} END$$`;
   }

@@ -150,8 +150,9 @@ export class PgliteEngine implements Engine {
       const fields = new Fields(notification, 9);
       const channel = fields.string();
       const renamed = message("A", peer.id, channel, fields.take());
-      for (const [listener, { channels }] of this.#sessions)
+      for (const [listener, { channels }] of this.#sessions) {
         if (channels.has(channel)) listener.notify(renamed);
+      }
     }
   }
 
@@ -173,12 +174,13 @@ export class PgliteEngine implements Engine {
   }
 
   async retire(hasPassed: boolean): Promise<boolean> {
-    if (hasPassed && this.#hasPreventedOverlap)
+    if (hasPassed && this.#hasPreventedOverlap) {
       process.emitWarning(
         "PGlite ran the transactions and statements of the service one at a time. The test therefore could not look " +
           `for lost updates, deadlocks, or races within one statement, such as a job that is claimed twice. ${remedy}`,
         { code: "QUORATE_SERIAL_TRANSACTIONS" },
       );
+    }
     this.#hasPreventedOverlap = false;
     return true;
   }

@@ -35,11 +35,15 @@ export function postgres(url: string | undefined): Postgres;
 export function postgres(...given: readonly (string | undefined)[]): Postgres {
   const [url] = given;
   // The message omits the value, which may contain a password.
-  if (given.length > 0 && !(typeof url === "string" && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url)))
+  if (
+    given.length > 0 &&
+    !(typeof url === "string" && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url))
+  ) {
     throw invalidArgument(
       `The URL of postgres(url) is ${url ? "invalid" : "missing"}. Pass a string such as ` +
         '"postgres://user:password@localhost:5432/postgres", or no argument to use PGlite.',
     );
+  }
   const open = oncePerRun<{ readonly database: Database; pool?: Pool; site?: CallSite }>((run) => ({
     database: new Database(url, run),
   }));
@@ -73,8 +77,9 @@ const inTransaction = message("Z", Buffer.from("T"));
 function poolOf(database: Database, run: Run, lastSite: () => CallSite | undefined): Pool {
   const connect = (): Duplex => {
     const push = (bytes: Buffer | null): void => {
-      if (bytes?.subarray(-inTransaction.length).equals(inTransaction))
+      if (bytes?.subarray(-inTransaction.length).equals(inTransaction)) {
         run.refuse("query() has left a transaction open", "Send BEGIN and COMMIT in one call.", lastSite());
+      }
       run.world.scheduler.schedule(0, undefined, () => stream.push(bytes));
     };
     const end = (): void => push(null);

@@ -48,8 +48,9 @@ export class ScratchDatabase {
       const [name, version, isSuperuser] = (
         await observer.query("SELECT current_database(); SHOW server_version; SHOW is_superuser")
       ).flat();
-      if (name !== this.#name)
+      if (name !== this.#name) {
         throw invalidArgument(`The URL leads to ${name} instead of a new database. Connect without a proxy.`);
+      }
       await observer.query(createServerSubstitutes);
       this.#observer = observer;
       this.version = String(version);

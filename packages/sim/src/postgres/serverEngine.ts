@@ -71,8 +71,9 @@ async function withVirtualTime(session: ServerSession, work: EngineRequest): Pro
   const { backend, peer, transactionMs } = session;
   let now = new Date(transactionMs).toISOString();
   // A type without a time zone takes the local time of the session, which only the server knows.
-  if (takesQueries(peer) && work.statements.some(({ text }) => hasNowLiteral(text)))
+  if (takesQueries(peer) && work.statements.some(({ text }) => hasNowLiteral(text))) {
     now = String(await backend.query(`SELECT '${now}'::timestamptz`));
+  }
   const substitute = (request: readonly Buffer[]): Buffer[] =>
     request.map((each) => substituteNow(withSql(each, substituteClocks), now));
   return { ...work, messages: substitute(work.messages), preparations: work.preparations.map(substitute) };
@@ -104,10 +105,12 @@ export class ServerEngine implements Engine {
       /^(grant|revoke) (?!.* on (?!database|tablespace|parameter))|^prepare transaction\b|\bdblink|^create server\b|^comment on (database|role)\b/.test(
         code,
       )
-    )
+    ) {
       return "It would change the server outside the database of the run. Turn it off through env, or replace its module.";
-    if (hasRealDate(text) || /\b(timeofday|age) ?\(([^,()]|\([^()]*\))*\)/.test(code))
+    }
+    if (hasRealDate(text) || /\b(timeofday|age) ?\(([^,()]|\([^()]*\))*\)/.test(code)) {
       return "It reads the real clock of the server. Compute the value from now().";
+    }
     return undefined;
   }
 
@@ -260,8 +263,9 @@ export class ServerEngine implements Engine {
         await session.backend.query("", [message("Q", undoSavepoint)], abort);
         await this.#untilQuiet();
       } else if (undo === undoSavepoint) await session.backend.query("RELEASE quorate");
-      if (reply.messages.some(hasTimeAsText))
+      if (reply.messages.some(hasTimeAsText)) {
         session.peer.refuse("Cannot simulate the string 'now()' as text", nowRemedy);
+      }
       session.peer.finish(reply.messages, error);
       this.#wakeBehind(session);
     }
@@ -299,8 +303,9 @@ export class ServerEngine implements Engine {
   /** Finds a deadlock. The server would choose its victim by a real timer. */
   #waitsForItself(attempt: Attempt): boolean {
     const pids = new Set(attempt.wait?.pids);
-    for (const pid of pids)
+    for (const pid of pids) {
       for (const next of this.#attempts.find((each) => pidOf(each) === pid)?.wait?.pids ?? []) pids.add(next);
+    }
     return pids.has(pidOf(attempt));
   }
 }

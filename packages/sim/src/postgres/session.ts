@@ -55,14 +55,18 @@ const beyond =
 
 /** Returns why no engine can run a statement, and the remedy. */
 function refusal({ code, text }: Statement): string | undefined {
-  if (/\bpg_sleep\w* ?\(/.test(code) && !sleep.test(text))
+  if (/\bpg_sleep\w* ?\(/.test(code) && !sleep.test(text)) {
     return "Virtual time cannot pass inside a statement. Send SELECT pg_sleep(seconds) by itself.";
-  if (beyond.test(code))
+  }
+  if (beyond.test(code)) {
     return "It reaches beyond the database of the run. Turn it off through env, or replace its module.";
-  if (/\bpg_(cancel|terminate)_backend ?\(/.test(code))
+  }
+  if (/\bpg_(cancel|terminate)_backend ?\(/.test(code)) {
     return "Signals arrive in real time. Use statement_timeout, or close the connection.";
-  if (/^set (\w+ )?transaction_timeout\b.*[1-9]/i.test(text))
+  }
+  if (/^set (\w+ )?transaction_timeout\b.*[1-9]/i.test(text)) {
     return "This timeout would run in real time. Use idle_in_transaction_session_timeout.";
+  }
   return undefined;
 }
 
@@ -70,8 +74,9 @@ function refusal({ code, text }: Statement): string | undefined {
 function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const settings = new Map([["timezone", "UTC"]]);
   const options = parameters.get("options")?.matchAll(/(?:-c\s*|--)([\w.-]+)=((?:\\.|\S)*)/g) ?? [];
-  for (const [, name = "", value = ""] of options)
+  for (const [, name = "", value = ""] of options) {
     settings.set(name.replaceAll("-", "_").toLowerCase(), value.replace(/\\(.)/g, "$1"));
+  }
   for (const [name, value] of parameters) settings.set(name.toLowerCase(), value);
   for (const name of ["user", "database", "options", "client_encoding"]) settings.delete(name);
   return settings;

@@ -115,8 +115,9 @@ function resultOf(
   if (error !== undefined) return { result: { kind: "error", value: abridged(error, 71) }, isFailure: true };
   const completion = messages.findLast((each) => typeOf(each) === "C");
   const [verb = "", ...counts] = completion ? new Fields(completion).string().toLowerCase().split(" ") : [];
-  if (verb === "rollback" && statements.at(-1)?.code === "commit")
+  if (verb === "rollback" && statements.at(-1)?.code === "commit") {
     return { result: { kind: "rollback" }, isFailure: true };
+  }
   const rows = rowsIn(messages.slice(messages.findLastIndex((each) => typeOf(each) === "T") + 1));
   const isChange = /^(insert|update|delete|merge)$/.test(verb);
   const fields = description && new Fields(description);
@@ -125,10 +126,13 @@ function resultOf(
     statements.some(({ code }) => identifierWords.test(code)) ||
     columns.some(({ name, type }) => identifierTypes.includes(type) || identifierWords.test(name));
   let result: Result | undefined = verb === "select" ? { kind: "rows", value: "", count: 0 } : undefined;
-  if (statements.some(({ code }) => statistics.test(code))) result = undefined;
-  else if (rows.length > 0 && description !== undefined)
+  if (statements.some(({ code }) => statistics.test(code))) {
+    result = undefined;
+  } else if (rows.length > 0 && description !== undefined) {
     result = { kind: "rows", value: rowsText(rows, columns), count: rows.length };
-  else if (isChange) result = { kind: "changed", verb, count: Number(counts.at(-1)) };
+  } else if (isChange) {
+    result = { kind: "changed", verb, count: Number(counts.at(-1)) };
+  }
   const isWrite = messages.some((each) => typeOf(each) === "C" && changed.test(new Fields(each).string()));
   return { result, isFailure: false, isWrite, ids: hasIds ? rows.join() : "" };
 }
@@ -170,8 +174,9 @@ export class StatementReader implements ProtocolReader {
       const statement = request.prepared ?? request;
       if (typeOf(each) === "T") this.#descriptions.set(statement, each);
       reply.add(each);
-      if (reply.isComplete && request === this.#shown)
+      if (reply.isComplete && request === this.#shown) {
         summary = resultOf(request, reply.messages, this.#descriptions.get(statement));
+      }
     }
     return summary;
   }

@@ -81,8 +81,9 @@ export class Keyspace {
     });
     const end = (): void => this.#enqueue(() => this.#close(session));
     const write = (bytes: Buffer): void => {
-      if (decoder.isEmpty && bytes.toString("latin1", 0, 1) !== "*")
+      if (decoder.isEmpty && bytes.toString("latin1", 0, 1) !== "*") {
         this.#run.refuse("redis() got another protocol", portRemedy, client.lastSite?.());
+      }
       const commands = decoder.push(bytes).map(wordsOf);
       this.#enqueue(() => (session.commands = session.commands.concat(commands)));
     };
@@ -97,8 +98,9 @@ export class Keyspace {
   }
 
   #enqueue(task: () => unknown): void {
-    if (this.#tasks.push(task) === 1)
+    if (this.#tasks.push(task) === 1) {
       this.#run.world.scheduler.schedule(0, undefined, () => void inRealTime(() => this.#work()));
+    }
   }
 
   #enqueueAfter(ms: number, task: () => unknown): Cancel {
@@ -147,10 +149,12 @@ export class Keyspace {
       client.write(ok);
       return this.#close(session);
     }
-    if (transaction ? verb.endsWith("SUBSCRIBE") : hasSubscribed && (timeout || verb === "MULTI"))
+    if (transaction ? verb.endsWith("SUBSCRIBE") : hasSubscribed && (timeout || verb === "MULTI")) {
       throw this.#refuse(session, "a subscription together with a transaction or a blocking command");
-    if (client.isTest && verb === "CONFIG" && verbOf(words.slice(1)) === "SET")
+    }
+    if (client.isTest && verb === "CONFIG" && verbOf(words.slice(1)) === "SET") {
       this.#configuration.push(words);
+    }
     if (transaction) return this.#inTransaction(session, transaction, words);
     if (verb === "MULTI" && words.length === 1) {
       session.transaction = [];
@@ -221,9 +225,11 @@ export class Keyspace {
 
   /** Waits until the server has either answered the session or blocked it. */
   async #isBlocked({ id, link }: Session): Promise<boolean> {
-    while (link.isWaiting)
-      if (/ flags=\w*b/.test(`${(await this.#admin.ask(["CLIENT", "LIST", "ID", id]))[0]?.text}`))
+    while (link.isWaiting) {
+      if (/ flags=\w*b/.test(`${(await this.#admin.ask(["CLIENT", "LIST", "ID", id]))[0]?.text}`)) {
         return true;
+      }
+    }
     return false;
   }
 

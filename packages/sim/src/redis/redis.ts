@@ -32,16 +32,18 @@ export interface Redis {
  */
 export function redis(): Redis;
 export function redis(...given: readonly unknown[]): Redis {
-  if (given.length > 0)
+  if (given.length > 0) {
     throw invalidArgument("redis() takes no argument, because it starts a server of its own for each run.");
+  }
   const keyspaceOf = oncePerRun((run) => new Keyspace(run));
   const askerOf = oncePerRun((run) => connect(keyspaceOf(run), run));
   const handle: Redis = {
     async call<Reply>(command: string, ...args: readonly unknown[]) {
       const words = [command, ...args].map(wordOf);
       const run = requireRun("call()");
-      if (/SUBSCRIBE$|^(QUIT|HELLO)$|\s/.test(verbOf(words)))
+      if (/SUBSCRIBE$|^(QUIT|HELLO)$|\s/.test(verbOf(words))) {
         throw invalidArgument(`call() cannot send ${showValue(command)}. ${callRemedy}`);
+      }
       run.story.examined?.push({ table: keyOf(words), text: "" });
       const reply = await follow(run, "world", formatCall("call", words), askerOf(run)(words));
       const error = errorIn([reply]);

@@ -65,11 +65,12 @@ export class Link {
       this.#answer.reject(new QuorateError("UNAVAILABLE", "The server of redis() has ended.", { cause }));
     this.#socket = connect(path).on("error", lost).on("close", lost);
     this.#socket.on("data", (bytes: Buffer) => {
-      for (const value of decoder.push(bytes))
+      for (const value of decoder.push(bytes)) {
         if (value.raw.includes(barrier)) {
           this.isWaiting = false;
           this.#answer.resolve(this.#received.splice(0));
         } else this.#received.push(value);
+      }
     });
   }
 

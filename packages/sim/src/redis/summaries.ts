@@ -69,7 +69,7 @@ export class CommandReader implements ProtocolReader {
     for (const words of all) this.#learnScript(words);
     const shown = all.filter(isShown);
     this.#hasSubscribed ||= shown.some((words) => verbOf(words).endsWith("SUBSCRIBE"));
-    if (all.length > 0)
+    if (all.length > 0) {
       this.#pending.push({
         unanswered: all.map(isShown),
         replies: [],
@@ -77,6 +77,7 @@ export class CommandReader implements ProtocolReader {
         isWrite: shown.some((words) => isWrite(verbOf(words))),
         canBlock: shown.some(timeoutOf),
       });
+    }
     const summaries = shown.map((words) => this.#describe(words));
     const main =
       summaries.find(({ name }) => isWrite(name)) ?? summaries.find(({ table }) => table) ?? summaries[0];
@@ -97,8 +98,9 @@ export class CommandReader implements ProtocolReader {
     this.#isBehind = (this.#isBehind || batch.canBlock) && this.#pending.length > 0;
     if (this.#isBehind || batch.isHidden) return undefined;
     const error = errorIn(batch.replies);
-    if (error !== undefined)
+    if (error !== undefined) {
       return { result: { kind: "error", value: abridged(error.text, 71) }, isFailure: true };
+    }
     const result = { kind: "value", value: briefList(batch.replies.map(replyOf), 44) } as const;
     return { result, isFailure: false, isWrite: batch.isWrite && replyOf(reply) !== null };
   }
@@ -113,13 +115,14 @@ export class CommandReader implements ProtocolReader {
     const verb = verbOf(words);
     const table = keyOf(words);
     const textOf = (given: Words): string => given.slice(0, maxLength).map(wordText).join(" ");
-    if (!verb.startsWith("EVAL"))
+    if (!verb.startsWith("EVAL")) {
       return {
         name: verb,
         shape: `${verb} ${shapeOf(table)}`.trim(),
         table,
         text: textOf([verb, ...words.slice(1)]),
       };
+    }
     const hash = verb.startsWith("EVALSHA") ? script.toLowerCase() : hashOf(script);
     const shape = `EVAL ${this.#scriptNames.get(hash) ?? hash.slice(0, 8)}`;
     // The keys after the first are mostly the same in each call.

@@ -26,13 +26,15 @@ export class Translator {
     const verb = verbOf(words);
     const [, first, ...rest] = words;
     // The default user has no password, and so accepts any.
-    if (verb === "HELLO")
+    if (verb === "HELLO") {
       return words.map((word, at) => (/^AUTH$/i.test(words[at - 1] ?? "") ? "default" : word));
+    }
     if (first === undefined && /^(AUTH|EVAL|SCRIPT)/.test(verb)) return words;
     if (verb === "AUTH") return [verb, "default", ""];
     if (/^EVAL(_RO)?$/.test(verb)) return [verb, this.#withPrelude(String(first)), ...this.#withClock(rest)];
-    if (/^EVALSHA(_RO)?$/.test(verb))
+    if (/^EVALSHA(_RO)?$/.test(verb)) {
       return [verb, this.#serverHash(String(first)), ...this.#withClock(rest)];
+    }
     const name = `${verb} ${verbOf(words.slice(1))}`;
     if (name === "SCRIPT LOAD") return [verb, "LOAD", ...rest.map((script) => this.#withPrelude(script))];
     if (name === "SCRIPT EXISTS") return words.map((word) => this.#serverHash(word));

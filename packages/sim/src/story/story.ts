@@ -119,8 +119,9 @@ export class Story {
     }
     const hashes = [this, other].map((story) => story.#world.trace.hashText());
     // The trace has the steps with their ids.
-    if (hashes[0] === hashes[1] || steps.some(({ text }) => masked(text) !== repeatable(text)))
+    if (hashes[0] === hashes[1] || steps.some(({ text }) => masked(text) !== repeatable(text))) {
       return undefined;
+    }
     return hashes.map((hash) => `the trace ${hash}, although all calls look the same`);
   }
 

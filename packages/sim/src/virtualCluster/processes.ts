@@ -77,11 +77,12 @@ export class Processes {
     const host = this.hostOf(name);
     const process = this.processOf(name);
     this.programs.set(name, program);
-    if (host !== undefined)
+    if (host !== undefined) {
       host.application = {
         start: (started) => this.#runMain(started),
         idle: (closed) => this.#instanceOf(closed).runtime.idle(),
       };
+    }
     if (process?.isAlive !== true) this.start(name);
     else if (host === undefined || host.running !== undefined) this.#runMain(process);
   }

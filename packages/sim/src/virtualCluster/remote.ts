@@ -97,11 +97,12 @@ export class Remotes {
   connect<T extends object>(object: T, options: RemoteOptions = {}): Remote<T> {
     const service = this.serviceOf(object);
     // PGlite is an optional package, so it is recognized by a method.
-    if ("execProtocolRaw" in service.object)
+    if ("execProtocolRaw" in service.object) {
       throw invalidArgument(
         "remote() cannot take PGlite, because all callers would share its transaction. Add postgres() to the hosts, " +
           "and connect to it with your driver.",
       );
+    }
     const { name, latencyMs } = parseOptions(remoteOptions, options, "remote()");
     const own = typeof service.object === "function" ? service.object.name || "remote" : "";
     service.name ??= name ?? (own || undefined);
@@ -120,8 +121,9 @@ export class Remotes {
 
   serviceOf(given: object): Service {
     const isObject = typeof given === "function" || (typeof given === "object" && given !== null);
-    if (!isObject || types.isPromise(given))
+    if (!isObject || types.isPromise(given)) {
       throw invalidArgument(`Expected an object or a function, but got ${showValue(given)}.`);
+    }
     const object = this.#targets.get(given) ?? given;
     const service = this.services.get(object) ?? { object, downUntilMs: 0, onOutage: new Set(), faults: [] };
     this.services.set(object, service);
@@ -146,13 +148,15 @@ export class Remotes {
       set: (_base, key, value) => Reflect.set(target, key, value),
       get: (_base, key) => {
         const value: unknown = Reflect.get(target, key);
-        if (key === "prototype" || key in (typeof target === "function" ? Function : Object).prototype)
+        if (key === "prototype" || key in (typeof target === "function" ? Function : Object).prototype) {
           return value;
+        }
         if (value === target) return proxy;
         const name = `${path}${path && "."}${String(key)}`;
         const isLocal = (isResult || typeof key === "symbol") && !types.isAsyncFunction(value);
-        if (typeof value === "function")
+        if (typeof value === "function") {
           return isLocal ? value.bind(target) : (...given: unknown[]) => send(value as Method, name, given);
+        }
         const isService = isOrdinaryObject(value) || types.isMap(value) || types.isSet(value);
         return isService && !isLocal ? this.#proxy(link, value, name) : value;
       },
@@ -212,13 +216,16 @@ export class Remotes {
     let result: unknown;
     await travel(fault?.kind === "lateRequest" ? fault.forMs : 0);
     run.story.happen(step);
-    if (scheduler.nowMs < service.downUntilMs) disconnect("ECONNREFUSED");
-    else if (fault?.kind === "lostRequest" || run.isOver) disconnect("ECONNRESET");
-    else
+    if (scheduler.nowMs < service.downUntilMs) {
+      disconnect("ECONNREFUSED");
+    } else if (fault?.kind === "lostRequest" || run.isOver) {
+      disconnect("ECONNRESET");
+    } else {
       result = await this.#invoke(request).catch((error: unknown) => {
         run.failIfBug(error);
         failure = { error: error === exited ? connectionError("ECONNRESET") : error };
       });
+    }
     step.outcome = failure ? "failed" : "ok";
     if (failure) step.result = thrown(failure.error);
     else if (fault?.kind === "lostResponse") {
@@ -272,8 +279,9 @@ export class Remotes {
       const passed = given.map((each) => this.#returned(request, each));
       const invoke = (): unknown => contexts.run(caller, Reflect.apply, callback, self, passed);
       // An emitter ignores the result, so an error is an uncaught error of the listener's process.
-      if ("emit" in propertiesOf(self) || "dispatchEvent" in propertiesOf(self))
+      if ("emit" in propertiesOf(self) || "dispatchEvent" in propertiesOf(self)) {
         return caller.dispatch(invoke);
+      }
       // A predicate or an update function is part of the request, like a stored procedure.
       const isInline = this.#inline.includes(callback) && !types.isAsyncFunction(callback);
       const isDelayed = runtime?.isRunning === false && !isInline;

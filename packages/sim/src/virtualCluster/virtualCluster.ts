@@ -140,13 +140,14 @@ export async function runScript<T>(
   if (given === undefined) recorder.attach(stage);
   recorder.steps = run.story.steps;
   const value = (await play(stage, run, main, withinMs)) as T;
-  if (stage.history.violations.length === 0)
+  if (stage.history.violations.length === 0) {
     return {
       value,
       traceHash: world.trace.hashText(),
       virtualMs: world.scheduler.nowMs,
       events: world.events,
     };
+  }
   const replay = `run the same test with { seed: ${world.seed} }.`;
   throw failureOf(stage, run, { origin: `seed ${world.seed}`, replay, recorder, timeline });
 }
@@ -170,13 +171,14 @@ export function play<T>(
     const restoreGlobals = virtualizeGlobals(socketReplacements);
     try {
       await advance(stage, startWithinMs, isReady);
-      if (!isReady() && history.violations.length === 0)
+      if (!isReady() && history.violations.length === 0) {
         run.fail(
           new QuorateError(
             "TIMED_OUT",
             `The cluster has no leader after ${startWithinMs} ms of virtual time.`,
           ),
         );
+      }
       virtual.startFaults();
       const script = async (): Promise<void> => {
         end = { value: await main(virtual) };
@@ -196,12 +198,14 @@ export function play<T>(
       virtual.network.close();
       restoreGlobals();
     }
-    for (const cleanUp of run.cleanups)
+    for (const cleanUp of run.cleanups) {
       await cleanUp(run.failure === undefined && history.violations.length === 0).catch((error: unknown) => {
         run.failure ??= { error };
       });
-    if (run.failure !== undefined && history.violations.length === 0)
+    }
+    if (run.failure !== undefined && history.violations.length === 0) {
       history.fail("callback succeeds", errorText(run.failure.error), run.failure.error);
+    }
     return end?.value;
   });
 }
@@ -216,8 +220,9 @@ export function failureOf(
   const isCondition = invariant === "always" || invariant === "eventually";
   const subject = isCondition ? JSON.stringify(message) : "The run";
   const story = reportFailure(run, { ...report, subject, isSudden: invariant !== "eventually" });
-  if (invariant === "callback succeeds" || (isCondition && cause !== undefined))
+  if (invariant === "callback succeeds" || (isCondition && cause !== undefined)) {
     return withStory(cause, story);
+  }
   if (isCondition) return new QuorateError("INVARIANT_VIOLATED", story);
   return withStory(
     violationError(world.seed, history.violations[0] as Violation, world.trace.lastLines()),
@@ -271,10 +276,11 @@ const untoleratedKinds = ["loseVoters", "clockRate", "clockBump"];
 function profileOf(options: VirtualClusterOptions & { seed: number; heartbeatMs: number }): Profile {
   const { seed, heartbeatMs, profile } = options;
   const given = settingsOf(profile ?? { ...healthyProfile, noSnapshotShare: 1 });
-  if (given.replacements?.length)
+  if (given.replacements?.length) {
     throw invalidArgument(
       "virtualCluster cannot replace the whole cluster. Choose a profile without replacements.",
     );
+  }
   const base = profile === "swarm" ? resolveProfile(seed, { noSnapshotShare: 1 }, true) : healthyProfile;
   const timing = {
     heartbeatMs,

@@ -169,11 +169,13 @@ export class VirtualWorld {
     this.#requireOpen();
     requireFunction(main, "The main function");
     const isNode = this.#hostNames.includes(name);
-    if (isNode && options !== undefined)
+    if (isNode && options !== undefined) {
       throw invalidArgument(`${name} is a node, so it takes no client options.`);
+    }
     const connect = isNode ? () => this.node(name) : this.#connector(name, options ?? {});
-    if (this.processes.programs.has(name) && this.stateOf(name) !== "down")
+    if (this.processes.programs.has(name) && this.stateOf(name) !== "down") {
       throw invalidArgument(`${name} is already running. Stop it first.`);
+    }
     this.processes.install(name, (context) => main(Object.assign(context, { cluster: connect() })));
   }
 
@@ -230,18 +232,20 @@ export class VirtualWorld {
   node(name: string): NodeCluster {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
-    if (store === undefined)
+    if (store === undefined) {
       throw invalidArgument(
         `${name} is ${this.stateOf(name)}: start it, and wait until stateOf() returns "running".`,
       );
+    }
     return this.processes.addClient(this.#process(name), () => store);
   }
 
   /** Resolves after `ms` of virtual time. */
   sleep(ms: number): Promise<void> {
     this.#requireOpen();
-    if (typeof ms !== "number" || !Number.isFinite(ms))
+    if (typeof ms !== "number" || !Number.isFinite(ms)) {
       return Promise.reject(invalidArgument(`ms must be a finite number, but is ${showValue(ms)}`));
+    }
     const { scheduler } = this.#cluster.world;
     const passed = new Promise<void>((resolve) => {
       scheduler.schedule(ms, undefined, resolve);
@@ -391,10 +395,11 @@ export class VirtualWorld {
       !timedKinds.some((kind) => kind === fault.kind);
     const schema = faultSchema(this.#hostNames, [...this.processes.clients.keys()]);
     parseValue(schema, isOpenEnded ? { ...fault, forMs: 0 } : fault, "fault");
-    if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot)
+    if (deploymentKinds.includes(fault.kind) && !this.#stage.profile.autopilot) {
       throw invalidArgument(
         `The fault ${fault.kind} needs autopilot. Pass a profile that runs it, such as {}.`,
       );
+    }
     const injected = { ...fault, forMs: fault.forMs ?? Infinity };
     inRealTime(() => this.#stage.nemesis.inject(injected));
     return injected;
@@ -407,10 +412,11 @@ export class VirtualWorld {
    */
   heal(fault?: Fault): void {
     const { nemesis } = this.#stage;
-    if (fault !== undefined && !nemesis.injected.some((each) => each.fault === fault))
+    if (fault !== undefined && !nemesis.injected.some((each) => each.fault === fault)) {
       throw invalidArgument(
         `Expected the result of inject(), partition() or cut(), but got ${showValue(fault)}.`,
       );
+    }
     const label = fault === undefined ? "every fault heals" : `${faultLabel(fault)} heals`;
     this.#note("##", label);
     this.#run.story.note("", label);
@@ -474,10 +480,12 @@ export class VirtualWorld {
         const calls = this.#run.waiting.size;
         const result = contexts.run(this.test, condition);
         // Each such call would cause another event, so virtual time would never pass.
-        if (this.#run.waiting.size > calls)
+        if (this.#run.waiting.size > calls) {
           throw invalidArgument(`"${message}" has made an asynchronous call. ${asyncRemedy}`);
-        if (result !== true && !holds(result, `The condition "${message}"`, asyncRemedy))
+        }
+        if (result !== true && !holds(result, `The condition "${message}"`, asyncRemedy)) {
           this.#stage.history.fail("always", message);
+        }
       } catch (error) {
         this.#run.fail(error);
         this.#stage.history.fail("always", message, error);
@@ -538,11 +546,12 @@ export class VirtualWorld {
     const isNode = this.#hostNames.includes(name);
     const length = forMs === undefined ? "" : ` for ${duration(forMs)}`;
     this.#tellFault(name, `${isSuspended ? "SUSPENDED" : "PAUSED"}${length}`, () => {
-      if (isNode)
+      if (isNode) {
         return this.#injectManual({
           ...fault,
           ...(!isSuspended && { timersFirst: this.#resumeRandom.happens(0.5) }),
         });
+      }
       this.#noteFault(fault);
       process[fault.kind]();
     });
@@ -569,8 +578,9 @@ export class VirtualWorld {
   #host(name: string): SimulatedHost {
     parseValue(text, name, "The name");
     const host = this.processes.hostOf(name);
-    if (host === undefined)
+    if (host === undefined) {
       throw invalidArgument(`Unknown node ${name}. Nodes: ${this.#hostNames.join(", ")}.`);
+    }
     return host;
   }
 
@@ -582,8 +592,9 @@ export class VirtualWorld {
   }
 
   #requireOpen(): void {
-    if (this.#run.isOver)
+    if (this.#run.isOver) {
       throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
+    }
   }
 
   #injectManual(fault: Fault): void {

@@ -27,8 +27,9 @@ export function openFile(path: string, flags: string | number): Promise<FileHand
 /** Adds the path to the message of a failed call on a descriptor, as Node.js does for a call on a path. */
 export function naming<Result>(path: string, call: Promise<Result>): Promise<Result> {
   return call.catch((error: unknown) => {
-    if (isError(error) && "syscall" in error && !("path" in error))
+    if (isError(error) && "syscall" in error && !("path" in error)) {
       Object.assign(error, { path, message: `${error.message} '${path}'` });
+    }
     throw error;
   });
 }
@@ -99,8 +100,9 @@ async function createDurably(path: string, chunks: readonly Uint8Array[]): Promi
   const temporary = await writeTemporary(path, chunks);
   try {
     // Without hard links, only the directory lock prevents a race.
-    if (!(await linkIfSupported(temporary, path)) && (await readIfPresent(path)) === undefined)
+    if (!(await linkIfSupported(temporary, path)) && (await readIfPresent(path)) === undefined) {
       await rename(temporary, path);
+    }
   } finally {
     await unlink(temporary).catch(ignoreMissing);
   }
@@ -188,8 +190,9 @@ export class DiskSlotFile implements SlotFile {
     assertFits(first, content);
     this.#handle ??= await openSlotFile(this.#path);
     const bytesWritten = await naming(this.#path, writeAt(this.#handle, content, first * slotBytes));
-    if (bytesWritten !== content.length)
+    if (bytesWritten !== content.length) {
       throw new Error(`${this.#path}: ${bytesWritten} of ${content.length} bytes written`);
+    }
     if (!writesAreSynced) await naming(this.#path, syncFile(this.#handle, "fdatasync"));
   }
 

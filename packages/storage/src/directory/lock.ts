@@ -90,8 +90,9 @@ export async function lockAcrossNamespaces(layout: Layout, freeSpace: () => Prom
       if (isRetry) throw error;
       if (/no space left|quota exceeded/i.test(errorText(error))) await freeSpace();
       // The database may be corrupt. It has no data, and only its LOCK file must stay the same.
-      for (const name of await filesIn(folder))
+      for (const name of await filesIn(folder)) {
         if (name !== "LOCK") await rm(join(folder, name), { force: true });
+      }
       return acquire(true);
     }
   };

@@ -86,10 +86,11 @@ async function logOf(inspection: Inspection): Promise<DirectoryLog> {
   const found = await salvage(sources, stored);
   const record = newestRecord(stored);
   const identity = record ? identityOf(record.member) : report.identity;
-  if (found === undefined || identity === undefined)
+  if (found === undefined || identity === undefined) {
     throw unreadable(
       "Nothing in it shows that the node was a member of a cluster. Use another node or a backup.",
     );
+  }
   const { snapshot, scan, batches, clusterId, knownIndex, configuration = votersOnly([]) } = found;
   const { index, term } = scan.tail.last;
   if (index === 0 && record !== undefined && record.lastIncluded.index > 0) {
@@ -138,12 +139,14 @@ function doubtsOf(
 ): readonly string[] {
   const lastIndex = scan.tail.last.index;
   const doubts: string[] = [];
-  if (knownIndex > lastIndex)
+  if (knownIndex > lastIndex) {
     doubts.push(`Its log once reached entry ${knownIndex}, but the entries after ${lastIndex} were lost.`);
-  else if (start?.plan.outcome === "recovering")
+  } else if (start?.plan.outcome === "recovering") {
     doubts.push("Its last entries may not be those that it acknowledged.");
-  if (start === undefined)
+  }
+  if (start === undefined) {
     doubts.push("Its superblock is damaged or outdated, so it may have lost later entries.");
+  }
   if (configuration === undefined) doubts.push("Its member list is lost.");
   const reporters = newestRecord(stored)?.rollbackReport?.reporters.join(" and ");
   if (reporters !== undefined) doubts.push(`${reporters} reported that this directory is an older copy.`);
@@ -163,8 +166,9 @@ export async function* verifiedChunks(
     sum = extendChecksum(sum, chunk);
     yield chunk;
   }
-  if (sum !== checksum)
+  if (sum !== checksum) {
     throw new QuorateError("SNAPSHOT_CORRUPT", `The snapshot at entry ${lastIncluded.index} is corrupt.`);
+  }
 }
 
 /** Writes a backup as `writeSnapshotFile` does, and reports the number of bytes written so far. */

@@ -21,8 +21,9 @@ export async function writeObstacle(layout: Layout, database: StoredDatabase): P
   const lockFolder = join(directory, lockFolderName);
   const locks = [lockFolder, join(lockFolder, "LOCK"), join(log, "LOCK")];
   try {
-    for (const path of [directory, superblock, log, snapshots, ...locks])
+    for (const path of [directory, superblock, log, snapshots, ...locks]) {
       await access(path, constants.W_OK).catch(ignoreMissing);
+    }
   } catch (error) {
     const remedy =
       errorCode(error) === "EROFS"
@@ -35,10 +36,12 @@ export async function writeObstacle(layout: Layout, database: StoredDatabase): P
   const { freeBytes, freeFiles } = await spaceOf(directory);
   const neededBytes = startBytes(database);
   const full = "The node may fail to start. The disk is full:";
-  if (freeBytes < neededBytes)
+  if (freeBytes < neededBytes) {
     return `${full} it has ${freeBytes} free bytes, and a start can need ${neededBytes}. Free space or enlarge the volume.`;
-  if (freeFiles < startFiles + neededBytes / tableBytes)
+  }
+  if (freeFiles < startFiles + neededBytes / tableBytes) {
     return `${full} it has ${freeFiles} free inodes. Delete other files or enlarge the volume.`;
+  }
   return undefined;
 }
 

@@ -107,8 +107,9 @@ async function holdsNode(directory: string, isApplication: boolean): Promise<boo
 
 /** A rejection handler for a neighbour that is not of the expected type, or that belongs to another user. */
 function ignoreInaccessible(error: unknown): false {
-  if (["ENOENT", "ENOTDIR", "EISDIR", "ELOOP", "EACCES", "EPERM"].includes(String(errorCode(error))))
+  if (["ENOENT", "ENOTDIR", "EISDIR", "ELOOP", "EACCES", "EPERM"].includes(String(errorCode(error)))) {
     return false;
+  }
   throw error;
 }
 

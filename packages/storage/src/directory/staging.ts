@@ -105,8 +105,9 @@ export async function installStaged(layout: Layout): Promise<void> {
   }
   await moveIfPresent(staged, installing);
   await syncDirectory(directory);
-  for (const name of await filesIn(installing))
+  for (const name of await filesIn(installing)) {
     await moveIfPresent(join(installing, name), join(directory, name));
+  }
   await syncDirectory(directory);
   await rmdir(installing).catch(ignoreMissing);
   await syncDirectory(directory);

@@ -24,8 +24,9 @@ function isTransient(error: unknown): boolean {
   if (code === "LEVEL_DATABASE_NOT_OPEN") return isTransient(error.cause);
   // LevelDB does not report the errno, so match the error messages of glibc and musl. These errors are safe to retry,
   // because they come from open(2) and never from a sync.
-  if (code === "LEVEL_IO_ERROR")
+  if (code === "LEVEL_IO_ERROR") {
     return /: (Too many open files|No file descriptors)[a-z ]*$/.test(error.message);
+  }
   // Windows refuses to rename or delete a file while another program, such as a virus scanner, has it open.
   if (process.platform === "win32" && (code === "EPERM" || code === "EACCES")) return true;
   return transientCodes.includes(code);

@@ -90,8 +90,9 @@ export async function readDatabase(folder: string, source: FileSource): Promise<
     for (const version of versions) {
       const key = textOf(version.key);
       const { sequence } = version;
-      if (sequence > (latest.get(key)?.sequence ?? -1))
+      if (sequence > (latest.get(key)?.sequence ?? -1)) {
         latest.set(key, { sequence, value: locate(version), isLogged });
+      }
     }
   }
   const bytesOf = (wanted: DataFile["kind"]): number =>
@@ -141,8 +142,9 @@ async function findFiles(
   const exists = current !== undefined;
   if (!exists && all.length === 0) return { exists, files: [] };
   const manifest = content && decoded(join(folder, manifestName!), content, decodeManifest);
-  if (manifest === undefined)
+  if (manifest === undefined) {
     return { exists, files: all, fault: `${manifestName ?? "CURRENT"} is missing or corrupt` };
+  }
   const { logNumber, tables } = manifest;
   const files = all.filter(({ kind, number }) =>
     kind === "ldb" ? tables.has(number) : kind === "log.kept" || number >= logNumber,
@@ -162,8 +164,9 @@ async function openDataFiles(folder: string, source: FileSource): Promise<readon
     const [, number, extension] = dataFileName.exec(name) ?? [];
     const kind = extension === "sst" ? "ldb" : extension;
     const file = kind === undefined ? undefined : await source.open(join(folder, name));
-    if (file !== undefined)
+    if (file !== undefined) {
       files.push({ name, number: Number(number), kind: kind as DataFile["kind"], file });
+    }
   }
   return files;
 }

@@ -145,8 +145,9 @@ export class ChainedLog implements LogStore {
   promise(coordinator: MemberId): Promise<void> {
     return this.#enqueue(async () => {
       const lifecycle = this.#currentLifecycle;
-      if (lifecycle.kind !== "uninitialized")
+      if (lifecycle.kind !== "uninitialized") {
         throw this.#refused(`it already belongs to a cluster (${lifecycle.kind})`);
+      }
       if (lifecycle.isJoinOnly) throw this.#refused("it can only join an existing cluster");
       if (lifecycle.promisedTo === coordinator) return;
       if (lifecycle.promisedTo !== undefined) throw this.#refused(promisedElsewhere(lifecycle.promisedTo));
@@ -202,8 +203,9 @@ export class ChainedLog implements LogStore {
         "the log is initialized before it is written to",
       );
       const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
-      if (isAppend(this.#record, persist) && this.#journal.hasRoomFor(recordBytes(entries)))
+      if (isAppend(this.#record, persist) && this.#journal.hasRoomFor(recordBytes(entries))) {
         return this.#append(entries);
+      }
       let obsolete: BatchOperation[] = [];
       let kept = this.#tail.last;
       if (truncateFrom !== undefined && truncateFrom <= kept.index) {
@@ -385,8 +387,9 @@ export class ChainedLog implements LogStore {
   /** Returns the operations that remove the entries after `kept`. The caller must commit these operations. */
   async #truncateAfter(kept: LogPoint): Promise<BatchOperation[]> {
     const removed = deletions(this.#recordEnds.splice(this.#recordsUpTo(kept.index)));
-    if (kept.index === this.#record.lastIncluded.index || kept.index === this.#recordEnds.at(-1))
+    if (kept.index === this.#record.lastIncluded.index || kept.index === this.#recordEnds.at(-1)) {
       return removed;
+    }
     const shortened = await this.#guardRead(endRecordAt(this.#stores.batches, kept));
     if (shortened === undefined) throw this.#checksumFault(`entry ${kept.index} is missing or corrupt`);
     this.#recordEnds.push(kept.index);
@@ -534,8 +537,9 @@ export class ChainedLog implements LogStore {
 
   #assertUsable(): void {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#closing !== undefined)
+    if (this.#closing !== undefined) {
       throw new QuorateError("CLOSED", `The log in ${this.#location} is closed.`);
+    }
   }
 
   /** Runs steps one at a time in call order. No step runs after a failure. */

@@ -265,8 +265,9 @@ export function decodeWatermarks(
     if (!Array.isArray(row)) return undefined;
     const [member, runId, bootCount, sequence] = row as readonly unknown[];
     if (typeof member !== "string" || !isMemberId(member)) return undefined;
-    if (typeof runId !== "string" || typeof bootCount !== "number" || typeof sequence !== "number")
+    if (typeof runId !== "string" || typeof bootCount !== "number" || typeof sequence !== "number") {
       return undefined;
+    }
     watermarks.set(member, { runId, bootCount, sequence });
   }
   return watermarks;

@@ -12,8 +12,9 @@ export const emptySlot: Uint8Array = Buffer.concat([encodeChecked([])], slotByte
 
 /** Throws unless `content` consists of whole slots, which fit in the file from `first` on. */
 export function assertFits(first: Slot, { length }: Uint8Array): void {
-  if (length % slotBytes !== 0 || first + length / slotBytes > slotCount)
+  if (length % slotBytes !== 0 || first + length / slotBytes > slotCount) {
     throw new RangeError(`Cannot write ${length} bytes at slot ${first}.`);
+  }
 }
 
 /** Splits `content` into `count` views. If a file was truncated, its last slots are short or have no bytes. */

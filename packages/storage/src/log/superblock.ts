@@ -60,8 +60,9 @@ function slotOf(generation: number): 0 | 1 {
  * because the batch that it describes was durable before the slot write began.
  */
 export function encodeSlot(bytes: Uint8Array): Uint8Array {
-  if (bytes.length > copyBytes)
+  if (bytes.length > copyBytes) {
     throw new RangeError(`A state record of ${bytes.length} bytes does not fit in a slot.`);
+  }
   const slot = Buffer.alloc(slotBytes);
   slot.set(bytes, 0);
   slot.set(bytes, copyBytes);

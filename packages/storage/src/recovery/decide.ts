@@ -80,23 +80,26 @@ export function decideRecovery(
   const superblock = newest(zero, one);
   if (superblock === undefined) return lost("both superblock slots are corrupt.");
   const isOneSlotCorrupt = zero === undefined || one === undefined;
-  if (isOneSlotCorrupt && (database === undefined || database.generation <= superblock.generation))
+  if (isOneSlotCorrupt && (database === undefined || database.generation <= superblock.generation)) {
     return lost(oneSlotMessage(superblock, database));
+  }
   const decision = compare(superblock, journal, database);
   if (decision.kind !== "open") return decision;
   if (journal.isDestroyed) return lost("the journal is corrupt or truncated.", unknownEnd);
-  if (!isLiveCopy && decision.checkpoint.generation > superblock.generation + maxSuperblockLag)
+  if (!isLiveCopy && decision.checkpoint.generation > superblock.generation + maxSuperblockLag) {
     return lost("the superblock file is older than the database.", unknownEnd);
+  }
   return decision;
 }
 
 function compare(superblock: StateRecord, journal: StoredJournal, database?: StateRecord): RecoveryDecision {
   if (database !== undefined && contradict(superblock, database)) return lost(mismatchMessage);
   const checkpoint = newer(superblock, database ?? superblock);
-  if (journal.parts.some(({ generation }) => generation > checkpoint.generation))
+  if (journal.parts.some(({ generation }) => generation > checkpoint.generation)) {
     return lost(
       "the database and the superblock are older than the journal. The last vote may have been lost.",
     );
+  }
   const lostBatches = checkpoint.generation - (database?.generation ?? 0);
   const { appends, record } = replayJournal(journal, checkpoint);
   // If the database has lost the last checkpoint, its appends are still in the journal until that is reused.
@@ -114,8 +117,9 @@ function compare(superblock: StateRecord, journal: StoredJournal, database?: Sta
 
 /** Returns true if the two records cannot come from the same directory. */
 function contradict(superblock: StateRecord, database: StateRecord): boolean {
-  if (database.sequence === superblock.sequence)
+  if (database.sequence === superblock.sequence) {
     return !equalBytes(encodeStateRecord(database), encodeStateRecord(superblock));
+  }
   const [older, later] =
     database.sequence > superblock.sequence ? [superblock, database] : [database, superblock];
   if (older.bootCount > later.bootCount || older.term > later.term) return true;

@@ -204,8 +204,9 @@ function openingRecord(plan: RecoveryPlan, last: LogPoint): StateRecord {
 
 function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: RecoveryPlan): Lifecycle {
   const { membership, promisedTo, isJoinOnly, recoveryTarget, last } = record;
-  if (membership === undefined)
+  if (membership === undefined) {
     return { kind: "uninitialized", promisedTo, ...(isJoinOnly && { isJoinOnly }) };
+  }
   if (bootstrap === undefined) {
     const { clusterId } = membership;
     return {

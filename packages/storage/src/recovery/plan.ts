@@ -179,22 +179,26 @@ function batchFindings(
 function journalFindings({ journal }: StoredState, { checkpoint, appends, record }: OpenDecision): Finding[] {
   const findings: Finding[] = [];
   const replayedTo = Math.max(appends.at(-1)?.sequence ?? 0, checkpoint.sequence);
-  if (journal.corruptSlots.length > 0)
+  if (journal.corruptSlots.length > 0) {
     findings.push(note(`the journal has torn or corrupt slots (${journal.corruptSlots.join(", ")})`));
-  if (appends.length > 0)
+  }
+  if (appends.length > 0) {
     findings.push(
       note("the last entries are in the journal, as is normal while a node runs or after a crash"),
     );
-  if (replayedTo < record.sequence)
+  }
+  if (replayedTo < record.sequence) {
     findings.push(loss(`the journal lost both copies of write ${replayedTo + 1}`));
+  }
   return findings;
 }
 
 function logFindings(whole: Scan, { lastIncluded, last }: StateRecord, base: LogBase): Finding[] {
   const findings: Finding[] = [];
   const start = base.lastIncluded.index;
-  if (start > lastIncluded.index)
+  if (start > lastIncluded.index) {
     findings.push(loss(`${whole.fault}; the log restarts from the intact snapshot at entry ${start}`));
+  }
   if (base.scan.fault !== undefined) {
     const had = `the log had entries ${lastIncluded.index + 1} to ${last.index}`;
     findings.push(loss(`${base.scan.fault}; ${had}, and those after ${base.keepTo} cannot be trusted`));

@@ -40,8 +40,9 @@ export async function judgeStart(sources: Sources, stored: StoredState, subject:
   const plan = await planRecovery(sources, stored, decision);
   const start: Start = { stored, decision, plan };
   const { duplicateOf, isSoleVoter } = plan.record;
-  if (duplicateOf !== undefined)
+  if (duplicateOf !== undefined) {
     return { kind: "refuse", code: "WRONG_DIRECTORY", reason: duplicateClusterMessage(duplicateOf), start };
+  }
   if (!isSoleVoter || plan.outcome === "voter") return { kind: "start", start };
   const losses = plan.findings.filter(({ kind }) => kind === "loss").map(({ text }) => text);
   const remedy = plan.scan.tail.last.index === 0 ? backupRemedy : soleVoterRemedy(location);

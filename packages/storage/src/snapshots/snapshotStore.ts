@@ -111,8 +111,9 @@ export class FileSnapshotStore implements SnapshotStore {
       // The next local snapshot may get the same name.
       await this.#removals;
     }
-    if (receiving !== undefined && receiving.header.lastIncluded.index <= index)
+    if (receiving !== undefined && receiving.header.lastIncluded.index <= index) {
       await this.#receiverOf(receiving).abort();
+    }
   }
 
   async write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter> {
@@ -181,8 +182,9 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   async receive(header: SnapshotHeader): Promise<SnapshotReceiver> {
-    if (this.#received !== undefined && sameSnapshot(this.#received.header, header))
+    if (this.#received !== undefined && sameSnapshot(this.#received.header, header)) {
       return completedReceiver(header);
+    }
     const unfinished = this.#receiving;
     const resumes =
       unfinished !== undefined && sameSnapshot(unfinished.header, header) && !unfinished.file.isBroken;
@@ -231,8 +233,9 @@ export class FileSnapshotStore implements SnapshotStore {
       finish: async () => {
         assertCurrent();
         if (file.bytes !== header.bytes) await rejectCorrupt(`has ${file.bytes} bytes, not ${header.bytes}`);
-        if (file.checksum !== header.checksum)
+        if (file.checksum !== header.checksum) {
           await rejectCorrupt("does not match the checksum in its header");
+        }
         const name = await this.#runIo(() => file.commit({ header, membership: this.#context.membership() }));
         this.#receiving = undefined;
         this.#release(this.#received);
@@ -339,8 +342,9 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   async #runIo<T>(begin: () => Promise<T>): Promise<T> {
-    if (this.#isClosed)
+    if (this.#isClosed) {
       throw new QuorateError("CLOSED", `The snapshot store in ${this.#context.location} is closed.`);
+    }
     return this.#inFlight.run(undefined, begin).catch((cause: unknown) => {
       throw this.#failed("Reading or writing", cause);
     });

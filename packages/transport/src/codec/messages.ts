@@ -108,8 +108,9 @@ const append: Field<Body<"appendRequest">> = {
 function logProblem({ term, prevTerm, entries }: Body<"appendRequest">): string | undefined {
   let before = Math.max(prevTerm, 1);
   for (const entry of entries) {
-    if (entry.term < before || entry.term > term || !Number.isSafeInteger(entry.index))
+    if (entry.term < before || entry.term > term || !Number.isSafeInteger(entry.index)) {
       return "an entry has an impossible term or index";
+    }
     before = entry.term;
   }
   return undefined;

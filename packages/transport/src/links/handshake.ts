@@ -64,13 +64,15 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     return fault("priority", hello.priority);
   }
   const supportedVersion = readCount(hello["cluster-version"] ?? "1");
-  if (supportedVersion === undefined || supportedVersion < 1)
+  if (supportedVersion === undefined || supportedVersion < 1) {
     return fault("cluster-version", hello["cluster-version"]);
+  }
   const features = hello.features === undefined ? undefined : parseFeatures(hello.features);
   if (hello.features !== undefined && features === undefined) return fault("features", hello.features);
   const precedence = readCount(hello.precedence);
-  if (hello.precedence !== undefined && precedence === undefined)
+  if (hello.precedence !== undefined && precedence === undefined) {
     return fault("precedence", hello.precedence);
+  }
   const heartbeatMs = readCount(hello["heartbeat-ms"]);
   return {
     member: memberId(node, incarnation),

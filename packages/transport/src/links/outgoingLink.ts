@@ -89,8 +89,9 @@ export class OutgoingLink {
 
   get broken(): BrokenLink | undefined {
     const outage = this.#outage;
-    if (outage === undefined || outage.lastMs - outage.sinceMs < brokenAfterMs || !this.#isMember)
+    if (outage === undefined || outage.lastMs - outage.sinceMs < brokenAfterMs || !this.#isMember) {
       return undefined;
+    }
     return { nodeId: this.#node, addresses: this.#addresses, reason: outage.reason };
   }
 
@@ -194,8 +195,9 @@ export class OutgoingLink {
 
   #closeIfCongested(state: Connected): void {
     state.cancelCongestionTimer = undefined;
-    if (this.#state !== state || state.channel.bufferedBytes <= this.#context.linkSettings.maxBufferedBytes)
+    if (this.#state !== state || state.channel.bufferedBytes <= this.#context.linkSettings.maxBufferedBytes) {
       return;
+    }
     const { maxCongestionMs } = this.#context.linkSettings;
     const buffered = state.channel.bufferedBytes;
     this.#log(

@@ -286,8 +286,9 @@ class IncomingLinks {
   accept(hello: Hello): HandshakeResult {
     const peer = this.#validate(hello);
     if ("kind" in peer) {
-      if (hello.greeting === undefined && hello.challenge === undefined)
+      if (hello.greeting === undefined && hello.challenge === undefined) {
         this.#context.logger.info({ code: peer.code, peer: hello.node }, `Refused a peer: ${peer.reason}`);
+      }
       return peer;
     }
     this.#accepted += 1;

@@ -85,8 +85,9 @@ function isIPv6Literal(host: string): boolean {
 export function checkListenAddress(address: string, options: CredentialSettings): void {
   const { secure, host } = parseAddress(address);
   const { tls, secret, secretFile, insecure } = options;
-  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined))
+  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined)) {
     throw invalidArgument(`Listening at ${address} requires a TLS certificate and key.`);
+  }
   const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
   if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
   throw invalidArgument(

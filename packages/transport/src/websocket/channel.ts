@@ -139,8 +139,9 @@ export class WebSocketChannel implements Channel, Monitored {
       this.#partialBytes += charge;
       if (!this.#socket.destroyed) this.#socket.read();
       // One byte of a message keeps its whole read in memory, so only a read without such bytes is free.
-      if (bytes <= controlFrames * controlHeaderBytes || bytes === controlBytes)
+      if (bytes <= controlFrames * controlHeaderBytes || bytes === controlBytes) {
         this.#partialBytes = Math.max(0, this.#partialBytes - charge);
+      }
       return this.#partialBytes;
     };
     const count = (payload: Buffer): void => {
@@ -229,12 +230,14 @@ export class WebSocketChannel implements Channel, Monitored {
       return;
     }
     const frame = verifyChecksum(data as Buffer);
-    if (frame !== undefined) this.#handlers?.frame(frame);
-    else
+    if (frame !== undefined) {
+      this.#handlers?.frame(frame);
+    } else {
       this.#finish(
         { cause: "failed", code: "PROTOCOL_ERROR", reason: "frame checksum mismatch" },
         protocolError,
       );
+    }
   }
 
   #finish(end: End, status: number): void {

@@ -157,8 +157,9 @@ export class CredentialStore {
       this.#reloadError = undefined;
     } catch (error) {
       const { message } = error as Error;
-      if (message !== this.#reloadError)
+      if (message !== this.#reloadError) {
         this.#logger.warn({ err: error }, `Keeping the previous credentials. ${message}`);
+      }
       this.#reloadError = message;
     }
   }
@@ -236,13 +237,16 @@ function source(
 function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Credentials {
   const secrets = texts.secret === undefined ? [] : parseSecrets(texts.secret);
   const token = texts.token?.trim();
-  if (token !== undefined && secrets.length > 0)
+  if (token !== undefined && secrets.length > 0) {
     throw invalidArgument("A token and a secret cannot be used together.");
-  if (token !== undefined && !/^[!-~]{1,512}$/.test(token))
+  }
+  if (token !== undefined && !/^[!-~]{1,512}$/.test(token)) {
     throw invalidArgument("A token must have 1 to 512 printable ASCII characters and no spaces.");
+  }
   const { cert, key, ca } = texts;
-  if ((cert === undefined) !== (key === undefined))
+  if ((cert === undefined) !== (key === undefined)) {
     throw invalidArgument("tls.cert and tls.key must be set together.");
+  }
   if (key === "") throw invalidArgument("tls.key is empty.");
   const pem = { cert, key, ca, secureOptions };
   const [certificate, ...intermediates] =
@@ -267,8 +271,9 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
 
 function parseSecrets(text: string): readonly string[] {
   const secrets = text.split(/\r?\n/).filter((line) => line.trim() !== "");
-  if (secrets.length > maxSecrets)
+  if (secrets.length > maxSecrets) {
     throw invalidArgument(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
+  }
   const length = secrets.length === 0 ? 0 : Math.min(...secrets.map((secret) => secret.length));
   if (length >= minSecretLength) return secrets;
   throw invalidArgument(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
@@ -279,14 +284,16 @@ function checkCertificate(
   nodeId: string | undefined,
   isIdRequired: boolean,
 ): void {
-  if (Date.parse(certificate.validTo) < Date.now())
+  if (Date.parse(certificate.validTo) < Date.now()) {
     throw invalidArgument(`The TLS certificate expired on ${certificate.validTo}.`);
+  }
   const ids = nodeIdsOf(certificate.subjectAltName);
   if (nodeId === undefined || ids.includes(nodeId)) return;
-  if (ids.length > 0)
+  if (ids.length > 0) {
     throw invalidArgument(
       `The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`,
     );
+  }
   if (!isIdRequired) return;
   throw invalidArgument(
     `Mutual TLS requires the URI ${nodeUri(nodeId)} among the alternative names of the certificate. ` +

@@ -145,8 +145,9 @@ function createAgent(
       const ids = nodeIdsOf(certificate.subjectaltname);
       const needsId = hello.role === peerRole && (requiresNodeCertificate || ids.length > 0);
       // A challenge is for whichever node has the address.
-      if (needsId && !ids.some((id) => id === hello.to || hello.challenge !== undefined))
+      if (needsId && !ids.some((id) => id === hello.to || hello.challenge !== undefined)) {
         return new Error(`its certificate does not belong to node ${hello.to}`);
+      }
       return checkServerIdentity(host, certificate);
     },
   });
@@ -233,8 +234,9 @@ function validateResponse(
       { ...proofInput, answer: theirs },
       headerOf(headers, proofHeader),
     );
-    if (secret === undefined)
+    if (secret === undefined) {
       return new QuorateError("UNAUTHENTICATED", `${address} failed to prove that it knows the peer secret.`);
+    }
     anchors.push(secret);
   }
   return options.credentials.trusts(anchors)
@@ -274,8 +276,9 @@ async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
   const challenge = headerOf(response.headers, challengeHeader);
   if (isChallenge(challenge)) return { challenge, nonce: newNonce(), hello };
   // Treat a 5xx status as temporary, because a proxy returns such a status while its backend is starting.
-  if ((response.statusCode ?? 0) >= 500)
+  if ((response.statusCode ?? 0) >= 500) {
     throw failed(address, `it responded with HTTP ${response.statusCode}`);
+  }
   throw new QuorateError(
     "UNAUTHENTICATED",
     `A secret is configured, but ${address} does not use a peer secret. Check the address and the secret of that node.`,
@@ -335,8 +338,9 @@ function failed(address: string, reason: string, cause?: unknown): QuorateError 
 /** Explains the errors that Node.js reports if only one side is configured for TLS. */
 function tlsHint(address: string, cause: unknown): string {
   const { code = "", message } = (cause ?? {}) as Partial<NodeJS.ErrnoException>;
-  if (/SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code))
+  if (/SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)) {
     return " (configure the cluster's CA certificate)";
+  }
   const mayNeedTls = message === "socket hang up" && address.startsWith("ws:");
   return mayNeedTls ? " (if the node uses TLS, use a wss:// address)" : "";
 }

@@ -29,8 +29,9 @@ export function limitHandshakes(server: Server, timeoutMs: number, limit = 256):
     waiting.add(socket.setTimeout(0).once("close", () => finish(socket)));
     if (running.size >= limit) {
       const counts = new Map<string | undefined, number>();
-      for (const { remoteAddress } of running.values())
+      for (const { remoteAddress } of running.values()) {
         counts.set(remoteAddress, (counts.get(remoteAddress) ?? 0) + 1);
+      }
       if (counts.has(socket.remoteAddress)) return;
       const most = Math.max(...counts.values());
       const victim = [...running.values()].find(

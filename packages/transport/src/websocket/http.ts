@@ -176,8 +176,9 @@ export class HttpHandler {
     const method = request.method === "HEAD" ? "GET" : request.method;
     if (method === "OPTIONS" && isShared) return textResponse(200, "ok");
     if (method !== "GET" && method !== "POST") return textResponse(405, "Method not allowed.");
-    if (method === "POST" && !isSameOrigin(request.headers))
+    if (method === "POST" && !isSameOrigin(request.headers)) {
       return this.#deny(request, "Cross-origin requests are not allowed.");
+    }
     const closed = new AbortController();
     response.once("close", () => closed.abort());
     const { caller, trustAnchors } = authenticate(request, credentials.current);

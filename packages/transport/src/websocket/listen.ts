@@ -100,9 +100,11 @@ class WebSocketListener implements Listener {
     serveRequests(this.#server, 1, (request, response) => void http.handle(request, response));
     this.#server.on("upgrade", (request, socket, head) => {
       try {
-        if (mayBeChunked(request))
+        if (mayBeChunked(request)) {
           respondAndClose(socket, 400, "Send fewer than 128 headers, and no chunked body.");
-        else this.#upgrade(request, socket, head);
+        } else {
+          this.#upgrade(request, socket, head);
+        }
       } catch (error) {
         options.logger.error({ err: error }, "An upgrade handler failed.");
         respondAndClose(socket, 500, "Internal error. See the log of this node.");
@@ -118,8 +120,9 @@ class WebSocketListener implements Listener {
       clientTracking: false,
     });
     this.#upgrader.on("headers", (headers, request) => {
-      for (const [name, value] of Object.entries(this.#responseHeaders.get(request) ?? {}))
+      for (const [name, value] of Object.entries(this.#responseHeaders.get(request) ?? {})) {
         headers.push(`${name}: ${value}`);
+      }
     });
   }
 
@@ -167,8 +170,9 @@ class WebSocketListener implements Listener {
     this.#server.setSecureContext(credentials.current.pem);
     // If a certificate authority was removed, close the sockets that are not authenticated yet. Their TLS handshakes
     // may have relied on that authority.
-    if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256)))
+    if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256))) {
       this.#budget.evictAll();
+    }
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -234,8 +238,9 @@ class WebSocketListener implements Listener {
   #admit(request: IncomingMessage, hello: Hello, secret: string | undefined): Admission {
     const authentication = authenticate(request, this.#options.credentials.current, secret);
     const { caller, trustAnchors } = authentication;
-    if (caller.kind === "anonymous")
+    if (caller.kind === "anonymous") {
       return this.#deny(request, 401, "UNAUTHENTICATED", anonymousReason(request));
+    }
     const notPeer = hello.role === peerRole ? validatePeer(authentication, hello.node) : undefined;
     if (notPeer !== undefined) return this.#deny(request, 403, "NOT_PEER", notPeer);
     const { channels, clientChannels } = this.#budget.limits;
@@ -247,8 +252,9 @@ class WebSocketListener implements Listener {
     const fault = validateHello(hello);
     if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
     const answer = this.#accept(hello, caller, limit);
-    if (answer.kind === "refuse")
+    if (answer.kind === "refuse") {
       return refused(answer.code === "UNAUTHENTICATED" ? 401 : 403, answer.code, answer.reason);
+    }
     checkHello(answer.hello);
     return { ...answer, trustAnchors };
   }
@@ -284,8 +290,9 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
     noDelay: true,
   };
   if (!secure) return createServer(common);
-  if (certificate === undefined)
+  if (certificate === undefined) {
     throw invalidArgument("Listening at a wss:// address requires a TLS certificate and key.");
+  }
   return createSecureServer({
     ...common,
     handshakeTimeout: handshakeTimeoutMs,

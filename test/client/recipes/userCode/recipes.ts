@@ -77,8 +77,9 @@ function schedule(application: Application): Recipe {
           let ms = Date.parse(started[0] as string);
           ms <= Date.parse(started.at(-1) as string);
           ms += 10_000
-        )
+        ) {
           all.push(ms);
+        }
         return all.filter((ms) => {
           const found = records.filter(
             ({ scheduledMs, throughMs = scheduledMs }) => scheduledMs <= ms && ms <= throughMs,
@@ -183,11 +184,12 @@ function cache(application: Application): Recipe {
     start(replica) {
       const { cluster, onError } = replica;
       const options = { onError };
-      if (replica.name === "a")
+      if (replica.name === "a") {
         void retry(replica, async () => {
           await cluster.kv.put(`${name}/key`, ++next);
           written = next;
         });
+      }
       const opening = retry(replica, () => cluster.kv.cache<number>(`${name}/`, options));
       void opening.then((opened) =>
         opened?.onChange(async ([change]) => {

@@ -79,8 +79,9 @@ export function* lastingFaults(
     });
   const isEndless = recipe === "lead" || recipe === "shards";
   const isJob = isEndless || recipe === "schedule" || recipe === "queue";
-  if (isJob || recipe === "group" || recipe === "cache")
+  if (isJob || recipe === "group" || recipe === "cache") {
     yield ["a lost quorum", run((each) => isReported(each, "every"), {}, noQuorum)];
+  }
   const stuck = { faultOf: () => "ignoreSignal" as const };
   yield [
     "a deploy with stuck work and no quorum",
@@ -93,8 +94,9 @@ export function* lastingFaults(
     const detectsHangs = fault === "hang" || fault === "ignoreSignal";
     yield [`${fault} on one replica`, run((each) => oneReplica(each, fault), { detectsHangs })];
   }
-  for (const fault of ["crash", "block"] as const)
+  for (const fault of ["crash", "block"] as const) {
     yield [`${fault} for one unit`, run((each) => (isEndless ? backsOff : fails)(each, fault))];
+  }
   yield ["many deploys during one unit", run(deploys)];
   if (recipe === "shards" || recipe === "queue") yield ["failing neighbours", run(neighbours)];
   if (recipe === "queue") yield ["a burst of failing messages", run(burst)];
@@ -105,8 +107,9 @@ async function outage(application: Application, forMs: number): Promise<void> {
   application.faultOf = () => "throw";
   await isReported(application, "some");
   await sleep(forMs);
-  for (const [unit, { faults }] of application.units)
+  for (const [unit, { faults }] of application.units) {
     application.require(faults.length < 30 + forMs / 4_000, "attempts are bounded", () => unit);
+  }
   application.faultOf = () => undefined;
   await progresses(application, "work runs within 60 s after an outage of its dependency");
 }
@@ -176,8 +179,9 @@ async function restartsAll(application: Application, isRecorded: boolean): Promi
     await application.eventually("close() is bounded", 30_000, problem);
     await progresses(application, "work resumes soon after a restart", 12_000);
   }
-  for (const [unit, { attempts }] of application.units)
+  for (const [unit, { attempts }] of application.units) {
     application.require(!isRecorded || attempts.length <= 1, "finished work is not repeated", () => unit);
+  }
 }
 
 /** Only one worker is healthy. It needs about 5 s for the backlog. */
@@ -199,8 +203,9 @@ async function neighbours(application: Application): Promise<void> {
     for (const [unit, { dueMs, doneMs }] of application.units) {
       // A shard is due five seconds after its last step.
       const lateMs = Date.now() - (dueMs ?? doneMs + 5_000);
-      if (isHealthy(unit) && (dueMs === undefined || doneMs < 0))
+      if (isHealthy(unit) && (dueMs === undefined || doneMs < 0)) {
         application.require(lateMs < 2_000, "healthy work is not delayed by failing work", () => unit);
+      }
     }
   }
 }

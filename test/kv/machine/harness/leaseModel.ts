@@ -213,8 +213,9 @@ export class LeaseModel {
         }
         if (command.kind === "claimLease") holder.claimed = true;
         if (command.kind === "releaseLease") this.#remove((acquire) => acquire === holder, "released");
-        if (command.kind === "loseLease")
+        if (command.kind === "loseLease") {
           this.#remove((acquire) => acquire === holder, holder.ending || "lost");
+        }
         return { kind: "leaseDone", term: command.lease.term };
       }
       case "breakLease":
@@ -265,8 +266,9 @@ export class LeaseModel {
 
   #break({ name, afterMs, force, ifTerm }: Extract<Command, { kind: "breakLease" }>): CommandResult {
     const holder = this.holder(name);
-    if (ifTerm !== undefined && ifTerm !== this.lastTerms.get(name))
+    if (ifTerm !== undefined && ifTerm !== this.lastTerms.get(name)) {
       return { kind: "leaseNotHeld", term: holder?.term ?? 0 };
+    }
     if (holder === undefined) {
       if (!this.delayed.delete(name)) return { kind: "leaseNotHeld", term: 0 };
       return { kind: "leaseDone", term: this.lastTerms.get(name) as number };
@@ -308,8 +310,9 @@ export class LeaseModel {
       this.#endIfUnused(holder.session);
     }
     if (what === "revoke" && holder.breaking && holder.ending === "") holder.ending = "revoked";
-    if (what === "finish" && holder.ending !== "")
+    if (what === "finish" && holder.ending !== "") {
       this.#remove((acquire) => acquire === holder, holder.ending);
+    }
   }
 
   #end(ids: readonly number[], end: string): boolean {

@@ -27,8 +27,9 @@ type Values = readonly (readonly [name: string, value: unknown])[];
 
 /** Returns the numbers and strings in a record, each with the name of its field in the singular. */
 function valuesOf(record: unknown, name = "name"): Values {
-  if (typeof record === "string" || (Number.isSafeInteger(record) && Number(record) >= 0))
+  if (typeof record === "string" || (Number.isSafeInteger(record) && Number(record) >= 0)) {
     return [[name.replace(/s$/, ""), record]];
+  }
   if (Array.isArray(record)) return record.flatMap((item) => valuesOf(item, name));
   if (record?.constructor !== Object) return [];
   return Object.entries(record as object).flatMap(([field, value]) => valuesOf(value, field));
@@ -95,8 +96,9 @@ function mutated(bytes: Uint8Array, random: DeterministicRandom): Uint8Array {
 /** Only a leader makes internal commands. It computes their numbers, and names no version that a member lacks. */
 function mayLeaderPropose(state: StoreState, command: Command): boolean {
   if (command.kind === "raiseVersion") return command.version <= state.supportedVersion;
-  if (command.kind === "machineImage" && command.offset !== state.machines.get(command.name)?.offset)
+  if (command.kind === "machineImage" && command.offset !== state.machines.get(command.name)?.offset) {
     return false;
+  }
   return valuesOf(command).every(([, value]) => value !== Number.MAX_SAFE_INTEGER);
 }
 

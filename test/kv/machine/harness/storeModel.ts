@@ -59,8 +59,9 @@ export class StoreModel {
     if (session === undefined) return { kind: "sessionEnded" };
     session.ackedBelow = Math.max(session.ackedBelow, origin.ackedBelow);
     if (origin.sequence < session.ackedBelow) return { kind: "alreadyAcknowledged" };
-    if (!session.responses.has(origin.sequence) && origin.sequence < Math.max(...session.responses.keys()))
+    if (!session.responses.has(origin.sequence) && origin.sequence < Math.max(...session.responses.keys())) {
       return { kind: "alreadyAcknowledged" };
+    }
     if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "outOfOrder" };
     const answer = session.responses.get(origin.sequence) ?? this.#run(entry, command);
     session.responses.set(origin.sequence, answer);
@@ -135,13 +136,16 @@ export class StoreModel {
     if (compare.kind !== "value") return relations[operator](pair?.[compare.kind] ?? 0, compare.number);
     const wanted = compare.format === "json" ? numberOf(compare.value) : Number.NaN;
     const isNumeric = !Number.isNaN(wanted);
-    if (pair === undefined)
+    if (pair === undefined) {
       return isNumeric ? relations[operator](0, wanted) : compare.format !== undefined && operator === "!=";
+    }
     const cannot = `Cannot compare the key ${JSON.stringify(textOfByteString(pair.key))} with`;
-    if (isNumeric && Number.isNaN(numberOf(pair.value)))
+    if (isNumeric && Number.isNaN(numberOf(pair.value))) {
       this.#refusal ??= `${cannot} the number ${wanted}, because its value is not a number.`;
-    if (compare.format === "text" && pair.format === "json" && /[<>]/.test(operator))
+    }
+    if (compare.format === "text" && pair.format === "json" && /[<>]/.test(operator)) {
       this.#refusal ??= `${cannot} a string using ${operator}, because its value is JSON.`;
+    }
     return isNumeric
       ? relations[operator](numberOf(pair.value), wanted)
       : relations[operator](Buffer.compare(pair.value, compare.value), 0);
@@ -168,8 +172,9 @@ export class StoreModel {
         const isInside =
           op.kind === "delete" ||
           (op.range.from >= "quorate/" && op.range.to <= "quorate0" && op.range.to !== "");
-        if (!isInside && previous.some(({ key }) => key.startsWith("quorate/")))
+        if (!isInside && previous.some(({ key }) => key.startsWith("quorate/"))) {
           this.#refusal ??= `The range includes the records of Quorate's recipes, under "quorate/". Delete a narrower range.`;
+        }
         for (const { key } of previous) writes.set(key, undefined);
         return { kind: "deleted", count: previous.length, ...(op.previous && { previous }) };
       }

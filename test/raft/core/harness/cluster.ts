@@ -300,8 +300,9 @@ export function checkBacked(node: Node, message: Message): void {
     if (disk.entries.length < matchIndex) expect.fail(`ack of ${matchIndex} before it is durable`);
     const cached = cachedEntries(state, matchIndex, matchIndex, 1)?.[0];
     const term = disk.entries[matchIndex - 1]?.term;
-    if (cached !== undefined && term !== cached.term)
+    if (cached !== undefined && term !== cached.term) {
       expect.fail(`ack of ${matchIndex}, overwritten on disk`);
+    }
   }
 }
 
@@ -320,8 +321,9 @@ function applyCommitted(cluster: Cluster, node: Node): void {
 
 export function deliver(cluster: Cluster, envelope: QueuedMessage): void {
   const node = nodeOf(cluster, nameOf(envelope.to));
-  if (node.up)
+  if (node.up) {
     turn(cluster, nameOf(envelope.to), { kind: "received", from: envelope.from, message: envelope.message });
+  }
 }
 
 /** Delivers messages until the queue is empty. */

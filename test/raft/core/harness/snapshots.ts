@@ -71,8 +71,9 @@ export function withRuntime(cluster: Cluster): Runtime {
       );
     }
     for (const chunk of chunks) runtime.work.push(() => store(cluster, runtime, name, chunk));
-    if (install !== undefined && runtime.installs)
+    if (install !== undefined && runtime.installs) {
       runtime.work.push(() => void installed(cluster, name, install));
+    }
   };
   return runtime;
 }

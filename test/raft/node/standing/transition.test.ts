@@ -144,8 +144,9 @@ function expectSafe(before: StandingState, observation: Observation, { state, ac
   }
   if (before.kind === "closed") expect(actions).toEqual([]);
   if (state.kind === before.kind) return;
-  if (before.kind === "bootstrapping" && state.kind === "joining")
+  if (before.kind === "bootstrapping" && state.kind === "joining") {
     expect(actions).toContainEqual({ kind: "ruleOutBootstrap" });
+  }
   if (state.kind === "added") expect(observation).toMatchObject({ self: "member" });
   if (state.kind === "removed") expect(observation).not.toMatchObject({ self: "member" });
   if (state.kind === "rejoining") expect(observation).toMatchObject({ self: "absent", clusterId: "own" });
@@ -183,13 +184,15 @@ class Outstanding {
   }
 
   observed(kind: Kind): void {
-    for (const slot of ["request", "timer", "transfer"] as const)
+    for (const slot of ["request", "timer", "transfer"] as const) {
       if (this[slot].includes(kind)) this[slot] = [];
+    }
   }
 
   perform(action: Action): void {
-    if (action.kind === "send")
+    if (action.kind === "send") {
       this.request = action.request.kind === "survey" ? ["surveyed"] : ["listed", "failed"];
+    }
     if (action.kind === "setTimer") this.timer = ["timer"];
     if (action.kind === "cancel") this.request = this.timer = [];
     if (action.kind === "transferLeadership") this.transfer = ["transferred"];

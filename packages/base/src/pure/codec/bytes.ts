@@ -211,8 +211,9 @@ const maxLoopBytes = 64;
 
 /** Copies the bytes from `from` up to, but excluding, `to` into a byte string. */
 export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = bytes.length): string {
-  if (to - from > maxLoopBytes)
+  if (to - from > maxLoopBytes) {
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
+  }
   // V8 converts a plain array to arguments much faster than a typed array.
   const units = new Array<number>(to - from);
   for (let n = 0; n < units.length; n += 1) units[n] = bytes[from + n] as number;
@@ -222,7 +223,9 @@ export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = b
 /** `value` must fit into `target`. */
 export function writeByteString(target: Uint8Array, at: number, value: string): void {
   const { length } = value;
-  if (length > maxLoopBytes)
+  if (length > maxLoopBytes) {
     Buffer.from(target.buffer, target.byteOffset + at, length).write(value, "latin1");
-  else for (let n = 0; n < length; n += 1) target[at + n] = value.charCodeAt(n);
+  } else {
+    for (let n = 0; n < length; n += 1) target[at + n] = value.charCodeAt(n);
+  }
 }

@@ -109,8 +109,9 @@ export function struct(
       if (bits > allBits && end === undefined) failAsUnknown(source, "it has an unknown field");
       const isPlain = bits === 0 && readPlain !== undefined;
       const value = (isPlain ? readPlain(source) : {}) as Record<string, unknown>;
-      if (!isPlain)
+      if (!isPlain) {
         for (const { name, bit, read } of rows) if ((bits & bit) === bit) value[name] = read(source, name);
+      }
       if (end !== undefined) source.leave?.(end);
       return value;
     },

@@ -54,8 +54,9 @@ export function fromFrame<Value>(
     if (!Array.isArray(values) || !Number.isSafeInteger(values[0]) || values[0] < 0) return undefined;
     const reader = strictness === "strict" ? new ValueReader(values) : new TolerantReader(values);
     const message = field.read(reader, "value");
-    if (strictness === "strict" && reader.at !== values.length)
+    if (strictness === "strict" && reader.at !== values.length) {
       failAsUnknown(reader, "it has an unknown field");
+    }
     const { problem, version } = reader;
     messages.push(
       problem === undefined ? message : { id: values[0], problem, isUnknown: version === Infinity },

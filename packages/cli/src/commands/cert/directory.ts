@@ -118,8 +118,9 @@ export class CertificateDirectory {
 
   #read<T>(file: string, parse: (text: string) => T): T {
     const path = join(this.#path, file);
-    if (!existsSync(path))
+    if (!existsSync(path)) {
       throw new UsageError(`${path} does not exist. Check --certs-dir, or run quorate cert ca first.`);
+    }
     try {
       return parse(readFileSync(path, "utf8"));
     } catch (error) {
@@ -134,8 +135,9 @@ export class CertificateDirectory {
   #write(files: Readonly<Record<string, string>>): void {
     const temporary = (file: string): string => join(this.#path, `.${file}.${process.pid}`);
     try {
-      for (const [file, text] of Object.entries(files))
+      for (const [file, text] of Object.entries(files)) {
         writeFileSync(temporary(file), text, { mode: 0o600, flag: "wx", flush: true });
+      }
       for (const file of Object.keys(files)) renameSync(temporary(file), join(this.#path, file));
     } finally {
       for (const file of Object.keys(files)) rmSync(temporary(file), { force: true });

@@ -54,18 +54,21 @@ function fileOption(given: ParsedOptions, name: OptionName): Buffer | null {
 function serverOf(endpoint: string, given: ParsedOptions): Pick<SourceOptions, "address" | "tls"> {
   const [, scheme, address] = /^(?:(https?):\/\/)?([^/@,?#\s]+:\d+)\/?$/.exec(endpoint) ?? [];
   // The message omits the endpoint, which could contain a password.
-  if (address === undefined || !URL.canParse(`http://${address}`))
+  if (address === undefined || !URL.canParse(`http://${address}`)) {
     throw new UsageError("ENDPOINT must be one address: http://host:port, https://host:port or host:port.");
+  }
   const tls = {
     ca: fileOption(given, "source-ca"),
     cert: fileOption(given, "source-cert"),
     key: fileOption(given, "source-key"),
   };
-  if ((tls.cert === null) !== (tls.key === null))
+  if ((tls.cert === null) !== (tls.key === null)) {
     throw new UsageError("--source-cert and --source-key must be used together.");
+  }
   const hasFiles = (tls.ca ?? tls.cert) !== null;
-  if (hasFiles && scheme === "http")
+  if (hasFiles && scheme === "http") {
     throw new UsageError("--source-ca and --source-cert require an https:// endpoint.");
+  }
   return { address, tls: hasFiles || scheme === "https" ? tls : undefined };
 }
 
@@ -75,8 +78,9 @@ function userOf(given: ParsedOptions): SourceOptions["user"] {
   if (name === undefined && file === null) return undefined;
   if (name === undefined) throw new UsageError("--source-password-file requires --source-user.");
   const password = file?.toString().replace(/\r?\n$/, "") ?? process.env.ETCDCTL_PASSWORD;
-  if (!password)
+  if (!password) {
     throw new UsageError("--source-user requires a password in --source-password-file or ETCDCTL_PASSWORD.");
+  }
   return { name, password };
 }
 
@@ -113,9 +117,10 @@ function reportLines({ plan, refusal, written, revision, latestSourceRevision }:
   if (refusal) return lines;
   if (revision === null) return [...lines, "This was a dry run. Nothing was written."];
   lines.push(`Wrote ${written} ${written === 1 ? "key" : "keys"}. The store is at revision ${revision}.`);
-  if (latestSourceRevision !== plan.sourceRevision)
+  if (latestSourceRevision !== plan.sourceRevision) {
     lines.push(
       `Warning: etcd has moved on to revision ${latestSourceRevision}. Changes after revision ${plan.sourceRevision} were not copied.`,
     );
+  }
   return lines;
 }

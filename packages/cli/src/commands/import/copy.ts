@@ -30,8 +30,9 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
   );
   const refusal = refusalOf(plan, options);
   let written = 0;
-  if (refusal || options.dryRun)
+  if (refusal || options.dryRun) {
     return { plan, refusal, written, revision: null, latestSourceRevision: null };
+  }
   const summary = (): string => `${written} of ${plan.writes} keys`;
   try {
     // Raise the store's revision before writing, so that no key gets a lower revision than it has in etcd.
@@ -44,8 +45,9 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
         },
         { signal },
       );
-      if (!succeeded)
+      if (!succeeded) {
         throw new QuorateError("CONFLICT", "Another client wrote a key that was being imported.");
+      }
       written += batch.length;
       progress("Writing", summary());
     }
@@ -58,18 +60,20 @@ export async function importKeys(context: ImportContext, options: ImportOptions)
 }
 
 function refusalOf(plan: ImportPlan, { overwrite }: ImportOptions): QuorateError | undefined {
-  if (plan.tooLarge.count > 0)
+  if (plan.tooLarge.count > 0) {
     return new QuorateError(
       "TOO_LARGE",
       `A key can have at most ${maxKeyBytes} bytes, and a value at most ${maxValueBytes} bytes. ` +
         "Nothing was written. Shorten the oversized keys or values in etcd, or exclude them with --prefix.",
     );
-  if (plan.conflicts.count > 0 && !overwrite)
+  }
+  if (plan.conflicts.count > 0 && !overwrite) {
     return new QuorateError(
       "CONFLICT",
       "Some keys conflict with those in the store. Nothing was written. " +
         "To replace the conflicting keys, add --overwrite.",
     );
+  }
   if (plan.neededBytes <= plan.quotaBytes) return undefined;
   return new QuorateError(
     "QUOTA_EXCEEDED",

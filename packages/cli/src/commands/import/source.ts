@@ -52,10 +52,11 @@ export class EtcdSource implements Disposable {
     const host = address.replace(/^\[|\]?:\d+$/g, "");
     let security = credentials.createInsecure();
     try {
-      if (tls !== undefined)
+      if (tls !== undefined) {
         security = credentials.createSsl(tls.ca, tls.key, tls.cert, {
           checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
         });
+      }
     } catch (error) {
       throw new UsageError(`Cannot use the TLS files for etcd (${errorText(error)}).`);
     }
@@ -118,11 +119,13 @@ export class EtcdSource implements Disposable {
 
   /** Discards the token or reduces the page size if the error calls for it. Returns false if a retry cannot succeed. */
   #prepareRetry({ code, message }: ServiceError): boolean {
-    if (code === status.UNAUTHENTICATED || message.includes("revision of auth store is old"))
+    if (code === status.UNAUTHENTICATED || message.includes("revision of auth store is old")) {
       this.#token = undefined;
-    else if (code === status.RESOURCE_EXHAUSTED || code === status.DEADLINE_EXCEEDED)
+    } else if (code === status.RESOURCE_EXHAUSTED || code === status.DEADLINE_EXCEEDED) {
       this.#pageKeys = Math.ceil(this.#pageKeys / 16);
-    else return code === status.UNAVAILABLE;
+    } else {
+      return code === status.UNAVAILABLE;
+    }
     return true;
   }
 

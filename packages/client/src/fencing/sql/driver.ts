@@ -22,8 +22,9 @@ export async function execute(connection: SqlConnection, { text, params }: SqlSt
 }
 
 export function requireQuery(connection: SqlConnection): void {
-  if (typeof connection?.query !== "function")
+  if (typeof connection?.query !== "function") {
     throw invalidArgument("The connection must have a query(text, params) method.");
+  }
 }
 
 /** Throws if `connection` is a pool. A pool could run the guard statements and the work on different connections. */

@@ -146,8 +146,9 @@ async function untilStarted(
     if (inside.includes(lease.term)) return inside;
     if (!waiting.includes(lease.term)) break;
     const oldest = entries.reduce((a, b) => (a.createRevision <= b.createRevision ? a : b));
-    if (oldest.value !== parties)
+    if (oldest.value !== parties) {
       throw invalidArgument(`The barrier is in use with ${oldest.value} parties, but parties is ${parties}.`);
+    }
     if (inside.length > 0 || waiting.length < parties || waiting[0] !== lease.term) continue;
     // If the transaction's conditions hold, they also prove that no other round has started, because starting a round
     // would have deleted this waiter's key.

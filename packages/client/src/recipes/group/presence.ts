@@ -47,8 +47,9 @@ export class Presence {
     const transaction = { if: [{ holds: lease }], then: puts };
     const written = this.#writes.then(async () => {
       lease.check();
-      if (!(await this.#ports.kv.txn(transaction, unlimited)).succeeded)
+      if (!(await this.#ports.kv.txn(transaction, unlimited)).succeeded) {
         throw new LeaseLostError(lease.name, lease.term, "revoked");
+      }
     });
     this.#writes = Promise.allSettled([written]);
     return written;
@@ -87,8 +88,9 @@ export async function* follow<T>(
   cache.onChange(() => changes.wake());
   void Promise.allSettled([cache.closed]).then(() => changes.wake());
   for (;;) {
-    if (following.ended)
+    if (following.ended) {
       throw new QuorateError("ABORTED", "The wait was aborted.", { cause: signal?.reason });
+    }
     const changed = changes.wait();
     yield cache.list();
     await changed;
@@ -106,8 +108,9 @@ export async function waitFor<T>(
   { signal, timeoutMs, outcome = "unknown" }: RequestOptions & { readonly outcome?: "none" | "unknown" },
   body: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  if (timeoutMs !== undefined && !(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs))
+  if (timeoutMs !== undefined && !(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
     throw invalidArgument(`timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs}.`);
+  }
   const failure = (): QuorateError =>
     signal?.aborted
       ? new QuorateError("ABORTED", `Aborted while waiting for ${subject}.`, {

@@ -264,8 +264,9 @@ export class Delivery<Body> implements QueueMessage<Body> {
 
 /** Truncates between characters. */
 function encodeReason(reason: string): ByteString {
-  if (typeof reason !== "string")
+  if (typeof reason !== "string") {
     throw invalidArgument(`The reason must be a string, but has type ${typeof reason}.`);
+  }
   const bytes = new Uint8Array(maxReasonBytes);
   return byteStringOf(bytes.subarray(0, new TextEncoder().encodeInto(reason, bytes).written));
 }

@@ -53,10 +53,14 @@ export class DroppedSends {
     const sentMs = this.#clock.wallMs();
     return (sent) => {
       if (!sent.duplicate) return;
-      if (own?.id === sent.id && (send.delayMs !== undefined || Buffer.compare(send.value, own.value) !== 0))
+      if (
+        own?.id === sent.id &&
+        (send.delayMs !== undefined || Buffer.compare(send.value, own.value) !== 0)
+      ) {
         this.#warn(send.name, id, "the message that this client has just received", "send a successor");
-      else if (asksForOtherTime(send, sent, sentMs))
+      } else if (asksForOtherTime(send, sent, sentMs)) {
         this.#warn(send.name, id, "a message for another time", "use the new time");
+      }
     };
   }
 

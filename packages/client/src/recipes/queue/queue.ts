@@ -140,8 +140,9 @@ function resolveOptions(given: QueueOptions, defaultHolder: string): ResolvedQue
   requireDuration("deduplicationWindowMs", deduplicationWindowMs, 1);
   requireDuration("deadLetterRetentionMs", deadLetterRetentionMs, 1);
   const limit = maxAttempts === Infinity ? Number.MAX_SAFE_INTEGER : maxAttempts;
-  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1))
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1)) {
     throw invalidArgument(`maxAttempts is ${maxAttempts}; it must be a positive integer or Infinity.`);
+  }
   requireCount("maxMessages", maxMessages);
   return {
     visibilityTimeoutMs,
@@ -177,10 +178,12 @@ async function send(
   { delayMs, atMs, deduplicationId, replace, orderingKey, ...request }: SendOptions,
 ): Promise<SentMessage> {
   requireDuration("delayMs", delayMs ?? 0, 0);
-  if (atMs !== undefined && delayMs !== undefined)
+  if (atMs !== undefined && delayMs !== undefined) {
     throw invalidArgument("Pass either atMs or delayMs, not both.");
-  if (replace && deduplicationId === undefined)
+  }
+  if (replace && deduplicationId === undefined) {
     throw invalidArgument("replace requires a deduplicationId, which names the message to replace.");
+  }
   const { bytes: value, format } = encodeValue(body, "message");
   requireSize("message", value.length, maxMessageBytes);
   const command = {
@@ -219,8 +222,9 @@ function encodeText(
 }
 
 function requireSize(what: string, bytes: number, maxBytes: number): void {
-  if (bytes > maxBytes)
+  if (bytes > maxBytes) {
     throw new QuorateError("TOO_LARGE", `The ${what} has ${bytes} bytes; at most ${maxBytes} are allowed.`);
+  }
 }
 
 function requireCount(name: string, count: number): number {
@@ -242,8 +246,9 @@ function parseId(text: string, remedy: string): number {
 
 function parseSelector(call: string, given: MessageSelector): Selector {
   // An object with more fields, such as a message, could stand for either of its ids.
-  if (isRecord(given) && Object.keys(given).join() === "deduplicationId")
+  if (isRecord(given) && Object.keys(given).join() === "deduplicationId") {
     return { kind: "deduplicationId", id: encodeText("deduplication id", given.deduplicationId) };
+  }
   const own = typeof given === "string" ? `: ${showValue(given)}` : "";
   const remedy = `Pass an id that send() returned, or your own id as ${call}({ deduplicationId${own} }).`;
   return { kind: "id", id: parseId(given as string, remedy) };

@@ -116,8 +116,9 @@ export class Receivers {
       try {
         mayHaveMore = await retrying(this.#queue, undefined, () => this.#step(mayHaveMore));
       } catch (error) {
-        if (error instanceof QuorateError && ["SESSION_ENDED", "CLUSTER_CHANGED"].includes(error.code))
+        if (error instanceof QuorateError && ["SESSION_ENDED", "CLUSTER_CHANGED"].includes(error.code)) {
           continue;
+        }
         for (const pending of this.#pending) this.#remove(pending).reject(error);
       }
     }
@@ -243,16 +244,18 @@ export class Receivers {
     } catch (error) {
       if (signal.aborted) return true;
       // The leader answers a poll halfway through its timeout, unless it is unreachable or has too many waiters.
-      if (error instanceof QuorateError && ["OVERLOADED", "TIMED_OUT"].includes(error.code))
+      if (error instanceof QuorateError && ["OVERLOADED", "TIMED_OUT"].includes(error.code)) {
         this.#reportStall(error);
+      }
       throw error;
     } finally {
       this.#polling = undefined;
       // The leader would otherwise offer a message to this client, and keep it from the others for a moment.
-      if (signal.aborted)
+      if (signal.aborted) {
         requests.request({ ...poll, max: 0 }, "queueTurn", { timeoutMs: leaveTimeoutMs }).catch((error) => {
           logger.debug({ err: error }, "Failed to stop waiting for a message.");
         });
+      }
     }
   }
 }

@@ -79,8 +79,9 @@ async function readRequests(
   const list = () => ports.kv.list({ prefix: requestPrefix(plan.name) }, { signal });
   const { entries, revision } = await ports.requests.run(signal, list);
   const entry = entries.find(({ key }) => key === expressionKey(plan.name));
-  if (!registration.isRemoved(entry) && entry !== undefined)
+  if (!registration.isRemoved(entry) && entry !== undefined) {
     return { entries, expression: expressionIn(plan.name, entry, entries, known), revision };
+  }
   ports.logger.info({}, `The ${task.subject} was removed.`);
   registration.removed.abort();
   return undefined;
@@ -151,8 +152,9 @@ class Runner {
       // Without this call, a watch that the node refuses would keep trying in silence.
       await ports.requests.run(signal, () => watch.started());
       recovered();
-      for await (const { revision } of watch)
+      for await (const { revision } of watch) {
         if (revision > this.#requests.revision) await this.#readRequests();
+      }
     }, signal);
   }
 
@@ -168,8 +170,9 @@ class Runner {
     const { ports, plan, writer } = this.#context;
     const { expression } = this.#requests;
     this.#cancelWarning?.();
-    if (!isSameExpression(expression, plan))
+    if (!isSameExpression(expression, plan)) {
       this.#cancelWarning = ports.clock.after(warnOfChangeAfterMs, () => this.#warnOfChange(expression));
+    }
     return writer.adoptExpression(expression, this.#isPaused);
   }
 
@@ -193,10 +196,12 @@ class Runner {
     const hasProblem = [this.#checkClock(nowMs), this.#checkBlocked(!hasRoom, nowMs)].includes(true);
     if (trigger !== undefined) {
       const run = newRun(trigger.id, trigger.seenMs, nowMs);
-      if (this.#request(triggerKey(plan.name))?.value === cancelledTrigger)
+      if (this.#request(triggerKey(plan.name))?.value === cancelledTrigger) {
         return this.#handleTrigger(writer.dropTrigger(run));
-      if (hasRoom && Math.min(trigger.seenMs, nowMs) < dueMs)
+      }
+      if (hasRoom && Math.min(trigger.seenMs, nowMs) < dueMs) {
         return this.#handleTrigger(this.#start(run, true));
+      }
     }
     if (nowMs < dueMs) return this.#sleep(Math.min(dueMs - nowMs, hasProblem ? recheckMs : maxSleepMs));
     const run = newRun(scheduledRunId(plan.name, dueMs), dueMs, nowMs);
@@ -312,8 +317,9 @@ class Runner {
       this.#blocking = "";
     }
     const isDue = nextMs !== null && nextMs <= nowMs && !this.#isPaused;
-    if (isFull && !Number.isFinite(plan.runTimeoutMs) && (isDue || this.#waitingTrigger(nowMs)))
+    if (isFull && !Number.isFinite(plan.runTimeoutMs) && (isDue || this.#waitingTrigger(nowMs))) {
       this.#blocking = ids;
+    }
     if (this.#blocking === "") return false;
     const message = `Later runs cannot start until ${ids} has ended. Cancel that run, or set runTimeoutMs.`;
     task.setWarning("blocked", new QuorateError("TIMED_OUT", message), reportBlockedAfterMs);

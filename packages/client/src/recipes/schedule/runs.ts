@@ -254,8 +254,9 @@ export class Runs {
     const { lease, writer } = this.#context;
     const check = ({ aborted, reason }: AbortSignal): void => {
       lease.check();
-      if (aborted)
+      if (aborted) {
         throw new QuorateError("ABORTED", `The run ${id} was stopped or has ended.`, { cause: reason });
+      }
     };
     return {
       id,
@@ -286,8 +287,9 @@ function resultOf(value: unknown): RunResult {
   if (value === undefined) return { status: "completed" };
   try {
     // The array makes bytes an error, as they are inside a record.
-    if (encodeValue([value] as Value, "result").bytes.length <= maxResultBytes + "[]".length)
+    if (encodeValue([value] as Value, "result").bytes.length <= maxResultBytes + "[]".length) {
       return { status: "completed", result: copyValue(value as Value, "result") };
+    }
     return {
       status: "completed",
       reason: `The result was not stored, because it exceeds ${maxResultBytes} bytes.`,

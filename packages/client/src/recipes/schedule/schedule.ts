@@ -51,8 +51,9 @@ export function scheduleMethods(recipePorts: RecipePorts): Pick<Cluster, "schedu
       const options = checkOptions("cluster.listSchedules", given);
       const { prefix = "", signal, timeoutMs } = options;
       // As for `info()`, the call takes effect after those that have started the replicas of this client.
-      for (const [name, replica] of replicas)
+      for (const [name, replica] of replicas) {
         if (name.startsWith(prefix)) await replica.store({ signal, timeoutMs });
+      }
       return listSchedules(ports, options);
     },
   };

@@ -26,9 +26,11 @@ class ConcurrencyLimit {
   }
 
   async run<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
-    if (this.#free > 0) this.#free -= 1;
-    else if (!(await cancellable<true>(signal, (grant) => addTo(this.#waiters, grant))))
+    if (this.#free > 0) {
+      this.#free -= 1;
+    } else if (!(await cancellable<true>(signal, (grant) => addTo(this.#waiters, grant)))) {
       throw new QuorateError("ABORTED", "The request was aborted.", { cause: signal.reason });
+    }
     using _permit = { [Symbol.dispose]: () => this.#leave() };
     return await work();
   }

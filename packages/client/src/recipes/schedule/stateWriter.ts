@@ -322,8 +322,9 @@ export class StateWriter {
     const { signal } = this.#lease;
     const shouldRetry = (error: unknown): boolean => {
       if (!(error instanceof QuorateError) || error.outcome !== "none" || signal.aborted) return false;
-      if (error instanceof LeaseLostError || error.code === "CLOSED" || error.code === "TIMED_OUT")
+      if (error instanceof LeaseLostError || error.code === "CLOSED" || error.code === "TIMED_OUT") {
         return false;
+      }
       isFull ||= error.code === "QUOTA_EXCEEDED";
       task.setProblem(this, error, reportAfterMs);
       return true;

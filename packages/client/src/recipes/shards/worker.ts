@@ -174,12 +174,14 @@ export class ShardWorker {
         const message = `Shard ${JSON.stringify(key)} has reached maxAttempts, so this worker no longer runs it.`;
         task.reportStop(new QuorateError("INVALID_STATE", message), key);
       }
-      if (log.failures > failures && (log.failures >= failuresBeforeMove || log.isExhausted))
+      if (log.failures > failures && (log.failures >= failuresBeforeMove || log.isExhausted)) {
         this.#move(key, "next");
+      }
       // Delete a removed shard's checkpoint again, because the work may have written a new checkpoint after the shard
       // was removed.
-      if (!this.#assignment.keys.includes(key))
+      if (!this.#assignment.keys.includes(key)) {
         await this.#store.deleteCheckpoints([key], this.#assignment, {});
+      }
     };
     this.#repeat(unassigned, step, key);
     void sleep(clock, substituteForMs, unassigned).then((hasWaited) => {

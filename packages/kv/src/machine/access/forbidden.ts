@@ -23,8 +23,9 @@ const usersById = new WeakMap<AccessState["users"], ReadonlyMap<number, User>>()
 /** Returns undefined for a caller with full access, and for a removed user. */
 export function userById({ users }: AccessState, id: number): User | undefined {
   if (id === 0) return undefined;
-  if (!usersById.has(users))
+  if (!usersById.has(users)) {
     usersById.set(users, new Map([...users.values()].map((user) => [user.id, user])));
+  }
   return usersById.get(users)?.get(id);
 }
 
@@ -104,9 +105,11 @@ function* forbiddenOf(state: StoreState, { owner, keys, acquisitions }: SessionS
     // Neighbouring keys usually have the same permission, so one check of their range is enough.
     const some = all.slice(at, at + keysPerStep);
     const range = { from: some[0] as ByteString, to: keyAfter(some.at(-1) as ByteString) };
-    if (isWhollyForbidden(state.access, user, range)) add(counted, "keys", some.length);
-    else if (!isPermitted(state.access, user, "write", range))
+    if (isWhollyForbidden(state.access, user, range)) {
+      add(counted, "keys", some.length);
+    } else if (!isPermitted(state.access, user, "write", range)) {
       for (const key of some) countForbidden(state, counted, key, 1);
+    }
   }
   for (const acquisition of acquisitions.values()) yield countForbidden(state, counted, acquisition, 1);
   return counted.forbidden;

@@ -53,8 +53,9 @@ export const accessHandlers: Handlers<keyof typeof accessCommands> = {
     }),
   addRole(context, { name, permissions }) {
     if (roleExists(context, name)) return invalid(`The role "${name}" already exists.`);
-    if (context.state.access.roles.size >= maxRoles)
+    if (context.state.access.roles.size >= maxRoles) {
       return tooMany(`A cluster can have at most ${maxRoles} roles.`);
+    }
     return setRole(context, { name, permissions });
   },
   removeRole: (context, { name }) =>
@@ -99,16 +100,18 @@ function setUser(context: ApplyContext, user: User): CommandResult {
   const unknown = roles.find((role) => !roleExists(context, role));
   if (unknown !== undefined) return invalid(`The role "${unknown}" does not exist.`);
   if (roles.length > maxRolesPerUser) return tooMany(`A user can have at most ${maxRolesPerUser} roles.`);
-  if (user.tokens.length > maxTokensPerUser)
+  if (user.tokens.length > maxTokensPerUser) {
     return tooMany(`A user can have at most ${maxTokensPerUser} tokens.`);
+  }
   return changed(context, { users: new Map(context.state.access.users).set(user.name, { ...user, roles }) });
 }
 
 /** Stores the role. If it has several permissions for the same prefix, keeps only the last of them. */
 function setRole(context: ApplyContext, role: Role): CommandResult {
   const permissions = [...new Map(role.permissions.map((each) => [each.prefix, each])).values()];
-  if (permissions.length > maxPermissionsPerRole)
+  if (permissions.length > maxPermissionsPerRole) {
     return tooMany(`A role can have at most ${maxPermissionsPerRole} prefixes.`);
+  }
   return changed(context, {
     roles: new Map(context.state.access.roles).set(role.name, { ...role, permissions }),
   });

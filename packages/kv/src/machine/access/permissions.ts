@@ -86,8 +86,9 @@ export function proposalDenial(state: StoreState, user: User, proposal: Proposal
 
 /** Returns the existing session that a command ends. */
 export function closedSessionOf(state: StoreState, command: Command): SessionState | undefined {
-  if (command.kind === "closeSession" || command.kind === "forceCloseSession")
+  if (command.kind === "closeSession" || command.kind === "forceCloseSession") {
     return state.sessions.get(command.session);
+  }
   return command.kind === "closeAliasedSession" ? aliasedSession(state, command.alias) : undefined;
 }
 
@@ -97,12 +98,14 @@ export function changedAcquisitionOf(
   { origin, command }: Proposal,
 ): Acquisition | undefined {
   if (origin.kind !== "session") return undefined;
-  if (command.kind === "cancelAcquire")
+  if (command.kind === "cancelAcquire") {
     return state.sessions.get(origin.session)?.acquisitions.get(command.sequence);
+  }
   let grant: Acquisition | undefined;
   if ("lease" in command) grant = grantOf(state.leases.get(command.lease.name), command.lease.term);
-  if (command.kind === "acquireLease" && command.downgrades !== undefined)
+  if (command.kind === "acquireLease" && command.downgrades !== undefined) {
     grant = grantOf(state.leases.get(command.names[0] as ByteString), command.downgrades);
+  }
   return grant?.session === origin.session ? grant : undefined;
 }
 
@@ -110,8 +113,9 @@ export function changedAcquisitionOf(
 export function heldDenial(user: User, session: SessionState, action: "renew" | "close"): string | undefined {
   if (session.owner !== user.id) return undefined;
   const { keys, grants, waiters } = session.forbidden;
-  if (grants > 0 || (waiters > 0 && action === "renew"))
+  if (grants > 0 || (waiters > 0 && action === "renew")) {
     return "write permission for every lease that the session holds or waits for";
+  }
   return keys > 0 ? "write permission for every key that is attached to the session" : undefined;
 }
 

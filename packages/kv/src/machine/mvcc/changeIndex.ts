@@ -85,8 +85,9 @@ function* searchAfter(history: History, revision: number, search: Search): Steps
   for (let first = firstAfter(history, revision); first < history.end; ) {
     const left = history.end - first;
     let length = Math.min(left, shortestRun - (first % shortestRun));
-    while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left)
+    while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left) {
       length *= fanOut;
+    }
     if (yield* searchRun(history, first, length, search)) return;
     first += length;
   }
@@ -96,8 +97,9 @@ function* searchRun(history: History, first: number, length: number, search: Sea
   const summary = length < shortestRun ? undefined : yield* summaryOf(history, first, length);
   if (summary !== undefined && !search.enters(summary)) return false;
   if (length <= shortestRun) return scan(history, first, length, search.visit);
-  for (const part of partsOf(first, length))
+  for (const part of partsOf(first, length)) {
     if (yield* searchRun(history, part, length / fanOut, search)) return true;
+  }
   return false;
 }
 

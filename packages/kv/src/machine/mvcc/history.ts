@@ -166,8 +166,9 @@ export function firstAfter(history: History, revision: number): number {
 
 /** Drops the oldest revisions until the history is within its limits. Always keeps the newest revision. */
 export function compactHistory(history: History, { historyRevisions, historyBytes }: StoreLimits): void {
-  while (history.size > 1 && (history.size > historyRevisions || history.bytes > historyBytes))
+  while (history.size > 1 && (history.size > historyRevisions || history.bytes > historyBytes)) {
     dropOldest(history);
+  }
 }
 
 /** Drops the revisions up to and including `revision`. */

@@ -121,8 +121,9 @@ export class Keyspace {
 
   /** Like `records()`, but yields a packed record as the bytes that a snapshot has for it. */
   *stored(): Generator<PairRecord | Uint8Array, void> {
-    for (const page of this.#pages)
+    for (const page of this.#pages) {
       for (let at = 0; at < page.items.length; at += 1) yield storedAt(page, at);
+    }
   }
 
   count(range: KeyRange): number {
@@ -164,8 +165,9 @@ export class Keyspace {
   }
 
   #writablePage(number: number): KeyPage {
-    if (this.#page(number).owner !== this.#owner)
+    if (this.#page(number).owner !== this.#owner) {
       this.#pages[number] = copyPage(this.#owner, this.#page(number));
+    }
     return this.#page(number);
   }
 

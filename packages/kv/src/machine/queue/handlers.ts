@@ -55,8 +55,9 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
   cancelMessage(context, { name, message: selector }) {
     const message = selectMessage(context.state, name, selector);
     // The next send must not be dropped, even if the cancel came after the ack.
-    if (message === undefined && selector.kind === "deduplicationId")
+    if (message === undefined && selector.kind === "deduplicationId") {
       removePair(context, markerOf(context.state, name, selector.id).key);
+    }
     if (message === undefined || message.state === "inFlight") return missed;
     change(context, message, undefined);
     return done;
@@ -144,12 +145,14 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
   const marker = deduplication && markerOf(state, name, deduplication.id);
   const owner = marker && ownerOf(marker);
   const earlier = owner === undefined ? undefined : findMessage(state, name, owner);
-  if (owner !== undefined && !command.replace)
+  if (owner !== undefined && !command.replace) {
     return { kind: "messageSent", id: owner, duplicate: true, ...(earlier && scheduleOf(earlier)) };
+  }
   const queue = state.queues.byName.get(name);
   // A replaced message in flight is as good as deleted. In a full queue, no handler could otherwise send its successor.
-  if (earlier === undefined && isFull(queue, command.maxMessages))
+  if (earlier === undefined && isFull(queue, command.maxMessages)) {
     return { kind: "queueFull", messages: sizeOf(queue) };
+  }
   const message = newMessage(context, queue?.name ?? name, command);
   const claim = marker && claimOf(marker, message.id);
   const freedBytes = earlier === undefined || earlier.state === "inFlight" ? 0 : bytesOfMessage(earlier);
@@ -219,8 +222,9 @@ function receiveMessages(context: ApplyContext, command: CommandOf<"receiveMessa
     const refusal = message && responseRefusal(context, bytes);
     if (refusal !== undefined && messages.length === 0) return refusal;
     const isFull = messages.length >= command.max || (messages.length > 0 && bytes > maxMessageBytes);
-    if (message === undefined || received === undefined || isFull || refusal !== undefined)
+    if (message === undefined || received === undefined || isFull || refusal !== undefined) {
       return { kind: "messagesReceived", term: context.revision ?? 0, messages, more: message !== undefined };
+    }
     const { attempts, crashes, crashesInRow } = message;
     const delivery = {
       term: entryRevision(context),
@@ -305,8 +309,9 @@ function redriveMessages(context: ApplyContext, range: CommandOf<"redriveMessage
   const all = context.state.queues.byName.get(range.name)?.messages.dead;
   const found = all?.getRange(range.from, to, true, maxBatchedItems + 1) ?? [];
   const batch = found.slice(0, maxBatchedItems);
-  for (const [, message] of batch)
+  for (const [, message] of batch) {
     change(context, message, due(context, { ...message, ...untried, keyRevision: entryRevision(context) }));
+  }
   return { kind: "messagesChanged", count: batch.length, next: found[maxBatchedItems]?.[0] ?? 0, to };
 }
 

@@ -27,12 +27,15 @@ export function hashState(state: StoreState): string {
   // A restore recomputes the following values. Hashing them shows whether it arrives at the values of a running node.
   const { bytes, pairs, leaseBytes, history } = state;
   for (const count of [bytes, pairs.size, leaseBytes, history.size]) sink.varint(count);
-  for (const accounts of Object.values(state.accounts))
+  for (const accounts of Object.values(state.accounts)) {
     for (const number of [accounts.size, ...byNumber(accounts).flat()]) sink.varint(number);
-  for (const { forbidden } of state.sessions.valuesArray().filter(holdsForbidden))
+  }
+  for (const { forbidden } of state.sessions.valuesArray().filter(holdsForbidden)) {
     for (const count of Object.values(forbidden)) sink.varint(count);
-  for (const { grants, queue } of state.leases.values())
+  }
+  for (const { grants, queue } of state.leases.values()) {
     for (const { length } of [grants, queue]) sink.varint(length);
+  }
   for (const {
     available,
     keyed,
@@ -40,9 +43,11 @@ export function hashState(state: StoreState): string {
     retries,
     firstRetries,
     inFlightBySession,
-  } of state.queues.byName.values())
-    for (const { size } of [available, keyed, lastChance, retries, firstRetries, inFlightBySession])
+  } of state.queues.byName.values()) {
+    for (const { size } of [available, keyed, lastChance, retries, firstRetries, inFlightBySession]) {
       sink.varint(size);
+    }
+  }
   for (const { after } of changesAfter(history, history.oldestRevision)) optionalPair.write(sink, after);
   return [sink.first, sink.second].map((lane) => (lane >>> 0).toString(16).padStart(8, "0")).join("");
 }

@@ -255,8 +255,9 @@ const sessions = section({
   },
   // The ids of the failure detectors are secrets. A restore ends these sessions, so it does not need them.
   *exported(view) {
-    for (const [id, fields] of view.sessions.entries())
+    for (const [id, fields] of view.sessions.entries()) {
       yield { id, fields: { ...fields, lifeline: undefined, clientId: undefined } };
+    }
   },
   restore: each((state, { id, fields }) => {
     const session = { ...createSession(fields.ttlMs, state.generation), ...fields };
@@ -273,8 +274,9 @@ function restoredSession(state: StoreState, id: number): SessionState {
 }
 
 function* storedResponses({ sessions }: StoreState) {
-  for (const [session, { responses }] of sessions.entries())
+  for (const [session, { responses }] of sessions.entries()) {
     for (const [sequence, response] of byNumber(responses)) yield { session, sequence, response };
+  }
 }
 
 /**
@@ -293,8 +295,9 @@ const responses = section({
   record: struct({ session: positive, sequence: sequenceField, response: resultField }),
   list: storedResponses,
   *hashed(state) {
-    for (const { response, ...id } of storedResponses(state))
+    for (const { response, ...id } of storedResponses(state)) {
       yield { ...id, response: comparableResult(response) };
+    }
   },
   restore: each((state, { session, sequence, response }) =>
     storeResponse(state, restoredSession(state, session), sequence, response),
@@ -450,8 +453,9 @@ const acquisitions = section({
     handover: boolean,
   }),
   *list(view) {
-    for (const { name, grants, queue } of view.leases.values())
+    for (const { name, grants, queue } of view.leases.values()) {
       for (const one of [...grants, ...queue]) if (one.names[0] === name) yield one;
+    }
   },
   *hashed(state) {
     for (const { grants, queue } of state.leases.values()) yield* [...grants, ...queue];
@@ -558,8 +562,9 @@ const messages = section({
     ),
   }),
   *list(view) {
-    for (const queue of view.queues.byName.values())
+    for (const queue of view.queues.byName.values()) {
       for (const each of Object.values(queue.messages)) yield* each.values();
+    }
   },
   restore: each((state, message) => {
     const { name, id, delivery, timer } = message;
@@ -602,8 +607,9 @@ const machineImages = section({
   tag: 15,
   record: struct({ name: id, piece: machineData }),
   *list(view) {
-    for (const [name, { base }] of view.machines)
+    for (const [name, { base }] of view.machines) {
       for (const piece of piecesOf(base, pieceBytes)) yield { name, piece };
+    }
   },
   hashed,
   restore: each((state, { name, piece }) => hostedMachine(state, name).base.pieces.push(piece)),

@@ -55,8 +55,9 @@ export class AccessControl {
 
   #byCertificate(caller: Caller, name: string): Guard | Refusal {
     const user = this.#ports.store.access.users.get(name);
-    if (user !== undefined)
+    if (user !== undefined) {
       return this.#byPrincipal(caller, { user: name, via: "certificate", id: user.id }, true);
+    }
     if (this.#isBehind) return this.#postpone(caller);
     const reason = `The certificate names the user ${JSON.stringify(name.slice(0, 64))}, who does not exist.`;
     return this.#refuse(caller, reason);
@@ -65,20 +66,22 @@ export class AccessControl {
   #byPrincipal(caller: Caller, principal: Principal, isProven: boolean): Guard | Refusal {
     const { store, node } = this.#ports;
     const found = isProven ? userOf(store.access, principal) : undefined;
-    if (found !== undefined)
+    if (found !== undefined) {
       return new Guard(
         this.#ports,
         { ...principal, address: caller.address },
         principal,
         this.accounts.of(found),
       );
+    }
     const { role, appliedIndex, lastIndex } = node.status();
     const { via, user, id } = principal;
     // A credential's id is the index of the log entry that created it. A leader's log contains every issued credential,
     // so the leader treats an id above its last index as invalid.
     const mayBeNew = id > appliedIndex && (role !== "leader" || id <= lastIndex);
-    if (!mayBeNew)
+    if (!mayBeNew) {
       return this.#refuse(caller, `The ${via} for the user "${user}" is invalid or was revoked.`);
+    }
     if (id <= lastIndex || this.#isBehind) return this.#postpone(caller);
     return this.#refuse(caller, unknownReason(caller), "STARTING");
   }

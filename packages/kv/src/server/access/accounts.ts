@@ -105,8 +105,9 @@ export class Account {
   refusal(resource: Resource, portLimit?: number): string | undefined {
     const pool = this.#pools[resource];
     if (portLimit !== undefined) pool.portLimit = portLimit;
-    if (pool.used >= pool.limit)
+    if (pool.used >= pool.limit) {
       return `This node has reached its limit of ${pool.limit} ${resources[resource][0]}.`;
+    }
     const share = this.share < 1 ? Math.ceil(Math.min(pool.limit, pool.portLimit) * this.share) : pool.limit;
     if (this.held[resource] < share) return undefined;
     return `The user "${this.user}" has reached its share of ${share} ${resources[resource][0]} on this node.`;
@@ -206,8 +207,9 @@ export class Accounts {
         .slice(0, 1 / userShare)
         .map(({ user, held }) => `The user "${user}" holds ${held} ${noun}, and its share is ${share}.`);
       // `QUOTA_LOW` reports the total of keys and leases.
-      if (used >= warningShare * limit && name !== "keyBytes" && name !== "leaseBytes")
+      if (used >= warningShare * limit && name !== "keyBytes" && name !== "leaseBytes") {
         notices.push(`Clients hold ${used} ${noun}, and the limit is ${limit}.`);
+      }
       const ratio = Math.max(used / limit, ...holders.map(({ held }) => held / share));
       const warning =
         notices.length > 0 ? `${notices.join(" ")} Requests for more will fail or wait.` : undefined;

@@ -98,8 +98,9 @@ export class AuditLog {
   ): ((response: ResponseBody) => void) | undefined {
     const action = adminActionOf(body, isForeignAlias);
     // A witness logs its own reports.
-    if (action === undefined || (action.kind === "endDeadSessions" && actor.user === undefined))
+    if (action === undefined || (action.kind === "endDeadSessions" && actor.user === undefined)) {
       return undefined;
+    }
     // Decide now, because the action may take the role from its own caller.
     const isPrivileged = isAdmin();
     return (response) => {
@@ -128,8 +129,9 @@ export class AuditLog {
 
   /** Ends the current window. */
   flush(): void {
-    if (this.#omitted > 0)
+    if (this.#omitted > 0) {
       this.#logger.warn({ audit: "omitted", count: this.#omitted }, "Too many requests to log each one.");
+    }
     this.#cancelWindow?.();
     this.#cancelWindow = undefined;
     this.#countBySource.clear();
@@ -149,8 +151,9 @@ function adminActionOf(
   }
   const kind = peekCommandKind(body.proposal);
   if (kind === undefined || unaudited.has(kind)) return undefined;
-  if (commandSpecs[kind].access !== "admin" && kind !== "closeSession" && kind !== "closeAliasedSession")
+  if (commandSpecs[kind].access !== "admin" && kind !== "closeSession" && kind !== "closeAliasedSession") {
     return undefined;
+  }
   const decoded = decodeProposal(body.proposal);
   if (decoded.kind === "malformed") return undefined;
   const { origin, command } = decoded.proposal;

@@ -273,8 +273,9 @@ export class ClientConnection {
     if (guard.lacksFor(body) === undefined) return true;
     const pending = this.#register(id, Math.max(timeoutMs, minDenialTimeoutMs), body, "request");
     // Check again before denying the request, because this node may not have applied a new permission yet.
-    if (pending !== undefined)
+    if (pending !== undefined) {
       this.#confirmRequest(pending, body, () => this.#respond(pending, handler.failed(permissionsChanged())));
+    }
     return false;
   }
 

@@ -129,12 +129,13 @@ export class Relays {
     this.#measure(changed);
     if (fits()) return;
     for (const relay of this.#relays) this.#measure(relay);
-    if (!fits())
+    if (!fits()) {
       this.#end(
         largestHolder("relayedBytes", this.#relays),
         "OVERLOADED",
         "the relay buffered too many bytes",
       );
+    }
   }
 
   #measure(relay: Relay): void {

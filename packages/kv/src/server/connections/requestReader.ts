@@ -56,8 +56,9 @@ export class RequestReader {
       this.#isReadDue = false;
       this.#partialBytes = read();
       this.#count();
-      if (this.#partialBytes > maxFrameBytes)
+      if (this.#partialBytes > maxFrameBytes) {
         close("PROTOCOL_ERROR", `a frame is larger than ${maxFrameBytes} bytes`);
+      }
       if (this.#partialBytes <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
       this.#holdsSlot = true;
       if (!account.largeFrames.acquire(1, queue)) this.#sendReceipts();
@@ -73,12 +74,14 @@ export class RequestReader {
       if (this.#isClosed) return false;
       const { done, value } = requests.next();
       if (done === true) return false;
-      if (value !== undefined) take(value);
-      else
+      if (value !== undefined) {
+        take(value);
+      } else {
         close(
           "PROTOCOL_ERROR",
           "malformed request frame; the client is faulty or uses another protocol version",
         );
+      }
       return true;
     });
     this.#releaseSlot();
@@ -116,9 +119,11 @@ export class RequestReader {
     const expectedBytes = this.#partialBytes + minProgressBytes;
     this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
       // If input is waiting to be read, this node caused the delay, not the client.
-      if (account.largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
+      if (account.largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes) {
         close("TIMED_OUT", `a large frame made too little progress in ${largeFrameTimeoutMs} ms`);
-      else this.#startTimeout();
+      } else {
+        this.#startTimeout();
+      }
     });
   }
 

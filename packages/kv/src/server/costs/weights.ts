@@ -73,13 +73,14 @@ export function transactionCost(store: StoreState, transaction: Transaction): Wr
   };
   for (const compare of allCompares(transaction)) {
     estimate.weight += readWeight;
-    if (compare.kind !== "holds" && compare.to !== undefined)
+    if (compare.kind !== "holds" && compare.to !== undefined) {
       addScan(
         estimate,
         { from: compare.key, to: compare.to },
         compare.kind === "value",
         visitsPerKey(compare),
       );
+    }
   }
   for (const op of allOps(transaction)) {
     estimate.weight += changeWeight;
@@ -134,9 +135,11 @@ function addRangeDelete(estimate: Estimate, { range, previous }: OpOf<"deleteRan
 }
 
 function addKeyOp(estimate: Estimate, op: OpOf<"get" | "put" | "increment" | "delete">): void {
-  if (op.kind === "get" || "previous" in op)
+  if (op.kind === "get" || "previous" in op) {
     estimate.responseBytes += estimate.store.pairs.record(op.key)?.value.length ?? 0;
-  if (op.kind === "put" && op.keepValue)
+  }
+  if (op.kind === "put" && op.keepValue) {
     estimate.weight += estimate.store.pairs.record(op.key)?.value.length ?? 0;
+  }
   if (op.kind !== "get") estimate.weight += keyByteWeight * op.key.length;
 }

@@ -37,8 +37,9 @@ export function diskRefusal(
       ? (closedSessionOf(store, command) ?? changedAcquisitionOf(store, proposal))
       : undefined;
     const attempts = (target && finishingAttempts.get(target)) ?? 0;
-    if (target === undefined || attempts >= maxFinishingAttempts)
+    if (target === undefined || attempts >= maxFinishingAttempts) {
       return new QuorateError("QUOTA_EXCEEDED", refusalMessage("all writes", exhausted, lastRemedy));
+    }
     if (node.status().role === "leader") finishingAttempts.set(target, attempts + 1);
   }
   // Writes that keep the size of the store still fill the history, so they stop at the level `full`.

@@ -164,8 +164,9 @@ export class LeaseRequests {
     const known = host.store.sessions.get(session)?.version;
     // Respond in a microtask, so that one response covers all entries that are applied together. An immediate response
     // would cover only the first entry, and the client would have to poll again.
-    if (known === version)
+    if (known === version) {
       return waits.forSession(session, timeoutMs, (reason) => microtask(() => onEnd(reason)));
+    }
     onEnd("changed");
     return undefined;
   }
@@ -192,8 +193,9 @@ export class LeaseRequests {
     };
     // Respond before the client times out, even if nothing changed. The response gives the client a recent log index
     // for its next poll. An older index might no longer be remembered.
-    if (waits.recent.namesAfter(changed, prefix)?.size === 0)
+    if (waits.recent.namesAfter(changed, prefix)?.size === 0) {
       return waits.forPrefix(prefix, timeoutMs / 2, onEnd);
+    }
     onEnd("changed");
     return undefined;
   }

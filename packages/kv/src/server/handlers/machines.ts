@@ -82,8 +82,9 @@ export class MachineGate {
     }
     void run.caughtUp().then(() => {
       if (!isPendingResult(outcome)) return settle(outcome);
-      if (store.machines.get(name) === machine)
+      if (store.machines.get(name) === machine) {
         return settle(unknownResult(outcome.reservedBytes, machineProblem(store, name, 1)?.message));
+      }
       const message = "This node installed a snapshot before it had run the command.";
       settle(new QuorateError("UNAVAILABLE", message, { retryable: true, outcome: "unknown" }));
     });
@@ -116,11 +117,13 @@ export class MachineGate {
     if (ofQuorum >= needed) {
       if (problem === undefined) return undefined;
       // The client retries `UNAVAILABLE`, and so reaches the next leader.
-      if (this.#hasFitterVoter(status, machine?.failure !== undefined))
+      if (this.#hasFitterVoter(status, machine?.failure !== undefined)) {
         return new QuorateError("UNAVAILABLE", `${problem} It is handing over.`, { retryable: true });
+      }
     }
-    if (problem !== undefined && machine?.failure !== undefined)
+    if (problem !== undefined && machine?.failure !== undefined) {
       return new QuorateError("STATE_MACHINE_FAILED", problem);
+    }
     const voters = status.configuration === undefined ? [] : votersOf(status.configuration);
     const lacking = voters.filter(({ id }) => this.#versionOn(status, id, name) < needed);
     const message =
@@ -176,8 +179,9 @@ export function queryMachine(
   const problem = machineProblem(store, name, version)?.message;
   const result = problem === undefined ? runs.get(name)?.query(offset, query, data) : undefined;
   // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
-  if (result?.kind === "refused")
+  if (result?.kind === "refused") {
     return failed(new QuorateError("OVERLOADED", result.message, { retryable: true }));
+  }
   if (result !== undefined) return { kind: "executed", result };
   // `UNAVAILABLE` makes the client try another node.
   const message = problem ?? `This node is loading the machine "${name}".`;

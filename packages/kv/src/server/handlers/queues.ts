@@ -24,15 +24,17 @@ export function handleQueueRequest(
   body: QueueRequest,
   { timeoutMs, respond, read }: RequestContext,
 ): Cancel | undefined {
-  if (lines === undefined) respond(failed(notLeader()));
-  else if (body.kind === "awaitMessages")
+  if (lines === undefined) {
+    respond(failed(notLeader()));
+  } else if (body.kind === "awaitMessages") {
     // Respond before the client times out, so that it learns its ticket.
     return lines.wait(body, timeoutMs / 2, (response) => read(() => response ?? failed(notLeader())));
-  else
+  } else {
     reads.add(
       () => read(() => readQueues(host, lines, body, clock.wallMs())),
       (error) => read(() => failed(error)),
     );
+  }
   return undefined;
 }
 
@@ -53,7 +55,8 @@ function readQueues(
   const { prefix, from, limit }: { prefix: string; from: string; limit: number } = body;
   const names: ByteString[] = [];
   let name = queues.firstName(from > prefix ? from : prefix, nowMs);
-  for (; name?.startsWith(prefix) && names.length < limit; name = queues.firstName(keyAfter(name), nowMs))
+  for (; name?.startsWith(prefix) && names.length < limit; name = queues.firstName(keyAfter(name), nowMs)) {
     names.push(name);
+  }
   return { kind: "queues", queues: names.map(report), more: name?.startsWith(prefix) === true };
 }

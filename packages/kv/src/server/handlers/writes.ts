@@ -141,8 +141,9 @@ export class WriteRequests {
    */
   #validate(command: Command, isInBatch: boolean): string | undefined {
     const { kind } = command;
-    if (commandSpecs[kind].access === "internal")
+    if (commandSpecs[kind].access === "internal") {
       return `Clients cannot submit the internal command ${kind}.`;
+    }
     // This also keeps administrative commands from bypassing the audit log, which records whole requests.
     if (isInBatch && !isBatchable(command)) return `This ${kind} command cannot be part of a batch.`;
     const { minSessionTtlMs } = this.#options;
@@ -229,8 +230,9 @@ export class WriteRequests {
     const { host, node } = this.#ports;
     const { minRevision = 0, revisionFromClock = false } = this.#options;
     const isNew = revisionFromClock && host.store.revision === 0;
-    if (!isNew && host.store.revision >= minRevision && this.#bumping === undefined)
+    if (!isNew && host.store.revision >= minRevision && this.#bumping === undefined) {
       return node.propose(proposal);
+    }
     this.#bumping ??= this.#bump(isNew, minRevision).finally(() => {
       this.#bumping = undefined;
     });

@@ -213,8 +213,9 @@ export class MachineRun {
     if (this.offset < machine.base.offset || (next !== undefined && isTooNew(next))) this.#discard();
     const running = this.#running;
     if (running === undefined) {
-      if (machine.failure === undefined && machineProblem(this.#ports.store, this.#name, 1) === undefined)
+      if (machine.failure === undefined && machineProblem(this.#ports.store, this.#name, 1) === undefined) {
         return this.#load(machine.base);
+      }
       for (const waiters of [this.#requests, this.#images, this.#digests]) release(waiters, Infinity);
       return undefined;
     }
@@ -273,8 +274,9 @@ export class MachineRun {
     const copy = { instance: yield* this.#code.start(base.pieces), offset: base.offset };
     yield* runCommands(copy, commands);
     const { results, state } = yield* copy.instance.digest(0);
-    if (found.wasQueried)
+    if (found.wasQueried) {
       this.#saved(running, copy.offset, commands.length > 0 ? yield* copy.instance.save() : undefined);
+    }
     if (results !== found.results || state !== found.state) {
       this.#code.reportChange(running.instance.uncheckedQueries > running.harmlessQueries);
       if (found.wasQueried) this.#discard();
@@ -285,8 +287,9 @@ export class MachineRun {
   #saved(running: Running, offset: number, pieces: Uint8Array[] | undefined): void {
     running.triedOffset = offset;
     const bytesBefore = bytesIn(this.#machine.base);
-    if (pieces !== undefined && replaceBase(this.#machine, { offset, pieces }))
+    if (pieces !== undefined && replaceBase(this.#machine, { offset, pieces })) {
       this.#isGrowing = bytesIn(this.#machine.base) >= fastGrowth * bytesBefore;
+    }
     release(this.#images, offset);
     // A leader that could not save its state would have refused these commands. Halting makes it send an image.
     const isAlone = offset - this.#machine.base.offset > 4 * (this.intervalBytes + maxOverdueBytes);

@@ -28,8 +28,9 @@ export class ClockJumps {
     if (bootMs >= this.#untilMs) this.#largest = undefined;
     if (Math.abs(byMs) >= minJumpMs) {
       // The correction of a jump must not hide the jump.
-      if (Math.abs(byMs) > Math.abs(this.#largest?.byMs ?? 0) + minJumpMs / 2)
+      if (Math.abs(byMs) > Math.abs(this.#largest?.byMs ?? 0) + minJumpMs / 2) {
         this.#largest = { fromMs: this.#offsetMs + bootMs, byMs };
+      }
       this.#untilMs = bootMs + warningMs;
     }
     this.#offsetMs = offsetMs;

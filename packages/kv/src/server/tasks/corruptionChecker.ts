@@ -129,8 +129,9 @@ export class CorruptionChecker {
     const machine = differingMachine(own, { digest, machines });
     if (isStoreEqual && machine === undefined) {
       const isOwn = node === nodeIdOf(this.#ports.node.member);
-      if (!isOwn && [own, theirs].every((each) => covers(each, this.#difference?.machine)))
+      if (!isOwn && [own, theirs].every((each) => covers(each, this.#difference?.machine))) {
         this.#difference = undefined;
+      }
       return;
     }
     const finding = isStoreEqual

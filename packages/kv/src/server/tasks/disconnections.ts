@@ -54,8 +54,9 @@ export class Disconnections {
     const left = (this.#connections.get(group) ?? 0) - 1;
     if (left > 0) this.#connections.set(group, left);
     else this.#connections.delete(group);
-    if (left === 0 && isBroken && this.sessions.has(group) && !this.#absent.has(clientId))
+    if (left === 0 && isBroken && this.sessions.has(group) && !this.#absent.has(clientId)) {
       void this.#awaitReturn(group, clientId);
+    }
   }
 
   stop(): void {
@@ -71,8 +72,9 @@ export class Disconnections {
       for (let step = 0; step < wait.steps; step += 1) await sleep(clock, wait.stepMs, signal);
       if (!signal.aborted && this.sessions.has(group)) {
         await this.sessions.end(group, clientId, signal);
-        if (!this.sessions.has(group))
+        if (!this.sessions.has(group)) {
           logger.info({}, "Ended the sessions of a client whose connection broke.");
+        }
       }
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;

@@ -41,8 +41,9 @@ export class Leadership {
     this.#measureTerm(leader === undefined ? undefined : term);
     if (role === "leader" && this.#current?.term === term) return;
     this.#endTerm();
-    if (role === "leader")
+    if (role === "leader") {
       this.#current = new LeaderTerm(this.#ports, this.#options, term, this.#previousTermMs);
+    }
   }
 
   #endTerm(): void {

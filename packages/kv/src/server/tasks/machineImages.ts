@@ -56,8 +56,9 @@ export class MachineImages {
     if (
       offset - logged.offset <
       (need === "now" ? 1 : Math.max(host.store.thresholds.imageIntervalBytes, logged.bytes))
-    )
+    ) {
       return;
+    }
     if (clock.nowMs() < (this.#notBeforeMs.get(name) ?? -Infinity)) return;
     // A disk that is only `low` still has room for the image.
     if (node.lowDisks().some(({ level }) => level !== "low")) return;

@@ -89,11 +89,12 @@ export class QueueLines {
       this.#monitor.recentSessions(name, this.#clock.wallMs(), isNewLeader ? Infinity : workerGraceMs),
     ];
     const workers: number[] = [];
-    for (const sessions of sources)
+    for (const sessions of sources) {
       for (const session of sessions ?? []) {
         if (!workers.includes(session) && this.#store.sessions.has(session)) workers.push(session);
         if (workers.length > maxFailedWorkers) return workers;
       }
+    }
     return workers;
   }
 
@@ -145,8 +146,9 @@ export class QueueLines {
   end(): void {
     for (const line of this.#lines.values()) {
       for (const session of line.turns.keys()) this.#endTurn(line, session);
-      for (const waiter of line.bySession.values())
+      for (const waiter of line.bySession.values()) {
         if (this.#remove(line, waiter)) this.#work.add(() => waiter.respond(undefined));
+      }
     }
   }
 

@@ -87,8 +87,9 @@ export class SessionExpirer {
   /** Starts to count idle time. `point` is a read index of this term. */
   start(point: ReadPoint): void {
     const { clock, store } = this.#ports;
-    if (rules.beginCounting(this.#tracker, point, store.sessions.entries(), clock.bootMs()))
+    if (rules.beginCounting(this.#tracker, point, store.sessions.entries(), clock.bootMs())) {
       this.#armEarliest();
+    }
   }
 
   /** The number of tracked sessions. */

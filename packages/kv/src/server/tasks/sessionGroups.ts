@@ -72,8 +72,9 @@ export class SessionGroups {
 
   /** Must run when a snapshot has replaced the state. */
   *rebuild(): Steps {
-    for (const session of [...this.#bySession.keys(), ...this.#ports.store.sessions.keysArray()])
+    for (const session of [...this.#bySession.keys(), ...this.#ports.store.sessions.keysArray()]) {
       yield this.update(session);
+    }
   }
 
   /** Ends the sessions of a group. Submits a few batches at a time for all groups, so that they delay no write. */

@@ -83,11 +83,12 @@ export class ClusterUpgrade {
     const outcome = await proposeOwn(this.#ports, command);
     // After the end of this term, the requirement may be that of a later term.
     if (outcome === "none" && !this.#scope.ended) host.requireVersion(1);
-    if (outcome === "applied" && host.store.version >= version)
+    if (outcome === "applied" && host.store.version >= version) {
       logger.warn(
         { version },
         "The cluster version was raised. Releases without it can no longer run a member.",
       );
+    }
     this.#isProposing = false;
   }
 }

@@ -77,8 +77,9 @@ export class Witness {
     const countLocal = ({ watched }: Processes): number =>
       [...watched.keys()].filter((lifeline) => lifelines.wasReached(lifeline)).length;
     const consequence = "If another one dies, its sessions last until they expire.";
-    if (all.reduce((sum, [, each]) => sum + countLocal(each), 0) >= lifelines.capacity)
+    if (all.reduce((sum, [, each]) => sum + countLocal(each), 0) >= lifelines.capacity) {
       return [`This node watches its limit of ${lifelines.capacity} processes on its host. ${consequence}`];
+    }
     return blocked
       .filter(([owner, each]) => countLocal(each) >= this.#shareOf(owner))
       .map(([owner]) => {

@@ -122,8 +122,9 @@ export class WatchHub {
   begin(watch: ServedWatch): void {
     const { oldestRevision } = this.#ports.store().history;
     watch.headroom = this.#headroomOf(watch);
-    if (watch.next > oldestRevision)
+    if (watch.next > oldestRevision) {
       watch.sink.send(watch.id, { kind: "watching", revision: watch.next - 1 });
+    }
     this.#activate(watch);
   }
 
@@ -274,9 +275,11 @@ export class WatchHub {
       }
       if (wanted.length === 0) continue;
       while (watch.next <= revision && watches.has(watch)) {
-        if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted))
+        if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) {
           this.#park(watch, watches, revision);
-        else if (watch.next === revision) yield;
+        } else if (watch.next === revision) {
+          yield;
+        }
       }
       if (demotes) this.resume(watch);
     }
@@ -304,8 +307,9 @@ function recordBytes({ parts }: RevisionRecord): number {
   let bytes = 512;
   for (const changes of parts) {
     if (bytes > maxBufferedBytes) break;
-    for (const { key, before, after } of changes)
+    for (const { key, before, after } of changes) {
       bytes += pairOverheadBytes + key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0);
+    }
   }
   return bytes;
 }

@@ -29,8 +29,9 @@ export function sampleOf(all: readonly Interval[]): Sample {
     let below = 0;
     for (const [at, [upperMs]] of intervals[0]![1].buckets.entries()) {
       const within = rate(({ buckets }) => buckets[at]![1]);
-      if (within >= share * total)
+      if (within >= share * total) {
         return lowerMs + ((upperMs - lowerMs) * (share * total - below)) / (within - below);
+      }
       [lowerMs, below] = [upperMs, within];
     }
     return lowerMs;

@@ -183,8 +183,9 @@ export function flushLeader(state: RaftState, leaderState: LeaderState): void {
 function appendAfterUnusableSnapshot(state: RaftState, leaderState: LeaderState): void {
   const { snapshots, log } = state;
   if (!snapshots.isUnusable || leaderState.transfer !== undefined) return;
-  if (log.lastIndex === snapshots.newest?.lastIncluded.index)
+  if (log.lastIndex === snapshots.newest?.lastIncluded.index) {
     appendOwn(log, state.currentTerm, "noop", new Uint8Array(0));
+  }
 }
 
 /**

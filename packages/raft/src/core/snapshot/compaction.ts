@@ -53,8 +53,9 @@ export function onSnapshotTaken(
   const tail = tailBefore(log, header.lastIncluded.index, compactionTailEntries, compactionTailBytes);
   snapshots.compactableTo = asIndex(Math.min(tail, compactableTo ?? 0));
   if (leaderState === undefined || !isNewer) return;
-  for (const peer of leaderState.peers.values())
+  for (const peer of leaderState.peers.values()) {
     if (peer.compactionHold !== undefined) peer.compactionHold.newer += 1;
+  }
 }
 
 /**
@@ -82,8 +83,9 @@ const maxNewer = 4;
 function limitForFollowers(leaderState: LeaderState, upTo: number): number {
   let least = upTo;
   for (const { compactionHold, match } of leaderState.peers.values()) {
-    if (compactionHold !== undefined && compactionHold.newer <= maxNewer)
+    if (compactionHold !== undefined && compactionHold.newer <= maxNewer) {
       least = Math.min(least, Math.max(compactionHold.from, match));
+    }
   }
   return least;
 }

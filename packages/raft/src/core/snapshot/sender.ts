@@ -78,9 +78,11 @@ export function continueUpload(state: RaftState, peer: Progress): void {
   upload.attempts += 1;
   upload.dueMs = state.nowMs + timeoutMs;
   // An unanswered chunk may still be in transit. It is sent again only if the response to a query asks for it.
-  if (upload.hasResponded && upload.inFlight === undefined && upload.offset < upload.header.bytes)
+  if (upload.hasResponded && upload.inFlight === undefined && upload.offset < upload.header.bytes) {
     loadChunk(state, peer, upload);
-  else sendChunk(state, peer, upload, noData);
+  } else {
+    sendChunk(state, peer, upload, noData);
+  }
 }
 
 /**
@@ -194,9 +196,11 @@ export function onMatchRaised(state: RaftState, peer: Progress): void {
   // The upload counts as complete even without a response to the last chunk. That response may be late or lost.
   const isComplete =
     upload.hasResponded && upload.offset + state.options.snapshotChunkBytes >= upload.header.bytes;
-  if (peer.match >= upload.header.lastIncluded.index)
+  if (peer.match >= upload.header.lastIncluded.index) {
     endUpload(state, peer, isComplete ? "sent" : "superseded");
-  else if (termAt(state.log, peer.match) !== undefined) endUpload(state, peer, "superseded");
+  } else if (termAt(state.log, peer.match) !== undefined) {
+    endUpload(state, peer, "superseded");
+  }
 }
 
 /** Puts the follower back in probe mode, starting at the entry after its match index. */

@@ -106,8 +106,9 @@ export class SnapshotCoordinator {
     await yieldTurn(clock); // The core learns of the snapshot in the next turn.
     const { newest } = state.snapshots;
     if (this.#isStopped) throw new QuorateError("CLOSED", "This node is closed.", { outcome: "unknown" });
-    if (newest === undefined)
+    if (newest === undefined) {
       throw new QuorateError("UNAVAILABLE", "This node has not applied any entry yet.", { retryable: true });
+    }
     return { index: newest.lastIncluded.index, bytes: newest.bytes };
   }
 

@@ -59,8 +59,9 @@ export function whileBootstrapping(state: Bootstrapping, observation: Observatio
     case "contacted":
       return facts.hasAutopilot ? contacted(joining, observation.by) : to(state);
     case "surveyed":
-      if (candidates(observation.nodes, newSearch, facts).length > 0)
+      if (candidates(observation.nodes, newSearch, facts).length > 0) {
         return surveyed(joining, observation, facts);
+      }
       return to(state, survey(newSearch, facts));
     default:
       return to(state);
@@ -105,8 +106,9 @@ function surveyed(state: Searching, { nodes, error }: Survey, facts: Facts): Tra
   const [clusterId, ...otherIds] = new Set(found.map((node) => node.clusterId));
   if (clusterId === undefined) {
     if (error !== undefined && (search.hasDeadline || !error.retryable)) return failed(state, error, facts);
-    if (nodes[0] === undefined || !nodes.every(({ isUnrelated }) => isUnrelated))
+    if (nodes[0] === undefined || !nodes.every(({ isUnrelated }) => isUnrelated)) {
       return to(state, survey(search, facts));
+    }
     const message =
       `This node cannot reach its cluster ${search.clusterId}, and does not join the unrelated cluster ` +
       `${nodes[0].clusterId}. Restore its cluster, or restart this node.`;
@@ -124,8 +126,9 @@ function surveyed(state: Searching, { nodes, error }: Survey, facts: Facts): Tra
   const loss = wasClient(state) ? undefined : quorumLoss(found, facts);
   const quorumLostSinceMs = loss && (search.quorumLostSinceMs ?? facts.nowMs);
   const lostForMs = facts.nowMs - (quorumLostSinceMs ?? facts.nowMs);
-  if (loss !== undefined && lostForMs >= quorumLostTimeouts * facts.electionTimeoutMaxMs)
+  if (loss !== undefined && lostForMs >= quorumLostTimeouts * facts.electionTimeoutMaxMs) {
     return to(state, { kind: "fail", error: loss });
+  }
 
   const first = { reason: notice("JOINING", "This node is joining an existing cluster."), members };
   const next = { ...search, quorumLostSinceMs, ...(search.members.length === 0 && first) };

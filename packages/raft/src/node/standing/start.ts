@@ -31,8 +31,9 @@ export function firstStanding(origin: Origin, settings: Settings): Transition {
   const { directory, joins, formerMembers } = origin;
   if (directory.kind === "initialized") return to({ kind: "starting" });
   if (directory.kind === "metadataLost") return to({ kind: "recovering" });
-  if (joins !== undefined)
+  if (joins !== undefined) {
     return awaitContact({ ...newSearch, hasDeadline: true, clusterId: joins }, settings);
+  }
 
   const looks = (search: Search): Action[] =>
     settings.hasAutopilot || origin.hasSeeds ? [survey(search, settings, 0)] : [];
@@ -44,17 +45,20 @@ export function firstStanding(origin: Origin, settings: Settings): Transition {
     const search = { ...newSearch, reason: joiningAgain, members: formerMembers };
     return joining(search, ...joinOnly, { kind: "log", level: "warn", message: joiningAgain.message });
   }
-  if (origin.hasSeeds)
+  if (origin.hasSeeds) {
     return joining({ ...newSearch, hasDeadline: true }, { kind: "setTimer", afterMs: joinTimeoutMs });
+  }
   if (directory.isJoinOnly || ordinal < 0) return joining(newSearch, ...joinOnly);
-  if (!origin.bootstrap)
+  if (!origin.bootstrap) {
     return joining(
       { ...newSearch, reason: ruledOut },
       { kind: "log", level: "warn", message: ruledOut.message },
     );
+  }
   if (ordinal > 0) return to({ kind: "bootstrapping", step: "promising" }, ...looks(newSearch));
-  if (settings.bootstrapDelayMs > 0)
+  if (settings.bootstrapDelayMs > 0) {
     return to({ kind: "bootstrapping", step: "unreached" }, ...looks(newSearch));
+  }
   return to(
     { kind: "bootstrapping", step: "coordinating" },
     { kind: "coordinateBootstrap" },

@@ -44,8 +44,9 @@ export function startStopping(state: StandingState, wanted: Departure): Transiti
 
 export function whileStopping(state: Stopping, observation: Observation, facts: Facts): Transition {
   const { step, departure } = state;
-  if (step === "transferring")
+  if (step === "transferring") {
     return observation.kind === "transferred" ? attempt(state, facts, 0) : to(state);
+  }
   if (step === "done" || departure === "none") return to(state);
   switch (observation.kind) {
     case "listed": {

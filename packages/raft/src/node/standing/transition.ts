@@ -9,12 +9,14 @@ import { startStopping, whileStopping } from "./stopping.ts";
 /** An observation that means nothing in the current standing leaves it unchanged, and causes no action. */
 export function transition(state: StandingState, observation: Observation, facts: Facts): Transition {
   if (state.kind === "closed") return to(state);
-  if (observation.kind === "closed")
+  if (observation.kind === "closed") {
     return to({ kind: "closed" }, { kind: "cancel" }, { kind: "finishStop" });
+  }
   if (state.kind === "stopping") return whileStopping(state, observation, facts);
   if (observation.kind === "stopRequested") return startStopping(state, observation.departure);
-  if (observation.kind === "initialized" && awaitsBootstrapRecord(state))
+  if (observation.kind === "initialized" && awaitsBootstrapRecord(state)) {
     return to({ kind: "starting" }, { kind: "cancel" });
+  }
 
   switch (state.kind) {
     case "bootstrapping":

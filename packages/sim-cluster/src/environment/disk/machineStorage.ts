@@ -80,8 +80,9 @@ export class MachineStorage {
 
   wipe(): void {
     this.#values.clear();
-    if (this.#directory !== undefined)
+    if (this.#directory !== undefined) {
       rmSync(this.#directory, { recursive: true, force: true, maxRetries: 3 });
+    }
     this.#directory = undefined;
   }
 }

@@ -59,8 +59,9 @@ export class SimulatedLifelines {
       wasReached: (name) => reached.has(name),
       connect: (name, closed) => {
         const lifeline = this.#byName.get(name);
-        if (!lifeline?.witnesses.includes(host))
+        if (!lifeline?.witnesses.includes(host)) {
           return this.#scheduler.schedule(delayMs, process, () => closed(true));
+        }
         const close = (): void => {
           lifeline.connections.delete(close);
           this.#scheduler.schedule(delayMs, process, () => closed(false));

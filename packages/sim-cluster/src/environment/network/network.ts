@@ -138,8 +138,9 @@ export class SimulatedNetwork {
         const close = (): Promise<void> =>
           new Promise((closed) => {
             if (this.#listeners.get(actual) === listening) this.#listeners.delete(actual);
-            for (const end of this.#ends)
+            for (const end of this.#ends) {
               if (end.acceptedBy === listening) end.close("CLOSING", "the listener closed");
+            }
             this.#wire.scheduler.schedule(0, process, closed);
           });
         resolve({ address: bound, close });
@@ -222,12 +223,14 @@ export class SimulatedNetwork {
       this.#prune();
       this.#ends.push(near, far);
       response.opened(far);
-      if (!attempt.process.isAlive) near.die(false);
-      else
+      if (!attempt.process.isAlive) {
+        near.die(false);
+      } else {
         back(() => {
           if (outcome.isWanted()) outcome.connected(near, response.hello);
           else near.close("UNUSED", "the dial was cancelled");
         });
+      }
     });
   }
 

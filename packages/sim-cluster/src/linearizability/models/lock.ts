@@ -46,8 +46,9 @@ export function lockModel(): Model<LockState, LockInput, LockOutput> {
       if (input.kind === "expire") return expire(state, input.owner, output);
       const mayHold = holds(state, input.owner, input.token);
       if (output === noResponse) return mayHold && input.kind === "release" ? freed(state) : state;
-      if (output.kind === "notHolder")
+      if (output.kind === "notHolder") {
         return mayHold && state.holder?.token !== undefined ? undefined : state;
+      }
       if (output.kind !== "done" || !mayHold) return undefined;
       const holder = input.kind === "keepAlive" ? { owner: input.owner, token: input.token } : undefined;
       return { highestToken: input.token, holder };
@@ -63,8 +64,9 @@ function acquire(state: LockState, owner: string, output: LockOutput | NoRespons
       : state;
   }
   if (output.kind === "held") return state.holder === undefined ? undefined : state;
-  if (output.kind !== "granted" || state.holder !== undefined || output.token <= state.highestToken)
+  if (output.kind !== "granted" || state.holder !== undefined || output.token <= state.highestToken) {
     return undefined;
+  }
   return { highestToken: output.token, holder: { owner, token: output.token } };
 }
 

@@ -85,11 +85,12 @@ async function checkScaleDown(
   }
   const invariant = "scale-down";
   const haveStopped = (): boolean => !stopped.some(({ isUp }) => isUp);
-  if (await new Deadline(simulation, all).until(haveStopped, invariant, "a node has not stopped"))
+  if (await new Deadline(simulation, all).until(haveStopped, invariant, "a node has not stopped")) {
     await checkService(simulation, all, {
       invariant,
       hosts: members.filter((host) => !stopped.includes(host)),
     });
+  }
 }
 
 async function checkHungDisk(simulation: Simulation, all: HealthySet, voter: SimulatedHost): Promise<void> {
@@ -101,6 +102,7 @@ async function checkHungDisk(simulation: Simulation, all: HealthySet, voter: Sim
   // A hung disk shows only when there is something to store.
   if (!(await checkService(simulation, all, { invariant }))) return;
   const isReplaced = (): boolean => !votes(simulation, voter);
-  if (await new Deadline(simulation, all).until(isReplaced, invariant, `${voter.name} still votes`))
+  if (await new Deadline(simulation, all).until(isReplaced, invariant, `${voter.name} still votes`)) {
     await checkService(simulation, all, { invariant });
+  }
 }

@@ -48,8 +48,9 @@ async function checkSteadyService(simulation: Simulation, healthy: HealthySet): 
     const isLast = deadline.leftMs === 0;
     if (!(await checkService(simulation, healthy, { each: 10 }))) return false;
     if (leaders.size === elections) return true;
-    if (isLast)
+    if (isLast) {
       return deadline.miss({ invariant: "stable leader", message: "requests keep causing elections" });
+    }
   }
 }
 
@@ -87,16 +88,18 @@ export async function checkService(
     (host) => (hosts.includes(host) || host === cluster.leader()) && workload.takesWrites(host),
   );
   for (const host of hosts) {
-    if (!(await succeeds(simulation, deadline, each, () => workload.read(host, requestTimeoutMs))))
+    if (!(await succeeds(simulation, deadline, each, () => workload.read(host, requestTimeoutMs)))) {
       return deadline.miss({ invariant, message: `${host.name} serves no read` });
+    }
   }
   for (const host of writers) {
     const write = async (): Promise<boolean> => {
       const writer = hosts.includes(host) && workload.takesWrites(host) ? host : cluster.leader();
       return writer !== undefined && workload.write(writer, requestTimeoutMs);
     };
-    if (!(await succeeds(simulation, deadline, each, write)))
+    if (!(await succeeds(simulation, deadline, each, write))) {
       return deadline.miss({ invariant, message: `${host.name} serves no write` });
+    }
   }
   return true;
 }

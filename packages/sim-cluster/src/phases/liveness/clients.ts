@@ -50,10 +50,12 @@ export async function checkSickNode(simulation: Simulation, random: Deterministi
   setHanging(sick.diskProfile, true);
   // The node goes on applying entries until the leader's window is full.
   const writers = { invariant, hosts: [random.pick(members.filter((host) => host !== sick))] } as const;
-  while (history.commitIndex - (sick.member?.state?.commitIndex ?? 0) < stuckEntries)
+  while (history.commitIndex - (sick.member?.state?.commitIndex ?? 0) < stuckEntries) {
     if (!(await checkService(simulation, healthy, writers))) return;
-  if ((await checkJobStarts(simulation, healthy, sick)) && (await checkClients(simulation, healthy)))
+  }
+  if ((await checkJobStarts(simulation, healthy, sick)) && (await checkClients(simulation, healthy))) {
     history.probe("checked a sick node");
+  }
 }
 
 /** The job must start without an error, and so under its first grant. */

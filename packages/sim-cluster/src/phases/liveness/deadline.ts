@@ -76,9 +76,11 @@ export function failUnlessExcused(
   if (history.violations.length > 0) return false;
   const names = ["damaged bootstrap", "no quorum"] as const;
   const excuse = names.find((name) => isExcused(simulation, name, healthy));
-  if (excuse === undefined)
+  if (excuse === undefined) {
     history.fail(invariant, `${message}; healed: ${namesOf(healthy)}; ${describeCluster(simulation)}`);
-  else world.trace.note("##", `${message}, but an excuse applies: ${excuse}`);
+  } else {
+    world.trace.note("##", `${message}, but an excuse applies: ${excuse}`);
+  }
   return false;
 }
 

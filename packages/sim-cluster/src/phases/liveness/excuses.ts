@@ -92,8 +92,9 @@ export const excuses: Excuses = {
 
   /** Wiped voters learn of a lost quorum only from a running member that knows them as at least half of the voters. */
   "unknown loss"({ cluster, history: { configuration: committed } }, wipedVoters) {
-    if (committed === undefined || wipedVoters.length * 2 < committed.configuration.voters.length)
+    if (committed === undefined || wipedVoters.length * 2 < committed.configuration.voters.length) {
       return true;
+    }
     const knowsVoters = ({ autopilot, member }: SimulatedHost): boolean =>
       autopilot !== undefined && member?.state !== undefined && member.effective?.index === committed.index;
     return !cluster.hosts.some((host) => belongs(cluster, host) && knowsVoters(host));

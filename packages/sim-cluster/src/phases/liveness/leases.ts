@@ -50,24 +50,28 @@ async function checkPassingOn(
   dying.request("passed on", deadline.withinMs);
   if (
     !(await deadline.until(() => living.isHolder && dying.isHolder, invariant, "a free lease is not granted"))
-  )
+  ) {
     return false;
+  }
   waiting.request("passed on", deadline.withinMs);
-  if (!(await deadline.until(() => waiting.isQueued("passed on"), invariant, "a waiter is not queued")))
+  if (!(await deadline.until(() => waiting.isQueued("passed on"), invariant, "a waiter is not queued"))) {
     return false;
+  }
   dying.crash(random.happens(0.5));
-  if (!(await deadline.until(() => waiting.isHolder, invariant, "a dead holder's lease is not passed on")))
+  if (!(await deadline.until(() => waiting.isHolder, invariant, "a dead holder's lease is not passed on"))) {
     return false;
+  }
   // If the cluster ignores the renewals of the live holders, their leases expire during this time.
   await runFor(simulation, 1.1 * living.ttlMs);
   const loser = [living, waiting].find(({ loss }) => loss !== undefined);
-  if (loser !== undefined)
+  if (loser !== undefined) {
     return failUnlessExcused(
       simulation,
       healthy,
       invariant,
       `live client ${loser.name} lost its lease: ${loser.loss}`,
     );
+  }
   living.leave();
   waiting.leave();
   return simulation.history.violations.length === 0;

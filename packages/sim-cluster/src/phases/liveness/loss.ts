@@ -85,11 +85,14 @@ async function checkTokens(simulation: Simulation, { oracle }: StoreWorkload): P
     });
   await runFor({ world, history }, 2 * withinMs, () => isDone);
   if (history.violations.length > 0) return;
-  if (typeof outcome === "string") history.fail("liveness", `the second cluster grants no lease: ${outcome}`);
-  else if (outcome > revision) history.probe("second cluster has higher tokens");
-  else if (!isExcused(simulation, "clock ahead", revision, wallMs))
+  if (typeof outcome === "string") {
+    history.fail("liveness", `the second cluster grants no lease: ${outcome}`);
+  } else if (outcome > revision) {
+    history.probe("second cluster has higher tokens");
+  } else if (!isExcused(simulation, "clock ahead", revision, wallMs)) {
     history.fail(
       "tokens never restart",
       `the second cluster grants token ${outcome}, but the first had reached ${revision}`,
     );
+  }
 }

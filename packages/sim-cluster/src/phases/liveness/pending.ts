@@ -22,14 +22,18 @@ export function pending(simulation: Simulation, healthy: HealthySet): Pending | 
     (host) =>
       isRunning(host) && host.member?.state?.role === "leader" && !mayLead(simulation, host, healthy.hosts),
   );
-  if (isolated !== undefined)
+  if (isolated !== undefined) {
     return { invariant: "stable leader", message: `${isolated.name} leads without a quorum` };
-  if (!haveLeader(simulation, hosts))
+  }
+  if (!haveLeader(simulation, hosts)) {
     return { invariant: "stable leader", message: "there is no common leader" };
-  if (!isSettled(simulation, healthy))
+  }
+  if (!isSettled(simulation, healthy)) {
     return { invariant: "membership settles", message: "a membership change is pending" };
-  if (!haveConverged(simulation, hosts))
+  }
+  if (!haveConverged(simulation, hosts)) {
     return { invariant: "convergence", message: "a node has not applied the leader's log" };
+  }
   for (const { name, member } of hosts) {
     const work = member?.state && workInFlight(member.state);
     if (work !== undefined) return { invariant: "quiescence", message: `${name} has ${work}` };
@@ -64,8 +68,9 @@ export function haveLeader({ cluster }: Pick<Simulation, "cluster">, hosts: Host
 /** Returns true if the host is out of the cluster, and autopilot must bring it back as a member or a plain client. */
 function mustRejoin(simulation: Simulation, host: SimulatedHost): boolean {
   const { cluster } = simulation;
-  if (host.autopilot === undefined || host.isSpare || isExcused(simulation, "damaged node", host))
+  if (host.autopilot === undefined || host.isSpare || isExcused(simulation, "damaged node", host)) {
     return false;
+  }
   return !belongs(cluster, host) && !host.isPlainClient && !isDismissed(cluster, host);
 }
 
@@ -76,8 +81,9 @@ function mustRejoin(simulation: Simulation, host: SimulatedHost): boolean {
 export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: Hosts }): boolean {
   const { cluster } = simulation;
   const state = cluster.leader()?.member?.state;
-  if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host)))
+  if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host))) {
     return false;
+  }
   if (cluster.isChangeRequested(hosts)) return false;
   // A stopping voter may wait several seconds for a spare to take its vote.
   if ([...hosts, cluster.leader()].some((host) => host?.stopping !== undefined)) return false;
@@ -111,10 +117,12 @@ function workInFlight(state: RaftState): string | undefined {
   const { leaderState, forwarding, outbox, log, disk } = state;
   const forwarded = forwarding.waiting.length + forwarding.rounds.length;
   if (forwarded > 0) return `${forwarded} reads that it forwarded`;
-  if (outbox.sendAfterPersist.length > 0)
+  if (outbox.sendAfterPersist.length > 0) {
     return `${outbox.sendAfterPersist.length} messages that wait for the disk`;
-  if (disk.durableIndex !== log.lastIndex)
+  }
+  if (disk.durableIndex !== log.lastIndex) {
     return `unsynced entries (last index ${log.lastIndex}, durable index ${disk.durableIndex})`;
+  }
   if (leaderState === undefined) return undefined;
   const reads = leaderState.readsWaiting.length + (leaderState.readRound?.reads.length ?? 0);
   if (reads > 0) return `${reads} reads that wait for confirmation`;

@@ -33,13 +33,16 @@ export async function observeActivity(
   if (hasOtherVoters()) return { invariant: "membership settles", message: "the voters keep changing" };
 
   const after = countsOf(simulation, healthy);
-  if (after.term > before.term)
+  if (after.term > before.term) {
     return { invariant: "stable leader", message: "a node keeps raising its term" };
-  if (after.rejections > before.rejections)
+  }
+  if (after.rejections > before.rejections) {
     return { invariant: "quiescence", message: "a follower keeps rejecting appends" };
+  }
   const nodes = cluster.hosts.length;
-  if (after.uploads - before.uploads > maxUploads * (nodes - 1))
+  if (after.uploads - before.uploads > maxUploads * (nodes - 1)) {
     return { invariant: "quiescence", message: "the leader keeps starting snapshot uploads" };
+  }
   const maxPerS = nodes * (2_000 / (profile.options.heartbeatMs ?? defaultHeartbeatMs) + otherMessagesPerS);
   const perS = Math.round((1_000 * (after.sent - before.sent)) / forMs);
   if (perS <= maxPerS) return undefined;

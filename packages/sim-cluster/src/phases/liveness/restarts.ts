@@ -57,8 +57,9 @@ export async function restartOne(
   const others = hosts.filter((host) => host !== follower);
   history.probe("healthy follower restarted");
   cluster.crash(follower, isSilent);
-  if (!(await checkService(simulation, healthy, { each: writesMissed, hosts: others.slice(0, 1) })))
+  if (!(await checkService(simulation, healthy, { each: writesMissed, hosts: others.slice(0, 1) }))) {
     return false;
+  }
   await runFor(simulation, downForMs);
   cluster.start(follower);
   return checkSettled(simulation, healthy);

@@ -23,8 +23,9 @@ export async function checkSlowLinks(simulation: Simulation): Promise<void> {
   const { withinMs } = new Deadline(simulation, allNodes(simulation));
   // The next connection would succeed, because a client waits longer after it has given one up.
   const close: Channel["close"] = (code, reason) => {
-    if (code === "TIMED_OUT")
+    if (code === "TIMED_OUT") {
       history.fail("slow links", `the client gave up a working connection: ${reason}`);
+    }
   };
   const client = connectClient(world, world.process("slow"), {
     ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), requestTimeoutMs: withinMs }),

@@ -234,8 +234,9 @@ class ReplacementPhase {
               const result = machine.apply(entry);
               const kind = entry.kind === "command" && peekCommandKind(entry.data);
               if (kind) this.#history.probe(`command ${kind}`);
-              for (const data of decodeBatch(entry.data) ?? [entry.data])
+              for (const data of decodeBatch(entry.data) ?? [entry.data]) {
                 this.#checker.applied(generation, { ...entry, data }, store);
+              }
               return result;
             },
           }),

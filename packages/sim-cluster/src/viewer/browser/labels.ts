@@ -45,8 +45,9 @@ export class Labels {
       const { left, right, style, text, x, y } = label;
       if (
         drawn.some((other) => Math.abs(other.y - y) < lineHeight && other.left < right && left < other.right)
-      )
+      ) {
         continue;
+      }
       drawn.push(label);
       Object.assign(context, style).fillText(text, x, y);
     }

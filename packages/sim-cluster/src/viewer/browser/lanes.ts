@@ -94,8 +94,9 @@ function drawRoles(scene: Scene, node: number): void {
   while (place < rows.length && at(place) <= scale.toMs) {
     const row = rows[place] as number;
     let next = place + 1;
-    while (next < rows.length && !index.isTransition[rows[next] as number] && at(next) <= scale.toMs)
+    while (next < rows.length && !index.isTransition[rows[next] as number] && at(next) <= scale.toMs) {
       next += 1;
+    }
     const from = at(place);
     const following = next < rows.length ? at(next) : index.recording.endMs;
     const until = index.endsAt(node, from, following);
@@ -154,8 +155,9 @@ function drawIndexes(scene: Scene, node: number): void {
     const committed = y(commit[row] as number);
     const ended = y(last[row] as number);
     if (ended < committed) context.rect(x, ended, until - x, committed - ended);
-    if (place === first || index.endsAt(node, at(place - 1), at(place)) < at(place))
+    if (place === first || index.endsAt(node, at(place - 1), at(place)) < at(place)) {
       line.moveTo(x, committed);
+    }
     line.lineTo(x, committed);
     line.lineTo(until, committed);
   }

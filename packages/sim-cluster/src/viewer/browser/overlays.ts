@@ -57,8 +57,9 @@ export function drawTicks({ context, labels, geometry, palette, scale }: Scene):
     context.fillStyle = palette.line;
     context.fillRect(x - 0.5, geometry.replicasTop, 1, geometry.axisTop - geometry.replicasTop);
     context.fillStyle = palette.quiet;
-    if (x > geometry.gutter + 20 && x < geometry.width - 24)
+    if (x > geometry.gutter + 20 && x < geometry.width - 24) {
       labels.add(formatTick(ms, stepMs), x, geometry.axisTop + 14);
+    }
   }
   context.textAlign = "left";
 }

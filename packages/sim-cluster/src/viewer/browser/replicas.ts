@@ -26,8 +26,9 @@ export function drawReplicas(scene: Scene): void {
     context.lineWidth = 1;
     for (const step of replica.lines.flat()) {
       const { kind } = step;
-      if (kind === "paused" || kind === "down")
+      if (kind === "paused" || kind === "down") {
         withAlpha(context, 0.4, () => drawHatched(scene, step, box, kind, ""));
+      }
     }
     context.font = `600 11px ${palette.font}`;
     replica.lines.forEach((steps, line) => {

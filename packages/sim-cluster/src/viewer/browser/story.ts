@@ -27,8 +27,9 @@ export function listStory(state: PageState): void {
 }
 
 export function markStory({ selected }: Scene): void {
-  for (const button of document.querySelectorAll<HTMLElement>("#story button"))
+  for (const button of document.querySelectorAll<HTMLElement>("#story button")) {
     button.ariaCurrent = String(selected?.kind === "step" && button.dataset.row === String(selected.row));
+  }
 }
 
 export function drawGaps({ context, labels, geometry, index, palette, scale }: Scene): void {

@@ -36,15 +36,17 @@ export function gapsBetween(timesMs: readonly number[], endMs: number): readonly
 /** Converts a time to a position on the axis, which is the time less what the gaps before it save. */
 function collapsed({ gaps }: TimeScale, ms: number): number {
   let position = ms;
-  for (const { fromMs, toMs, shownMs } of gaps)
+  for (const { fromMs, toMs, shownMs } of gaps) {
     if (ms > fromMs) position -= (Math.min(ms, toMs) - fromMs) * (1 - shownMs / (toMs - fromMs));
+  }
   return position;
 }
 
 function expanded({ gaps }: TimeScale, position: number): number {
   let ms = position;
-  for (const { fromMs, toMs, shownMs } of gaps)
+  for (const { fromMs, toMs, shownMs } of gaps) {
     if (ms > fromMs) ms += Math.min(1, (ms - fromMs) / shownMs) * (toMs - fromMs - shownMs);
+  }
   return ms;
 }
 

@@ -94,17 +94,19 @@ export class EtcdLeases implements Feature<"etcdLeases"> {
 
   #record({ command, result }: LoggedCommand): void {
     const { nowMs, assert } = this.#context;
-    if ("alias" in command && result.kind === "rejected")
+    if ("alias" in command && result.kind === "rejected") {
       assert(
         this.#leases.has(command.alias) === (result.reason === "aliasExists"),
         `${command.kind} is wrongly refused`,
       );
+    }
     if (command.kind === "openAliasedSession" && result.kind === "sessionOpened") {
       assert(!this.#leases.has(command.alias), `lease ${command.alias} is granted twice`);
       this.#leases.set(command.alias, { session: result.session, timer: { sinceMs: nowMs(), forMs: ttlMs } });
     }
     if (command.kind !== "transaction" || result.kind !== "transacted") return;
-    for (const op of command.onSuccess)
+    for (const op of command.onSuccess) {
       if (op.kind === "put" && op.alias) this.#leaseOfKey.set(op.key, op.alias);
+    }
   }
 }

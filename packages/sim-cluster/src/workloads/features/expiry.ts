@@ -68,12 +68,13 @@ export class Expiry implements Feature<"expiry"> {
     }
     for (const [key, end] of ends) {
       const exists = store.pairs.has(key);
-      if (typeof end === "number")
+      if (typeof end === "number") {
         assert(exists === store.sessions.has(end), `${key} does not end with its session`);
-      else if (end === undefined) assert(exists, `${key} has no TTL, but is gone`);
-      else if (!exists)
+      } else if (end === undefined) {
+        assert(exists, `${key} has no TTL, but is gone`);
+      } else if (!exists) {
         assert(!isEarly(end), `${key} expired after ${nowMs() - end.sinceMs} of ${end.forMs} ms`);
-      else if (command.kind === "advanceKeyClock" && command.revision >= end.revision) {
+      } else if (command.kind === "advanceKeyClock" && command.revision >= end.revision) {
         end.dueMs ??= command.clockMs + end.forMs + 1;
         assert(store.keyTimers.clockMs < end.dueMs, `${key} outlives its TTL on the key clock`);
       }

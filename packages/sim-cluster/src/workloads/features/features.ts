@@ -80,9 +80,11 @@ export class Features {
       (error: unknown) => {
         ended?.(outcomeOf(error));
         const codes = [...commonErrors, ...feature.expectedErrors];
-        if (error instanceof QuorateError && (error.retryable || codes.includes(error.code)))
+        if (error instanceof QuorateError && (error.retryable || codes.includes(error.code))) {
           world.trace.note(client.name, `${what} failed with ${error.code}`);
-        else this.#fail(kind, `${what} failed with ${errorMessage(error)}`, error);
+        } else {
+          this.#fail(kind, `${what} failed with ${errorMessage(error)}`, error);
+        }
       },
     );
   }
@@ -121,8 +123,9 @@ export class Features {
         scheduler.nowMs < sinceMs + 0.99 * forMs && clockBound.holdsSince(sinceMs),
       connect: (token) => this.#connect(token),
       async until(condition) {
-        while (!condition())
+        while (!condition()) {
           await new Promise<void>((resolve) => scheduler.schedule(pollMs, undefined, resolve));
+        }
       },
     });
     this.#started.set(kind, feature);

@@ -89,9 +89,11 @@ export class Queues implements Feature<"queues"> {
       if (random.happens(0.2)) await message.extend(600);
       await sleep(client.processClock, random.pick([0, 0, 100, 700]));
       const answer = random.pick(["ack", "ack", "ack", "nack", "nack", "fail", "release"] as const);
-      if (answer === "nack" || answer === "release")
+      if (answer === "nack" || answer === "release") {
         await message[answer]({ delayMs: random.pick([0, 300]) });
-      else await (answer === "fail" ? message.fail("poison") : message.ack());
+      } else {
+        await (answer === "fail" ? message.fail("poison") : message.ack());
+      }
     }
   }
 
@@ -147,9 +149,11 @@ export class Queues implements Feature<"queues"> {
         if (
           logged.command.kind === "endDeadSessions" &&
           !(seen?.term === message.term && seen.remainingMs() > 0)
-        )
+        ) {
           message.hidden = undefined;
-        else assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        } else {
+          assert(!isEarly(message.hidden as Timer), `a delivery of message ${id} times out early`);
+        }
         countFailure(message);
         message.attempts -= 1;
         Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
@@ -180,11 +184,12 @@ export class Queues implements Feature<"queues"> {
     const { cluster, assert } = this.#context;
     const other = this.#deliveries.get(message.id);
     assert(this.#bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
-    if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs)))
+    if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs))) {
       assert(
         other.message.remainingMs() * message.remainingMs() === 0,
         `two clients hold message ${message.id}`,
       );
+    }
     if (message.term > (other?.message.term ?? 0)) this.#deliveries.set(message.id, { message, sinceMs });
   }
 
@@ -192,12 +197,15 @@ export class Queues implements Feature<"queues"> {
     this.#proposedMs = timeMs - epochMs;
     if (command.kind === "sendMessage") this.#sent(command, result);
     if (command.kind === "pauseQueue" && result.kind === "done") this.#isPaused = command.isPaused;
-    if (command.kind === "receiveMessages" && result.kind === "messagesReceived")
+    if (command.kind === "receiveMessages" && result.kind === "messagesReceived") {
       for (const each of result.messages) this.#delivered(each, result.term, session, command.workers ?? []);
-    if (result.kind === "messageChanged" && command.kind === "cancelMessage")
+    }
+    if (result.kind === "messageChanged" && command.kind === "cancelMessage") {
       this.#cancelled(command.message, result.outcome !== "missed");
-    if (result.kind === "messageChanged" && "id" in command)
+    }
+    if (result.kind === "messageChanged" && "id" in command) {
       this.#changed(command, result.outcome !== "missed");
+    }
     if (result.kind === "messagesChanged") this.#endDeadLetters(command.kind === "redriveMessages");
   }
 
@@ -205,7 +213,7 @@ export class Queues implements Feature<"queues"> {
     const dead = [...this.#messages].filter(([, { isDead }]) => isDead).sort(([one], [other]) => one - other);
     for (const [id, message] of dead) {
       this.#messages.delete(id);
-      if (isRedrive)
+      if (isRedrive) {
         this.#messages.set(id, {
           ...message,
           attempts: 0,
@@ -215,6 +223,7 @@ export class Queues implements Feature<"queues"> {
           hidden: undefined,
           isDead: false,
         });
+      }
     }
   }
 
@@ -282,8 +291,9 @@ export class Queues implements Feature<"queues"> {
       workers.every((worker) => rankOf(worker) >= rankOf(session)),
       `message ${id} returns to a worker that may have failed it, although another has not`,
     );
-    if (attempts + message.crashes > 0 && rankOf(session) > 0)
+    if (attempts + message.crashes > 0 && rankOf(session) > 0) {
       message.newestWorker = Math.max(session, ...workers);
+    }
     Object.assign(message, {
       session,
       attempts: attempt,

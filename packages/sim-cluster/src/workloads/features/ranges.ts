@@ -71,11 +71,14 @@ export class Ranges implements Feature<"ranges"> {
     if (command.kind !== "transaction" || result.kind !== "transacted") return;
     const { revision } = result;
     for (const op of command.onSuccess) {
-      if (op.kind === "put" && keys.includes(op.key))
+      if (op.kind === "put" && keys.includes(op.key)) {
         this.#changes.push({ revision, key: op.key, value: decodeUtf8(op.value) });
-      if (op.kind === "deleteRange")
-        for (const { key } of this.#stateAt(revision, op.range))
+      }
+      if (op.kind === "deleteRange") {
+        for (const { key } of this.#stateAt(revision, op.range)) {
           this.#changes.push({ revision, key, value: undefined });
+        }
+      }
     }
   }
 

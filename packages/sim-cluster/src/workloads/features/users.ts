@@ -50,8 +50,9 @@ export class Users implements Feature<"users"> {
     if (this.#users.get(name)?.hasRole === false) return users.grant(name, name);
     const token = await (this.#users.has(name) ? users.rotate(name) : users.add(name, { roles: [name] }));
     const principal = parseToken(token)?.principal as Principal;
-    if (this.#logins.push({ client: this.#context.connect(token), principal }) > 3)
+    if (this.#logins.push({ client: this.#context.connect(token), principal }) > 3) {
       await this.#logins.shift()?.client.close();
+    }
   }
 
   /** A user's call races with the restriction, so that it can pass the server and still be denied in the log. */
@@ -86,8 +87,12 @@ export class Users implements Feature<"users"> {
       else await client.kv.put(key, 0, { attached: random.happens(0.3) });
       this.#context.assert(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
     } catch (error) {
-      if (!(error instanceof QuorateError) || !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.code))
+      if (
+        !(error instanceof QuorateError) ||
+        !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.code)
+      ) {
         throw error;
+      }
       this.#context.assert(
         verdicts.has(false),
         `${principal.user} may ${access} ${key}, but: ${error.message}`,
@@ -150,16 +155,18 @@ export class Users implements Feature<"users"> {
     const { kind } = command;
     const name = "name" in command ? command.name : "";
     const user = this.#users.get(name);
-    if (kind === "addUser")
+    if (kind === "addUser") {
       this.#users.set(name, { id, tokens: new Set([id]), hasRole: true, sharedBytes: 0 });
+    }
     if (kind === "removeUser") this.#users.delete(name);
     if (kind === "addToken") user?.tokens.add(id);
     if (kind === "revokeTokens") for (const token of command.ids) user?.tokens.delete(token);
     if (kind === "addRole") this.#roles.set(name, new Map());
     if (kind === "removeRole") this.#roles.delete(name);
     if (kind === "revokePermission") this.#roles.get(name)?.delete(command.prefix);
-    if ("permissions" in command)
+    if ("permissions" in command) {
       for (const { prefix, access } of command.permissions) this.#roles.get(name)?.set(prefix, access);
+    }
     if (user && ["grantRole", "revokeRole", "removeRole"].includes(kind)) user.hasRole = kind === "grantRole";
   }
 }

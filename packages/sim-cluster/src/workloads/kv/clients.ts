@@ -112,8 +112,9 @@ export class StoreWorkload implements Workload {
     this.#reference = new ReferenceStore(cluster.checks.history);
     this.#features = new Features(cluster, this.#reference.store);
     this.streams = workloads.map((name) => this.#features.stream(name));
-    if (leaseClients > 0)
+    if (leaseClients > 0) {
       this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
+    }
     if (nodeClients) this.streams.push(nodeCalls(cluster));
     this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
       void this.#send(name, client, { kind: "put", key, fence });
@@ -129,8 +130,9 @@ export class StoreWorkload implements Workload {
       if (entry.kind !== "command") return;
       const { batched } = result as EntryResult;
       if (batched !== undefined) cluster.checks.history.probe("writes batched");
-      for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries())
+      for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries()) {
         this.#applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
+      }
       this.oracle.revisionIs((state as StoreState).revision);
     };
   }
@@ -325,13 +327,15 @@ export class StoreWorkload implements Workload {
         const { revision } = await watch.started({ timeoutMs: watchTimeoutMs });
         watchChecker.began(revision, observedBefore);
         for await (const event of watch) {
-          if (event.kind === "progress") watchChecker.progressed(event.revision);
-          else if (this.oracle.keys.has(event.key))
+          if (event.kind === "progress") {
+            watchChecker.progressed(event.revision);
+          } else if (this.oracle.keys.has(event.key)) {
             watchChecker.delivered(
               event.key,
               event.revision,
               event.kind === "put" ? event.entry.value : deletionOf(event.key),
             );
+          }
         }
         this.#cluster.world.trace.note(watchChecker.client, "its watch ended with the client");
         return;
@@ -365,8 +369,9 @@ export class StoreWorkload implements Workload {
       ended?.("ok");
       call.ok({ kind: "done" });
       // A delete does not return its revision, but the log must have it by now.
-      if (result === false) this.oracle.writeFailed(serial);
-      else
+      if (result === false) {
+        this.oracle.writeFailed(serial);
+      } else {
         this.oracle.wrote(
           name,
           key,
@@ -374,6 +379,7 @@ export class StoreWorkload implements Workload {
           result === true ? this.oracle.revisionOf(serial) : result.revision,
           observedBefore,
         );
+      }
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));

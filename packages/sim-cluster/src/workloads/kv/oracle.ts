@@ -60,10 +60,11 @@ export class StoreOracle {
     const write = decoded.kind === "proposal" ? this.#writeOf(decoded.proposal.command) : undefined;
     if (write === undefined) return undefined;
     const { key, serial, condition } = write;
-    if (response.kind === "conflict")
+    if (response.kind === "conflict") {
       this.#refused(serial, this.#newest.get(key) ?? 0, response.modRevision, condition);
-    else if (response.revision <= this.#storeRevision) this.#repeated(serial, response.revision);
-    else {
+    } else if (response.revision <= this.#storeRevision) {
+      this.#repeated(serial, response.revision);
+    } else {
       this.#tookEffect(serial, response.revision, entry.index, this.#newest.get(key) ?? 0, condition);
       this.#newest.set(key, kind === "deleted" ? 0 : response.revision);
       return serial;
@@ -88,8 +89,9 @@ export class StoreOracle {
   revisionIs(revision: number, command?: Command): void {
     const isStart = command?.kind === "startRevision" && this.#storeRevision === 0;
     if (isStart) this.firstRevision = command.revision;
-    if (isStart || command?.kind === "raiseRevision")
+    if (isStart || command?.kind === "raiseRevision") {
       this.#storeRevision = Math.max(this.#storeRevision, command.revision);
+    }
     if (revision === this.#storeRevision) return;
     this.#history.require(
       revision === this.#storeRevision + 1,

@@ -89,15 +89,17 @@ export class LeaseClients implements LeaseLiveness {
       return { kind: "leaseStall", client, suspended, timersFirst, forMs };
     }
     if (choice < 0.95) return { kind: "leaseCut", client, lost: generator.pick(cutDirections), forMs };
-    if (choice < 0.96)
+    if (choice < 0.96) {
       return { kind: "leaseDrift", client, rate: generator.pick([0.5, 0.991, 1.009, 2]), forMs };
+    }
     return { kind: "leaseLeave", client, graceful: generator.happens(0.4), silent: generator.happens(0.5) };
   }
 
   perform(operation: LeaseOperation): void {
     const place = operation.client;
-    if (this.#clients[place]?.process.isAlive !== true)
+    if (this.#clients[place]?.process.isAlive !== true) {
       this.#clients[place] = this.#connect(this.#random.happens(0.2) ? "connection" : "witness");
+    }
     const client = this.#clients[place] as LeaseClient;
     switch (operation.kind) {
       case "leaseLeave":
@@ -241,8 +243,9 @@ export class LeaseClients implements LeaseLiveness {
     const { name, process } = client;
     const what = `lease ${lease.names.join(" and ")} with term ${lease.term}`;
     world.trace.note(name, `acquires ${what}`);
-    if (lease.names.some((each) => this.#toldHolders.get(each) !== name))
+    if (lease.names.some((each) => this.#toldHolders.get(each) !== name)) {
       world.trace.tell(`${name} acquires ${what}`);
+    }
     for (const each of lease.names) this.#toldHolders.set(each, name);
     client.last = lease;
     const onLost = (): void => {

@@ -78,8 +78,9 @@ export class LeaseOracle {
   applied({ command, result, leases }: LoggedCommand, store: StoreState): void {
     const [compare] = command.kind === "transaction" ? command.compares : [];
     const fence = "fence" in command ? command.fence : compare?.kind === "holds" ? compare.lease : undefined;
-    if (fence !== undefined && leaseNames.some((name) => name === fence.name))
+    if (fence !== undefined && leaseNames.some((name) => name === fence.name)) {
       this.#wroteFenced(fence, result);
+    }
     probeCommand(this.#history, command, result);
     for (const name of leaseNames) {
       const now = store.leases.get(name);

@@ -17,8 +17,9 @@ export function viewOfAddon(exports: unknown): unknown {
   if (typeof exports === "function") return new Proxy(exports as Native, { apply });
   if (typeof exports !== "object" || exports === null) return exports;
   const properties = Object.getOwnPropertyDescriptors(exports);
-  for (const property of Object.values(properties))
+  for (const property of Object.values(properties)) {
     if (typeof property.value === "function") property.value = viewOfAddon(property.value);
+  }
   return Object.create(Object.getPrototypeOf(exports), properties);
 }
 

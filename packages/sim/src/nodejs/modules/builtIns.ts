@@ -81,8 +81,9 @@ export class BuiltIns {
     overlay.assign(globalThis, { [Symbol.for("quorate.shared")]: undefined });
     // An assignment to an undeclared variable bypasses the view. Only the first process to make it keeps the real
     // global. Vitest adds globals of its own at any time.
-    for (const key of Object.keys(realGlobal))
+    for (const key of Object.keys(realGlobal)) {
       if (!knownGlobals.has(key) && !key.startsWith("__vi")) overlay.assign(realGlobal, { [key]: undefined });
+    }
     if (realGlobal !== globalThis) this.#bridgeRealms();
     this.#createProcess(identity);
     awaitThreadPool(runtime, overlay);
@@ -106,11 +107,12 @@ export class BuiltIns {
    * gives the service the wrapped functions, and lets its `instanceof` accept the objects of both realms.
    */
   #bridgeRealms(): void {
-    for (const name of Object.getOwnPropertyNames(globalThis).filter((each) => virtualGlobals.test(each)))
+    for (const name of Object.getOwnPropertyNames(globalThis).filter((each) => virtualGlobals.test(each))) {
       this.#overlay.assign(realGlobal, { [name]: Reflect.get(globalThis, name) });
+    }
     this.#overlay.assign(realGlobal.Math, { random: Math.random });
     const isInstance = Function.prototype[Symbol.hasInstance];
-    for (const name of sharedClasses)
+    for (const name of sharedClasses) {
       this.#overlay.assign(realGlobal[name], {
         [Symbol.hasInstance](value: unknown) {
           return (
@@ -119,6 +121,7 @@ export class BuiltIns {
           );
         },
       });
+    }
   }
 
   /** Gives the process its own `process` object and `node:module`. */

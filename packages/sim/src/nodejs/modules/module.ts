@@ -88,9 +88,11 @@ export class Module {
     const object = propertiesOf(exports);
     namespace.default = kind === "provided" && "default" in object ? object.default : exports;
     // The named exports of CommonJS are copies. A getter is not called before it is needed.
-    if (kind === "commonjs")
-      for (const [key, { value }] of Object.entries(Object.getOwnPropertyDescriptors(object)))
+    if (kind === "commonjs") {
+      for (const [key, { value }] of Object.entries(Object.getOwnPropertyDescriptors(object))) {
         if (value !== undefined) namespace[key] ??= value;
+      }
+    }
     forward(object, namespace, Object.getOwnPropertyNames(object));
   }
 
@@ -115,8 +117,9 @@ export class Module {
       if (root.#failure !== undefined) throw root.#failure.error;
       if (root.#waiting?.importers.push(this)) missing += 1;
     }
-    if (missing > 0 || this.kind === "asyncModule")
+    if (missing > 0 || this.kind === "asyncModule") {
       this.#waiting = { order: ++lastOrder, importers: [], missing };
+    }
     if (missing === 0) this.#run();
     if (lowest === position) for (const member of stack.splice(position)) member.#root = this;
     return lowest;
@@ -125,12 +128,14 @@ export class Module {
   #run(): void {
     sortKeys(this.namespace);
     const result = this.body();
-    if (this.kind !== "asyncModule") this.#finish();
-    else
+    if (this.kind !== "asyncModule") {
+      this.#finish();
+    } else {
       (result as Promise<unknown>).then(
         () => this.#resumeImporters(),
         (error: unknown) => this.#fail(error),
       );
+    }
   }
 
   #finish(): void {
@@ -146,12 +151,13 @@ export class Module {
     this.#finish();
     for (const module of ready.sort(
       (one, other) => Number(one.#waiting?.order) - Number(other.#waiting?.order),
-    ))
+    )) {
       try {
         if (module.#failure === undefined) module.#run();
       } catch (error) {
         module.#fail(error);
       }
+    }
   }
 
   /** An importer without a top-level `await` will finish at once, so its own importers count too. */
@@ -177,9 +183,11 @@ export function forward(
   target: Namespace,
   keys: readonly string[] = Object.keys(source),
 ): void {
-  for (const key of keys)
-    if (key !== "default" && !(key in target))
+  for (const key of keys) {
+    if (key !== "default" && !(key in target)) {
       Object.defineProperty(target, key, { get: () => source[key], enumerable: true, configurable: true });
+    }
+  }
 }
 
 /** A namespace lists its exports in alphabetical order (ECMA-262 §10.4.6). */

@@ -33,8 +33,9 @@ function redirect(owner: object, key: PropertyKey): void {
   const before = Object.getOwnPropertyDescriptor(owner, key);
   if (keys.has(key) || before?.configurable === false) return;
   // A getter of Node.js may replace itself on first use.
-  if (before !== undefined)
+  if (before !== undefined) {
     Object.defineProperty(originals, key, { ...dataProperty, value: Reflect.get(owner, key) });
+  }
   keys.add(key);
   const layer = (): object | undefined => overlays.get(currentContext() as Context)?.layerOf(owner);
   redefine(owner, key, {

@@ -233,8 +233,9 @@ function asCommonJs({ exports, kind, loaded, namespace }: Module, key: PropertyK
     key === "default" &&
     exports !== namespace &&
     (kind === "provided" || !propertiesOf(exports).__esModule)
-  )
+  ) {
     return namespace.default;
+  }
   try {
     return propertiesOf(exports)[key];
   } catch (error) {
@@ -248,8 +249,9 @@ function asCommonJs({ exports, kind, loaded, namespace }: Module, key: PropertyK
 function requireNames({ module, names }: Dependency, importer: Module): void {
   const missing =
     module.loaded && module.kind !== "commonjs" && names.find((name) => !(name in module.namespace));
-  if (missing)
+  if (missing) {
     throw new SyntaxError(
       `${importer.filename} imports "${missing}", which ${module.filename} does not export.`,
     );
+  }
 }

@@ -40,8 +40,9 @@ export class Sources {
       specifier,
       () => {
         // Compiled TypeScript imports these functions, which the service has not installed.
-        if (isTypeScript(from) && specifier.startsWith("@oxc-project/runtime/"))
+        if (isTypeScript(from) && specifier.startsWith("@oxc-project/runtime/")) {
           return { path: nativeRequire.resolve(specifier) };
+        }
         return this.#resolver(condition, isTypeScript(from)).resolveFileSync(from, pathOf(specifier));
       },
     );
@@ -72,11 +73,12 @@ export class Sources {
     afterRuns(() => {
       this.#isMapping = false;
     });
-    for (const type of new Set(types))
+    for (const type of new Set(types)) {
       redefine(type, "prepareStackTrace", {
         value: this.#stackFormat(type.prepareStackTrace),
         writable: true,
       });
+    }
   }
 
   /** Returns a `prepareStackTrace` that maps the frames of these files, and leaves the others to `outer`. */

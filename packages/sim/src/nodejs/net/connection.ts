@@ -166,8 +166,9 @@ export class Connection {
       this.#down.send(() => {
         if (this.#server === undefined) {
           const remark = { topic: "refused", value: address } as const;
-          if (!this.#isInbound)
+          if (!this.#isInbound) {
             this.#run.story.note(owner.name, `cannot connect to ${address}`, site.place, { remark });
+          }
           return client.deliver(() => socket.destroy(systemError("connect", "ECONNREFUSED", address)));
         }
         client.deliver(() => {
@@ -223,8 +224,9 @@ export class Connection {
     if (locks === undefined) return;
     tell("held", `its lost session still holds ${locks}`, locks);
     story.remedies.add(lockRemedy);
-    for (const other of all)
+    for (const other of all) {
       if (!other.isSilent && other.#service === this.#service) other.#tellWait(blockedMs);
+    }
   }
 
   #tellWait(minMs: number): void {
@@ -232,11 +234,12 @@ export class Connection {
     if (this.#awaited?.step === undefined || this.#client.isClosed) return;
     const { request, step } = this.#awaited;
     const ms = world.scheduler.nowMs - step.startMs;
-    if (ms >= minMs)
+    if (ms >= minMs) {
       story.note(step.process, `has waited ${duration(ms)} for ${request.text}`, step.site, {
         subkind: "stuck",
         remark: { topic: "wait", value: request.text },
       });
+    }
   }
 
   readonly #onOutage = (): void => this.#reset();
@@ -374,8 +377,9 @@ export class Connection {
   /** Completes the step of the open request, and returns that request. */
   #answer({ ids, isFailure, isWrite, result }: ResponseSummary): Exchange | undefined {
     const exchange = this.#open;
-    if (this.#isInbound && exchange?.step && this.#server instanceof VirtualSocket)
+    if (this.#isInbound && exchange?.step && this.#server instanceof VirtualSocket) {
       exchange.step.site = this.#server.site.place;
+    }
     if (isWrite && exchange?.step) exchange.step.isWrite = true;
     if (ids && exchange?.step) exchange.step.ids = ids;
     if (this.#losesResponse || this.isSilent) this.#finish("unknown", result, "response");

@@ -32,8 +32,9 @@ interface Attempt {
 
 export function headersOf({ headersDistinct }: IncomingMessage): Headers {
   const headers = new Headers();
-  for (const [name, values = []] of Object.entries(headersDistinct))
+  for (const [name, values = []] of Object.entries(headersDistinct)) {
     for (const value of values) headers.append(name, value);
+  }
   return headers;
 }
 

@@ -32,10 +32,11 @@ export function createHostServer(test: Context, name: string, host: HttpHost, cl
     const headers = headersOf(incoming);
     for (const header of hopHeaders) headers.delete(header);
     const response = await host(new Request(origin + url, { method, headers, body: hasBody ? body : null }));
-    if (typeof response?.arrayBuffer !== "function")
+    if (typeof response?.arrayBuffer !== "function") {
       throw invalidArgument(
         `${subject} must return a Response for ${method} ${url}, but returned ${showValue(response)}.`,
       );
+    }
     if (response.type === "error") incoming.socket.resetAndDestroy();
     else await send(response, outgoing);
   };
@@ -51,12 +52,13 @@ export function createHostServer(test: Context, name: string, host: HttpHost, cl
   });
   // The parser fails in this way on the first bytes of another protocol.
   return server.on("clientError", (error, socket) => {
-    if (errorCode(error) === "HPE_INVALID_METHOD")
+    if (errorCode(error) === "HPE_INVALID_METHOD") {
       run.refuse(
         `${subject} got a request that is not HTTP`,
         `For a database, make the host postgres() or redis(). ${otherProtocolRemedy}`,
         client.site,
       );
+    }
     socket.destroy();
   });
 }

@@ -195,8 +195,9 @@ const queries = Object.keys(dns).filter((name) => /^(resolve|reverse|lookupServi
 
 const query: Replacement = (call, host) => {
   const { name, run } = call.context;
-  if (call.context instanceof Runtime)
+  if (call.context instanceof Runtime) {
     run.refuse(`${name} asked a name server for ${host}`, otherProtocolRemedy);
+  }
   return realIo("network")(call);
 };
 

@@ -80,12 +80,14 @@ export class VirtualNetwork {
 
   addHost(key: string, host: object): void {
     const [, name, port = ""] = /^([\w.-]+|\[[\da-f:]+\])(:\d+)?$/i.exec(key) ?? [];
-    if (name === undefined)
+    if (name === undefined) {
       throw invalidArgument(`A host must be named like "db" or "db:5432", but is named ${showValue(key)}.`);
-    if (typeof host !== "function" && !acceptors.has(host))
+    }
+    if (typeof host !== "function" && !acceptors.has(host)) {
       throw invalidArgument(
         `The host "${key}" must be a function from Request to Response, postgres() or redis(), but is ${showValue(host)}.`,
       );
+    }
     this.#hosts.set(normalized(name) + port, host);
   }
 
@@ -212,8 +214,9 @@ export class VirtualNetwork {
     const object = this.#hostOf(name, port);
     if (object === undefined) return this.#routeToProcess(sender.owner, name, addresses);
     const acceptor = acceptors.get(object);
-    if (acceptor)
+    if (acceptor) {
       return { object, reader: acceptor.reader(test.run), accept: (client) => acceptor.accept(client, test) };
+    }
     const accept = (client: Endpoint): Endpoint => {
       const server = createHostServer(test, name, object as HttpHost, sender);
       const accepted = this.#accept(test, client, addresses);
@@ -256,11 +259,12 @@ export class VirtualNetwork {
   /** Chooses a random process that listens. Ports 80 and 443 lead to the main port of each process. */
   #balance(port: number): Listener | undefined {
     const isMain = defaultPorts.includes(port);
-    if (!isMain && !this.#usedPorts.has(port) && this.#usedPorts.size > 0)
+    if (!isMain && !this.#usedPorts.has(port) && this.#usedPorts.size > 0) {
       this.#test.run.story.note(
         "",
         `no replica listens on port ${port}, only on ${[...this.#usedPorts].join(", ")}`,
       );
+    }
     const ready = [...this.#listeners].filter(
       (each) => each.port === (isMain ? this.mainPorts.get(each.runtime.name) : port),
     );

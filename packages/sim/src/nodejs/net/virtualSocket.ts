@@ -85,10 +85,13 @@ export class VirtualSocket implements Endpoint {
 
   write(bytes: Buffer): void {
     // A kernel answers data for a closed socket with a reset.
-    if (this.isClosed) this.#peer?.reset();
-    else
-      for (let at = 0; at < bytes.length; at += maxReadBytes)
+    if (this.isClosed) {
+      this.#peer?.reset();
+    } else {
+      for (let at = 0; at < bytes.length; at += maxReadBytes) {
         this.deliver(() => this.socket.push(bytes.subarray(at, at + maxReadBytes)));
+      }
+    }
   }
 
   end(): void {
@@ -124,10 +127,11 @@ export class VirtualSocket implements Endpoint {
   restartTimeout(): void {
     const { owner, socket } = this;
     this.#cancelTimeout?.();
-    if (socket.timeout && !this.isClosed)
+    if (socket.timeout && !this.isClosed) {
       this.#cancelTimeout = owner.clock.after(socket.timeout, () =>
         this.#dispatch(() => socket.emit("timeout")),
       );
+    }
   }
 
   #dispatch(event: () => void): void {

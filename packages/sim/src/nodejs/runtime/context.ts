@@ -64,8 +64,9 @@ export function refuseResource(
   type?: string,
 ): void {
   const what = ioSubjects[kind];
-  if (what !== undefined) run.refuse(`${name} used ${what}`, ioRemedy);
-  else if (kind === "cryptoJob") {
+  if (what !== undefined) {
+    run.refuse(`${name} used ${what}`, ioRemedy);
+  } else if (kind === "cryptoJob") {
     // The synchronous functions of `node:crypto` create the same resources, but set no callback.
     // In Node.js 26, the Web Crypto API sets none either, although it is always asynchronous.
     const isWebCrypto = callerFiles(refuseResource).includes(internalFiles.webCrypto);
@@ -79,14 +80,15 @@ export function refuseResource(
     // Node.js reads a Blob with the real `setImmediate`, so virtual time waits until that has run.
     run.setHold(resource, true);
     inRealTime(() => queueMicrotask(() => timers.setImmediate(() => run.setHold(resource, false))));
-  } else if (kind === "timer" || kind === "immediate")
+  } else if (kind === "timer" || kind === "immediate") {
     run.refuse(
       `${name} started a real timer`,
       'A module saved the timer function before the simulator was loaded. Import "@quorate/sim" first. ' +
         "In Jest, add it to setupFiles.",
     );
-  else if (run.isSearch && kind === "addon")
+  } else if (run.isSearch && kind === "addon") {
     run.refuse(`${name} used the thread of a native addon (${type})`, ioRemedy);
+  }
 }
 
 /** Returns the context of the test's own code, which faults do not affect. */

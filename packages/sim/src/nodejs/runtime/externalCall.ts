@@ -54,11 +54,12 @@ export class ExternalCall implements Context {
     } finally {
       // No event is running and nothing holds virtual time, so only real work that the simulator has not seen begin can
       // have settled the call.
-      if (run.world.isIdle && !run.isHeld)
+      if (run.world.isIdle && !run.isHeld) {
         run.refuse(
           `${name} waited for real work that began elsewhere`,
           "Wait until the object is ready before you use it.",
         );
+      }
       this.#isPending = false;
       this.#update();
     }
@@ -124,8 +125,9 @@ export function runOutside<T>(caller: Context, fn: () => T | Promise<T>): Promis
       if (kind !== "timer" || !isPending) return;
       const origins = callerFiles(context.usedResource).map(originOf);
       // A library's timers, such as those of a connection pool, may outlast the call.
-      if (origins.find((origin) => origin === "application" || origin === "library") === "application")
+      if (origins.find((origin) => origin === "application" || origin === "library") === "application") {
         ownTimers.set(resource as NodeJS.Timeout, callSite().place);
+      }
     },
   };
   // A timer that is left would call the application at a real time, which no seed can repeat.

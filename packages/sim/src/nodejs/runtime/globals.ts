@@ -91,8 +91,9 @@ function wrapTimeAndChance(): void {
     if (timer instanceof VirtualTimer) timer.close();
     else target.call(self, handle);
   };
-  for (const owner of timerOwners)
+  for (const owner of timerOwners) {
     for (const key of ["clearTimeout", "clearInterval", "clearImmediate"]) wrap(owner, key, { apply });
+  }
 }
 
 /** Makes everything that reads the date without `Date.now()` follow the context. */

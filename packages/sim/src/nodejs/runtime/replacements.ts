@@ -204,9 +204,11 @@ function listenerMethod(name: (typeof listenerMethods)[number]): Replacement {
  * invalid callback goes to Node.js, which throws the right error.
  */
 const queued = inProcess((runtime, { real }, callback, ...given) => {
-  if (typeof callback !== "function") real();
-  else if (runtime.run.countStep(runtime.name) === undefined)
+  if (typeof callback !== "function") {
+    real();
+  } else if (runtime.run.countStep(runtime.name) === undefined) {
     real([() => runtime.dispatch(() => callback(...given))]);
+  }
 });
 
 /** The real `process.exit` never returns. Throwing is the only way to keep the rest of the caller from running. */

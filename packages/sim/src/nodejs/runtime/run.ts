@@ -52,8 +52,9 @@ export function isAssertion(error: unknown, depth: number = 0): boolean {
     name === "AssertionError" ||
     matcherResult !== undefined ||
     /^Jest\w+Error$/.test(String(propertiesOf(type).name))
-  )
+  ) {
     return true;
+  }
   return depth < 4 && [cause, errors].flat().some((inner) => inner && isAssertion(inner, depth + 1));
 }
 

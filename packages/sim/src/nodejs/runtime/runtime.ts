@@ -136,12 +136,14 @@ export class Runtime implements Context {
   gated(callback: (value: unknown) => unknown): (value: unknown) => unknown {
     return (value) => {
       const { name, run } = this;
-      if (!this.isRunning)
+      if (!this.isRunning) {
         // The chain continues when the pause ends. In a dead process, it never settles.
         return new Promise((resolve) => this.dispatch(() => resolve(undefined))).then(() => callback(value));
+      }
       // No event is running and nothing holds virtual time, so real work has settled the promise.
-      if (run.world.isIdle && !run.isHeld)
+      if (run.world.isIdle && !run.isHeld) {
         run.refuse(`${name} waited for something outside the simulation, such as import()`, ioRemedy);
+      }
       // A promise that never settles breaks a busy loop, which could catch an error and go on.
       return run.countStep(name) === undefined ? this.#execute(callback, value) : new Promise(() => {});
     };
@@ -239,8 +241,9 @@ export class Runtime implements Context {
       this.dispatch(() => this.events.emit("exit", exit.code));
     }
     // A later exit with code 0 is probably the regular end of the program.
-    if (uncaught && this.clock.nowMs() - uncaught.atMs <= (exit.code === 0 ? 0 : shutdownMs))
+    if (uncaught && this.clock.nowMs() - uncaught.atMs <= (exit.code === 0 ? 0 : shutdownMs)) {
       this.run.onFatalError?.(uncaught);
+    }
     inRealTime(this.#kill);
   }
 }

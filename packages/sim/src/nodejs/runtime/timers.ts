@@ -107,8 +107,9 @@ export class VirtualTimer {
 
   /** Lets a search inject a fault when the timer starts or fires. */
   #reach(phase: "before" | "after"): void {
-    if (this.#context instanceof Runtime && this.#site)
+    if (this.#context instanceof Runtime && this.#site) {
       this.#context.reach({ kind: "timer", phase, name: this.#kind, site: this.#site });
+    }
   }
 }
 
