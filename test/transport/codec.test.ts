@@ -1,4 +1,5 @@
 import { createRequire } from "node:module";
+import { unreachable } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -81,6 +82,8 @@ function isWellFormed(message: PeerMessage): boolean {
       return ["ok", "tight", "low", "full", "exhausted"].includes(message.level);
     case "bootstrapAck":
       return /^[0-9a-f]{32}$/.test(message.clusterId);
+    default:
+      return unreachable(message);
   }
 }
 

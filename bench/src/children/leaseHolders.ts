@@ -1,4 +1,5 @@
 /** The client process of `pnpm bench leases`, controlled by messages from its parent. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, connect, type Lease, type LeaseLostError } from "quorate";
 
@@ -157,6 +158,9 @@ async function execute(instruction: Instruction): Promise<void> {
       return;
     case "close":
       await Promise.all(clusters.map((cluster) => cluster.close()));
+      break;
+    default:
+      throw new Error(`Unknown instruction: ${JSON.stringify(instruction satisfies never)}`);
   }
 }
 

@@ -1,4 +1,5 @@
 /** Starts the server processes of each compared system. docs/performance.md explains their settings. */
+
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -281,6 +282,8 @@ export class Servers {
             "log-level": "error",
           }),
         ];
+      default:
+        throw new Error(`Unknown system: ${JSON.stringify(this.#kind satisfies never)}`);
     }
   }
 }

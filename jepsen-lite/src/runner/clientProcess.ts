@@ -1,4 +1,5 @@
 /** A client process. It runs workers of every workload and sends their events to the runner. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { createRandom } from "@quorate/sim-cluster/random";
@@ -109,6 +110,9 @@ async function execute(command: ClientCommand): Promise<void> {
       return;
     case "final":
       await Promise.all(slots.map(finalReads));
+      break;
+    default:
+      throw new Error(`Unknown command: ${JSON.stringify(command satisfies never)}`);
   }
 }
 

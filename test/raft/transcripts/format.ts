@@ -1,4 +1,5 @@
 /** Formats messages, entries, writes and states for transcripts. */
+import { unreachable } from "@quorate/base";
 import {
   type Configuration,
   decodeConfiguration,
@@ -78,6 +79,8 @@ export function formatMessage(message: Message): string {
       return `${head} request ${message.requestId.bootCount}.${message.requestId.counter}`;
     case "readIndexResponse":
       return `${head} request ${message.requestId.bootCount}.${message.requestId.counter} index ${message.readIndex}`;
+    default:
+      return unreachable(message);
   }
 }
 

@@ -1,5 +1,6 @@
 /** For each model: random inputs, a reference implementation, and random outputs that are usually wrong. */
 
+import { unreachable } from "@quorate/base";
 import {
   type KeyValueInput,
   type KeyValueOutput,
@@ -75,6 +76,8 @@ function respondRegister({ value, version }: RegisterState, input: RegisterInput
     case "put":
       if (input.ifVersion !== undefined && input.ifVersion !== version) return { kind: "refused" };
       return { kind: "done", version: version + 1 };
+    default:
+      return unreachable(input);
   }
 }
 

@@ -8,6 +8,7 @@ import {
   rejectUndefinedConditions,
   rejectUnknownOptions,
   showValue,
+  unreachable,
 } from "@quorate/base";
 import { boolean, parseValue } from "@quorate/base/options";
 import {
@@ -351,5 +352,7 @@ function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): T
         ...(result.count !== undefined && { count: result.count }),
       };
     }
+    default:
+      return unreachable(result);
   }
 }

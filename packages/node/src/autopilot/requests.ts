@@ -3,7 +3,7 @@
  * changes are allowed.
  */
 
-import { invalidArgument, notices, QuorateError } from "@quorate/base";
+import { invalidArgument, notices, QuorateError, unreachable } from "@quorate/base";
 import {
   type KnownVersions,
   type MemberRequest,
@@ -88,6 +88,8 @@ export async function handleMemberRequest(
     case "joinCluster":
       await admitNode(node, request, versions, autopilot);
       break;
+    default:
+      return unreachable(request);
   }
   return membershipReport(node.status());
 }

@@ -4,6 +4,7 @@
  * A candidate requests votes while its own vote is being written, but does not count that vote until the write is
  * durable.
  */
+import { unreachable } from "@quorate/base/pure";
 import { configurationOf, type LogState, lastTerm } from "./log.ts";
 import type { PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from "./messages.ts";
 import { drainProposals, expectLeader, isLeaderExpected, stopExpectingLeader } from "./pendingProposals.ts";
@@ -237,6 +238,8 @@ function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): voi
     case "candidate":
     case "leader":
       break;
+    default:
+      unreachable(state.role);
   }
 }
 

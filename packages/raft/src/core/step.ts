@@ -367,5 +367,7 @@ function onPersisted(state: RaftState, sequence: number): void {
       break;
     case "preCandidate":
       break;
+    default:
+      unreachable(state.role);
   }
 }

@@ -1,6 +1,6 @@
 /** Tracks the pending requests of a node's callers. Every request settles, at the latest when the node stops. */
 
-import { InFlightMap, onAbort, QuorateError } from "@quorate/base";
+import { InFlightMap, onAbort, QuorateError, unreachable } from "@quorate/base";
 import type {
   MembershipOutcome,
   MembershipRefusal,
@@ -349,6 +349,8 @@ function refusal(reason: RefusalReason): QuorateError {
       return new QuorateError("OVERLOADED", "This node has too many requests in flight. Try again later.", {
         retryable: true,
       });
+    default:
+      return unreachable(reason);
   }
 }
 

@@ -3,6 +3,7 @@
  * cases expose the most bugs.
  */
 
+import { unreachable } from "@quorate/base";
 import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
@@ -144,6 +145,8 @@ function generateProcessFault(
       const max = min + Math.round(scale * random.between(50, 100));
       return { kind, node, heartbeatMs, electionTimeoutMs: { min, max }, forMs };
     }
+    default:
+      return unreachable(kind);
   }
 }
 
@@ -341,6 +344,8 @@ function generateNetworkFault(
       return generateFlapping(names, node, random);
     case "clientCut":
       return { kind, node, lost: random.pick(clientCutDirections), forMs };
+    default:
+      return unreachable(kind);
   }
 }
 

@@ -1,3 +1,4 @@
+import { unreachable } from "@quorate/base";
 import type { DeterministicRandom } from "../environment/random.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
@@ -37,6 +38,8 @@ export function cutsOf(
       const [from, to] = mixed as [string, string];
       return from === undefined || to === undefined ? [] : [[from, to]];
     }
+    default:
+      return unreachable(shape);
   }
 }
 

@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { invalidArgument, showValue } from "@quorate/base";
+import { invalidArgument, showValue, unreachable } from "@quorate/base";
 import type { Model } from "./model.ts";
 import { requireModel } from "./model.ts";
 import type { Operation } from "./operation.ts";
@@ -80,6 +80,8 @@ export function explain<S, I, O>(model: Model<S, I, O>, verdict: Verdict<S, I, O
       );
     case "illegal":
       return formatIllegal(model, verdict, effort);
+    default:
+      return unreachable(verdict);
   }
 }
 

@@ -1,4 +1,5 @@
 /** Combines both stages of crash recovery, and words their result. A start and `quorate doctor` share this verdict. */
+import { unreachable } from "@quorate/base";
 import { duplicateClusterMessage, type NodeId } from "@quorate/raft";
 import {
   type Circumstances,
@@ -87,5 +88,7 @@ export function outcomeMessage({ outcome, recoveryTarget, record }: RecoveryPlan
         `The node cannot vote until it has recovered its log up to entry ` +
         `${recoveryTarget?.lastIndex} from the leader. ${recoveryAdvice}`
       );
+    default:
+      return unreachable(outcome);
   }
 }

@@ -1,5 +1,6 @@
 /** A simple, slow reference model of the store, with one plain Map per revision. */
 
+import { unreachable } from "@quorate/base";
 import type { AppliedEntry } from "@quorate/kv/machine";
 import {
   type Command,
@@ -182,6 +183,8 @@ export class StoreModel {
         return listed(inRange(pairs, op.range), op);
       case "transaction":
         return { kind: "nested", ...this.#branch(op, writes) };
+      default:
+        return unreachable(op);
     }
   }
 

@@ -5,7 +5,14 @@
  * tolerate. A received buffer is overwritten after its handler returns, to expose code that keeps a reference to the
  * buffer.
  */
-import type { Channel, ChannelHandlers, CloseCause, CloseCode } from "@quorate/base";
+
+import {
+  type Channel,
+  type ChannelHandlers,
+  type CloseCause,
+  type CloseCode,
+  unreachable,
+} from "@quorate/base";
 import { addChecksum, verifyChecksum } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../process.ts";
 import { quantised, type Scheduler } from "../scheduler.ts";
@@ -130,7 +137,8 @@ export class ChannelEnd implements Channel {
     const stuck = this.#stuck;
     this.#stuck = [];
     this.#stuckBytes = 0;
-    switch (this.#healMode(stuck)) {
+    const mode = this.#healMode(stuck);
+    switch (mode) {
       case "keep":
         for (const packet of stuck) this.#post(packet);
         return;
@@ -140,6 +148,9 @@ export class ChannelEnd implements Channel {
       case "reset":
         this.break("BROKEN", "the connection was reset");
         this.peer.break("BROKEN", "the connection was reset");
+        break;
+      default:
+        unreachable(mode);
     }
   }
 

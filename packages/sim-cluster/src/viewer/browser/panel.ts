@@ -99,6 +99,8 @@ export function eventDetails(index: RunIndex, { kind, row, atMs }: RunEvent): Ev
         fields: [["details", violation?.message ?? ""], at(atMs)],
       };
     }
+    default:
+      throw new Error(`Unknown kind of event: ${JSON.stringify(kind satisfies never)}`);
   }
 }
 

@@ -5,6 +5,7 @@
  * revision. A failed write never takes effect, and a write with an unknown outcome takes effect at most once. A read
  * sees everything that any client observed before the read began.
  */
+import { unreachable } from "@quorate/base";
 import { type Command, type CommandResult, type Condition, decodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../../invariants/history.ts";
@@ -291,6 +292,8 @@ function isMet(condition: Condition, revision: number): boolean {
       return revision === 0;
     case "revision":
       return revision === condition.revision;
+    default:
+      return unreachable(condition);
   }
 }
 

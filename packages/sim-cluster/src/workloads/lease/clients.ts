@@ -4,7 +4,7 @@
  * and crashes. `LeaseOracle` checks every grant.
  */
 
-import { QuorateError } from "@quorate/base";
+import { QuorateError, unreachable } from "@quorate/base";
 import type { Cluster, ConnectOptions, Lease } from "@quorate/client";
 import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
@@ -137,6 +137,11 @@ export class LeaseClients implements LeaseLiveness {
       }
       case "requestHandover":
         void this.#attempt(client, () => cluster.lease.requestHandover(operation.name));
+        return;
+      case "fencedPut":
+        return;
+      default:
+        unreachable(operation);
     }
   }
 
