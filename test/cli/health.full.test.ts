@@ -22,7 +22,8 @@ async function warningsAt(node: NodeProcess): Promise<string[]> {
 
 it("ok-to-stop waits for a voter that is down or recovering, whose warning then ends", async () => {
   await using cluster = await RealCluster.start({ size: 3 });
-  const [a, c] = [cluster.node("a"), cluster.node("c")];
+  const a = cluster.node("a");
+  const c = cluster.node("c");
   expect(await ask(a, "ok-to-stop", "--timeout", "20s")).toMatchObject({ stdout: "ok to stop one voter\n" });
   await c.kill();
   expect(await ask(a, "health", "--timeout", "20s")).toMatchObject({ code: 0 });
@@ -55,7 +56,9 @@ it("a full store fails status and health, but no probe and no restart", async ()
 
 it("a rebuilt node that runs alone is at risk, and the return of the old cluster fails every check", async () => {
   await using cluster = await RealCluster.start({ size: 3 });
-  const [a, b, c] = [cluster.node("a"), cluster.node("b"), cluster.node("c")];
+  const a = cluster.node("a");
+  const b = cluster.node("b");
+  const c = cluster.node("c");
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   await quorate("rebuild", a.spec.dataDir, "--confirm", "a", "--skip-grace-period");
   a.start();

@@ -103,7 +103,9 @@ describe("close()", () => {
 
   it("keeps the quorum for the once() of another embedded replica", () =>
     virtualCluster({ nodes: 3 }, async (world) => {
-      const [first, second, last] = [world.node("n1"), world.node("n2"), world.node("n3")];
+      const first = world.node("n1");
+      const second = world.node("n2");
+      const last = world.node("n3");
       await last.kv.put("ready", 1, { timeoutMs: 30_000 });
       const running = codeOf(last.once("x", () => sleep(4_000, 1), retention));
       await world.sleep(500);

@@ -101,7 +101,8 @@ it("a follower that has fallen behind ends its watches and refuses reads, but re
       await world.until(() => call.isEnded);
       return call.error?.message;
     };
-    const [returning, balanced] = [{}, {}];
+    const returning = {};
+    const balanced = {};
     expect(await refusal(balanced)).toBe(watch.error?.message);
     const firstMs = world.nowMs;
     let tries = 0;

@@ -47,8 +47,9 @@ function frozen(title: string, test: () => unknown): void {
 }
 
 it("has the fixtures of every version but the newest", () => {
-  for (let version = 1; version < Math.max(2, latestClusterVersion); version += 1)
+  for (let version = 1; version < Math.max(2, latestClusterVersion); version += 1) {
     expect(versions).toContain(version);
+  }
 });
 
 describe.each(versions)("cluster version %i", (version) => {
@@ -81,11 +82,12 @@ describe.each(versions)("cluster version %i", (version) => {
   });
 
   frozen("has gained no field, kind or value in a command", () => {
-    for (const [at, command] of linesOf(folder, "commands.txt").map(bytesOf).entries())
+    for (const [at, command] of linesOf(folder, "commands.txt").map(bytesOf).entries()) {
       expect(
         grammarOf(command, version),
         `the fields of ${peekCommandKind(command)}, or the set of commands`,
       ).toBe(expected.grammar[at]);
+    }
   });
 
   frozen("has the same limits", () => expect(replicatedLimits()).toMatchObject(expected.limits));
@@ -104,8 +106,9 @@ describe.each(versions)("cluster version %i", (version) => {
       "responses.txt": (frame) => responseFrames(readResponses(frame) ?? []),
       "peers.txt": (frame) => [encodeFrame(1, decodeFrame(frame)?.messages ?? [])],
     };
-    for (const [file, rewrite] of Object.entries(rewriters))
+    for (const [file, rewrite] of Object.entries(rewriters)) {
       for (const line of linesOf(folder, file)) expect(hexOf(rewrite(bytesOf(line))), file).toBe(line);
+    }
   });
 
   frozen("loads, saves and hashes the state of a machine in the same way", () => {
@@ -119,8 +122,9 @@ describe.each(versions)("cluster version %i", (version) => {
   frozen("starts from its data directory, and ignores additions to the records of recipes", async () => {
     await using cluster = await startApplication(copyOf(join(folder, "directory")));
     expect(await readData(cluster)).toMatchObject(expected.data);
-    for (const { key, value } of (await cluster.kv.list({ prefix: "quorate/" })).entries)
+    for (const { key, value } of (await cluster.kv.list({ prefix: "quorate/" })).entries) {
       if (typeof value === "object") await cluster.kv.put(key, { ...value, added: [1] });
+    }
     expect(await readData(cluster)).toMatchObject(expected.data);
   });
 

@@ -52,8 +52,9 @@ export function outcomeOf(state: StoreState, entry: AppliedEntry): [results: str
   for (const word of comparableDigest(state)) out.varint(word);
   // The digest covers the keys, but only counts the other records.
   const { pairs, history, ...others } = sections;
-  for (const { record, list, hashed = list } of Object.values(others))
+  for (const { record, list, hashed = list } of Object.values(others)) {
     for (const item of hashed(state)) record.write(out, item);
+  }
   return [hexOf(results), crc32(out.bytes.subarray(0, out.length))];
 }
 

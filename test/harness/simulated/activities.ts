@@ -105,7 +105,9 @@ export class Activities {
       () => cluster.machine(clockMachine).watch("ms"),
       (ms) => ms,
     );
-    const [queue, schedule, shards] = [this.#add("queue"), this.#add("schedule"), this.#add("shards")];
+    const queue = this.#add("queue");
+    const schedule = this.#add("schedule");
+    const shards = this.#add("shards");
     cluster.queue(name).process(({ body }) => queue(body), options);
     cluster.schedule(name, "*/2 * * * * *", () => schedule(this.#world.nowMs), options);
     const runShard = ({ key, signal }: { key: string; signal: AbortSignal }) => {

@@ -90,7 +90,8 @@ describe("the corruption checker", () => {
 
   it("ends the warning when the store equals that of another leader, but not when the node leads itself", () => {
     const corrupt = replica("a", "leader");
-    const [sound, other] = [replica("b", "leader"), replica("c", "leader")];
+    const sound = replica("b", "leader");
+    const other = replica("c", "leader");
     const nodes = [corrupt, sound, other];
     for (const node of nodes) node.host.machine.apply(write(1, node === corrupt ? 7 : 1));
     const warningsAfter = (round: number, leader: TestNode): boolean[] => {

@@ -1,4 +1,4 @@
-/** An application with an embedded replica. Arguments: the data directory, the load, a value size and a quota in MiB. */
+/** An application with an embedded replica. Arguments: a data directory, a load, a value size and a quota in MiB. */
 import { randomBytes } from "node:crypto";
 import { join } from "quorate";
 
