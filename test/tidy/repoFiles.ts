@@ -39,5 +39,5 @@ export function filesBelow(folder: string): RepoFile[] {
 }
 
 export function isCode(file: RepoFile): boolean {
-  return file.path.endsWith(".ts") && !file.path.includes("/fixtures/");
+  return file.path.endsWith(".ts");
 }

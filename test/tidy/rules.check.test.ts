@@ -19,10 +19,28 @@ describe("the file rules", () => {
     ["a comparison with a built-in prototype", "a = b === Object.prototype;\n", /another realm/],
     ["a comparison with a built-in constructor", "a = b.constructor !== Object;\n", /another realm/],
     ["the private keyword", "class A {\n  private b = 1;\n}\n", /with #/],
+    ["a body without braces", "if (a(b))\n  c();\n", /a.ts:1: put braces/],
+    ["a loop without braces", "for await (const a of b) // Why.\n  c();\n", /put braces/],
+    ["an else without braces", "if (a) b();\nelse\n  c();\n", /a.ts:2: put braces/],
+    ["the long name of Infinity", "a = Number.NEGATIVE_INFINITY;\n", /write Infinity/],
+    ["paired declarations", "const [a, b] = [c(), d[0]];\n", /separate declarations/],
+    ["a log field named error", 'logger.warn({ a, error: text(b) }, "Failed.");\n', /as err/],
+    ["a conversion with Object()", "a = Object(b).c;\n", /propertiesOf/],
     ["a silenced compiler", `// @${"ts-nocheck"}\n`, /fix the type error/],
     ["a task left for later", `// ${"TO"}${"DO"}: later\n`, /open an issue/],
   ])("reject %s", (_title, text, violation) => {
     expect(check(text)).toEqual([expect.stringMatching(violation)]);
+  });
+
+  it.each([
+    "if (a) return;\n",
+    "if (\n  a &&\n  b\n) {\n  c();\n} else {\n  d();\n}\n",
+    "do {\n  a();\n} while (b);\n",
+    "const [a, b] = [...c];\n",
+    "const [a, b] = [c, d].map(e) as [F, F];\n",
+    'logger.warn({ err: error }, "Failed.");\n',
+  ])("accept %j", (code) => {
+    expect(check(code)).toEqual([]);
   });
 
   it("reject a generic file name", () => {

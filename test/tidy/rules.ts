@@ -71,24 +71,70 @@ const realmCheck = new RegExp(
   "g",
 );
 
+/** Leaves out the file that implements the replacements for `instanceof` and `Object(x)`. */
+function isProduct({ path }: RepoFile): boolean {
+  return /^packages\/[^/]+\/src\//.test(path) && path !== "packages/base/src/pure/values.ts";
+}
+
 /** Each realm has its own built-in classes. Jest runs the packages in one realm, and `node:` modules in another. */
-export const realms: Rule = (file, masked) => {
-  if (!/^packages\/[^/]+\/src\//.test(file.path) || file.path === "packages/base/src/pure/values.ts") {
-    return [];
-  }
-  return matches(
-    file,
-    masked.code,
-    realmCheck,
-    "it fails in another realm: use pure/values.ts or util.types",
-  );
-};
+export const realms: Rule = (file, masked) =>
+  isProduct(file)
+    ? matches(file, masked.code, realmCheck, "it fails in another realm: use pure/values.ts or util.types")
+    : [];
 
 /** Allows `private constructor` and `declare private`, which have no `#` form. */
 export const privateMembers: Rule = (file, masked) =>
   matches(file, masked.code, /(?<=^ *)private (?!constructor\b)\w+/gm, "mark a private member with #");
 
-const codeRules: readonly Rule[] = [lineWidth, names, comments, purity, realms, privateMembers];
+/** Returns the index after the bracket that closes the one at `start`. */
+function afterBrackets(code: string, start: number): number {
+  let depth = 0;
+  for (let at = start; at < code.length; at += 1) {
+    if ("([{".includes(code[at]!)) depth += 1;
+    if (")]}".includes(code[at]!)) depth -= 1;
+    if (depth === 0) return at + 1;
+  }
+  return code.length;
+}
+
+/** Biome's rule would also forbid a body on the line of its condition. The formatter keeps a brace on that line. */
+export const braces: Rule = (file, { code }) => {
+  const heads = [...code.matchAll(/(?<![.\w])(?:(?:if|for|for await|while) (?=\()|else\b|do\b)/g)];
+  return heads
+    .map(({ 0: head, index }) =>
+      head.endsWith(" ") ? afterBrackets(code, index + head.length) : index + head.length,
+    )
+    .filter((end) => /^ *\n/.test(code.slice(end, end + maxColumns)))
+    .map((end) => `${file.path}:${lineAt(code, end)}: put braces around a body on its own line`);
+};
+
+/** Patterns of code that have a preferred form. */
+const spellings: readonly (readonly [RegExp, string])[] = [
+  [/\bNumber\.(?:POSITIVE|NEGATIVE)_INFINITY\b/g, "write Infinity"],
+  [
+    /\b(?:const|let) \[[^\]]*\] = \[(?![^;]*(?:\.\.\.|\]\.))[^;]*\](?: as const)?;/g,
+    "write separate declarations",
+  ],
+  [/\blogger\??\.\w+\(\s*\{(?:[^{}]*,)?\s*error\s*[,:}]/g, "log an error as err, which pino serializes"],
+];
+
+export const spelling: Rule = (file, masked) =>
+  spellings.flatMap(([pattern, advice]) => matches(file, masked.code, pattern, advice));
+
+export const unknownValues: Rule = (file, masked) =>
+  isProduct(file) ? matches(file, masked.code, /(?<![.\w])Object\(/g, "use isRecord or propertiesOf") : [];
+
+const codeRules: readonly Rule[] = [
+  lineWidth,
+  names,
+  comments,
+  purity,
+  realms,
+  privateMembers,
+  braces,
+  spelling,
+  unknownValues,
+];
 
 export function fileViolations(file: RepoFile): string[] {
   const masked = mask(file.text);

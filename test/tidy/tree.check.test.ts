@@ -16,7 +16,11 @@ describe("the repository", () => {
   });
 
   it("follows the file rules", () => {
-    expect(code.filter((file) => !file.path.endsWith(".config.ts")).flatMap(fileViolations)).toEqual([]);
+    // The sample services are written as their users would write them.
+    const scripts = files.filter(
+      ({ path }) => /\.(tsx|[cm]?js)$/.test(path) && !path.includes("/entries/services/"),
+    );
+    expect([...code, ...scripts].flatMap(fileViolations)).toEqual([]);
   });
 
   it("follows the layering rules", () => {
