@@ -1,3 +1,4 @@
+/** Makes results throw if they are read as those of other libraries would be. */
 import { invalidArgument } from "@quorate/base";
 import type { KeyValue } from "../api/types.ts";
 
