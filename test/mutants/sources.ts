@@ -27,6 +27,11 @@ export function occurrences(mutant: Patch): number {
   return readFileSync(join(root, mutant.file), "utf8").split(mutant.find).length - 1;
 }
 
+export function patched(code: string, mutant: Patch): string {
+  const edits = mutant.also === undefined ? [mutant] : [mutant, mutant.also];
+  return edits.reduce((text, { find, replace }) => text.replace(find, () => replace), code);
+}
+
 /** Returns a Vite plugin that applies the patch in memory, and calls `onApplied` when the file is loaded. */
 export function mutation(mutant: Patch, onApplied: () => void): Plugin {
   const path = join(root, mutant.file);
@@ -36,11 +41,7 @@ export function mutation(mutant: Patch, onApplied: () => void): Plugin {
     transform(code, id) {
       if (id.split("?")[0] !== path) return undefined;
       onApplied();
-      const edits = mutant.also === undefined ? [mutant] : [mutant, mutant.also];
-      return {
-        code: edits.reduce((text, { find, replace }) => text.replace(find, () => replace), code),
-        map: null,
-      };
+      return { code: patched(code, mutant), map: null };
     },
   };
 }
