@@ -116,7 +116,7 @@ function withIncludes(markdown) {
 
 /**
  * Turns each section of docs/README.md into a group of the sidebar, whose order also gives "Previous" and "Next". A
- * page can have only one place in that order, so "Common tasks", which links into the pages of other sections, is left out.
+ * page can have only one place in that order, so "Common tasks", which links into other sections, is left out.
  */
 export function guideSidebar() {
   const [, ...all] = withSiteLinks(read("docs/README.md"), "docs/README.md").split(/^## /m);
