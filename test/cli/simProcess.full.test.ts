@@ -22,6 +22,11 @@ async function linesOf(args: readonly string[]): Promise<readonly string[]> {
 }
 
 describe("quorate sim", () => {
+  it("prints no warnings of its own clients", async () => {
+    const { stderr } = await run(quorate, ["sim", "--seed", "11..20"], { cwd: folder, timeout: 120_000 });
+    expect(stderr).toBe("");
+  });
+
   it("runs seeds in threads, reports them in order and matches the in-process trace", async () => {
     const lines = await linesOf(["--seed", "1..3", "--nodes", "3", "--time", "500ms", "--json"]);
     const objects = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
