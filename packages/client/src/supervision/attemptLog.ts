@@ -31,7 +31,7 @@ interface FoundAttempts {
 const maxRetryDelayMs = 30_000;
 /** The record outlasts the waits after a crash. It raises the alarm, so it stays longer if no attempt may follow. */
 const recordTtlMs = { retried: 1_200_000, exhausted: 86_400_000 };
-const unrecorded = "The process crashed, was killed or was blocked while the work was running.";
+const presumedCrash = "The process crashed, was killed or was blocked while the work was running.";
 
 export class AttemptLog {
   /** The failures in a row in this process. */
@@ -86,7 +86,7 @@ export class AttemptLog {
     const entry = await this.#ports.kv.get(attemptsPrefix + name, { signal, timeoutMs: maxRequestTimeoutMs });
     const stored = attemptsIn(entry?.value);
     const verdict: Verdict =
-      this.#last?.term === stored.term ? this.#last.verdict : { kind: "crashed", error: unrecorded };
+      this.#last?.term === stored.term ? this.#last.verdict : { kind: "crashed", error: presumedCrash };
     return { attempts: stored.term === 0 ? stored : ended(stored, verdict), revision: entry?.modRevision };
   }
 
@@ -122,6 +122,7 @@ export class AttemptLog {
   }
 
   async #record(lease: Lease, verdict: Verdict): Promise<void> {
+    const { logger } = this.#ports;
     const ttlMs = recordTtlMs[this.isExhausted ? "exhausted" : "retried"];
     try {
       let isDone = false;
@@ -130,10 +131,7 @@ export class AttemptLog {
       if (error instanceof InvariantError) {
         this.#task.reportFailure(error, this.options.shard);
       } else {
-        this.#ports.logger.debug(
-          { lease: lease.name, err: error },
-          "Failed to record the end of an attempt.",
-        );
+        logger.debug({ lease: lease.name, err: error }, "Failed to record the end of an attempt.");
       }
     }
   }

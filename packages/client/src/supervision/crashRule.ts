@@ -73,12 +73,8 @@ export async function waitAfterCrash<Context>(
       await waitFor(ports, work, state, delayMs);
       state = (await findObstacle(ports, signal)) ?? "ready";
     } else {
-      const end = await waitFor(
-        ports,
-        work,
-        state,
-        await remainingMs(ports, job, state, crashesInRow, signal),
-      );
+      const limitMs: number = await remainingMs(ports, work, state);
+      const end: WaitEnd = await waitFor(ports, work, state, limitMs);
       // The delay follows each obstacle, because work that has crashed together would otherwise start together.
       state = end === "cleared" ? afterObstacle : "ready";
     }
@@ -124,12 +120,10 @@ async function waitFor<Context>(
 }
 
 /** Returns the back-off, less the time for which an earlier holder or run has waited. */
-async function remainingMs(
+async function remainingMs<Context>(
   { kv, clock, logger }: WaitPorts,
-  job: string,
+  { job, crashesInRow, signal }: WaitingWork<Context>,
   reason: Reason,
-  crashesInRow: number,
-  signal: AbortSignal,
 ): Promise<number> {
   const backoffMs = crashBackoffMs(crashesInRow);
   try {
