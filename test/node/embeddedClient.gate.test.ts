@@ -4,44 +4,28 @@ import type { Cluster, StopOptions } from "@quorate/client";
 import { type ClientCluster, listAlarms } from "@quorate/client/internal";
 import type { VirtualWorld } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { deployJobs, type JobKind, jobKinds, quiet } from "../harness/simulated/jobs.ts";
 import { metWithin, onStage } from "../harness/simulated/stage.ts";
 
-const quiet = { onError() {} };
-type Job = (cluster: Cluster, work: (attempt: { signal: AbortSignal }) => Promise<unknown>) => unknown;
-
-const jobs = {
-  leader: (cluster, work) => cluster.election("job").lead(work, quiet),
-  shard: (cluster, work) => cluster.shards("job").run(work, quiet),
-  run: (cluster, work) => cluster.schedule("job", "@yearly", work, quiet),
-  message: (cluster, work) => cluster.queue("job").process(work, quiet),
-} satisfies Record<string, Job>;
-
-/** Runs `script` once an attempt has started. `starts` lists the replica of each attempt. All share one host. */
+/** Runs `script` once an attempt has started. `starts` lists the replica of each attempt. */
 function withJob(
-  kind: keyof typeof jobs,
+  kind: JobKind,
   workMs: number,
   script: (world: VirtualWorld, starts: readonly string[]) => Promise<void>,
   nodes: number = 3,
 ): Promise<void> {
   return onStage({ nodes, withinMs: 600_000 }, async (world, stage) => {
     const starts: string[] = [];
-    for (const name of world.nodes) {
-      world.process(name, async ({ cluster }) => {
-        stage.world.network.lifelines.open(stage.cluster.host(name).process!, world.nodes);
-        await jobs[kind](cluster, ({ signal }) => sleep(workMs, starts.push(name), { signal }));
-      });
-    }
-    await world.sleep(1_000);
-    const producer = world.connect("producer");
-    if (kind === "shard") await producer.shards("job").setKeys(["a"]);
-    if (kind === "run") await producer.schedule("job").trigger();
-    if (kind === "message") await producer.queue("job").send(1);
-    await world.until(() => starts.length === 1);
+    await deployJobs(world, stage, {
+      replicas: world.nodes,
+      kinds: [kind],
+      work: (replica, _kind, signal) => sleep(workMs, starts.push(replica), { signal }),
+    });
     await script(world, starts);
   });
 }
 
-describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies with its voter", (kind) => {
+describe.each(jobKinds)("a %s that dies with its voter", (kind) => {
   it("waits until the voter is back", () =>
     withJob(kind, 60_000, async (world, starts) => {
       world.crash(starts[0]!);
@@ -66,7 +50,8 @@ describe.each(["leader", "shard", "run", "message"] as const)("a %s that dies wi
       await world.sleep(backoffMs - 1_000);
       expect(starts).toHaveLength(crashes);
       const [alarm] = await waitAlarms(operator);
-      expect(alarm).toMatch(/"job" waits after .*, because a voter is down.* back, or at 20\S+Z\.$/);
+      expect(alarm).toContain(`"${kind}" waits after`);
+      expect(alarm).toMatch(/, because a voter is down.* back, or at 20\S+Z\.$/);
       if (kind === "message") expect(alarm).toMatch(/^A message of the queue/);
       else {
         const survivors = world.nodes.filter((name) => name !== victim);
@@ -149,16 +134,16 @@ it.each(["run", "message"] as const)(
       await world.sleep(2_000);
       const operator = world.connect("operator");
       if (kind === "run") {
-        expect(await operator.schedule("job").history()).toMatchObject([{ status: "failed", crashes: 6 }]);
+        expect(await operator.schedule("run").history()).toMatchObject([{ status: "failed", crashes: 6 }]);
       } else {
-        expect(await operator.queue("job").stats()).toMatchObject({ dead: 1 });
+        expect(await operator.queue("message").stats()).toMatchObject({ dead: 1 });
       }
     }),
 );
 
 it("carries the back-off of a schedule over to its next runs, until one completes", () =>
   withJob("run", 5_000, async (world, starts) => {
-    const schedule = world.connect("operator").schedule("job");
+    const schedule = world.connect("operator").schedule("run");
     await crashAndRestart(world, starts, 2);
     world.crash(starts[2]!);
     await world.sleep(2_000);
@@ -179,7 +164,7 @@ it("does not begin a wait again for the next holder", () =>
   withJob("leader", 60_000, async (world, starts) => {
     world.crash(starts[0]!);
     await world.sleep(6_000);
-    await world.connect("operator").lease.break("job", { force: true });
+    await world.connect("operator").lease.break("leader", { force: true });
     await metWithin(world, 5_000, () => starts.length === 2);
   }));
 
@@ -203,7 +188,7 @@ it("delivers other messages while one waits for a voter", () =>
   withJob("message", 60_000, async (world, starts) => {
     world.crash(starts[0]!);
     await world.sleep(1_000);
-    const queue = world.connect("producer").queue("job");
+    const queue = world.connect("producer").queue("message");
     await Promise.all([queue.send(2), queue.send(3)]);
     await metWithin(world, 200, () => starts.length === 3);
     expect((await queue.peek("inFlight")).map(({ body }) => body)).toEqual([2, 3]);
@@ -226,7 +211,7 @@ describe("a closing voter", () => {
   async function expectAckAfterRestart(world: VirtualWorld): Promise<void> {
     await world.until(() => world.nodes.every((name) => world.stateOf(name) === "down"));
     for (const name of world.nodes) world.start(name);
-    const stats = await world.connect("producer").queue("job").stats();
+    const stats = await world.connect("producer").queue("message").stats();
     expect(stats).toMatchObject({ ready: 0, delayed: 0, inFlight: 0, dead: 0 });
   }
 

@@ -12,53 +12,31 @@ import {
   waitsPrefix,
 } from "@quorate/protocol";
 import type { VirtualWorld } from "@quorate/sim";
+import { deployJobs, type JobKind } from "../../harness/simulated/jobs.ts";
 import { metWithin, onStage, type Stage } from "../../harness/simulated/stage.ts";
 
-interface Job {
-  start(cluster: Cluster, work: (attempt: { signal: AbortSignal }) => Promise<void>): unknown;
-  supply?(cluster: Cluster): Promise<unknown>;
-  counters(cluster: Cluster): Promise<string>;
+const counters: Record<JobKind, (cluster: Cluster) => Promise<string>> = {
+  leader: attemptCounters,
+  shard: attemptCounters,
+  run: runCounters,
+  message: messageCounters,
+};
+
+async function runCounters(cluster: Cluster): Promise<string> {
+  const { active, lastRun, crashesInRow } = (await cluster.kv.get<ScheduleState>(scheduleKey("run")))!.value;
+  const { attempts, failures, crashes } = active[0] ?? lastRun!;
+  const state = active[0] === undefined ? lastRun!.status : active[0].isRunning ? "running" : "waiting";
+  return `${state}, attempts ${attempts}, failures ${failures}, crashes ${crashes}, crashes in a row ${crashesInRow}`;
 }
 
-const quiet = { onError() {} };
-
-/** The name of each job is its kind. */
-const jobs: Record<string, Job> = {
-  leader: {
-    start: (cluster, work) => cluster.election("leader").lead(work, quiet),
-    counters: attemptCounters,
-  },
-  shard: {
-    start: (cluster, work) => cluster.shards("shard").run(work, quiet),
-    supply: (cluster) => cluster.shards("shard").setKeys(["a"]),
-    counters: attemptCounters,
-  },
-  run: {
-    start: (cluster, work) => cluster.schedule("run", "@yearly", work, { ...quiet, maxAttempts: 3 }),
-    supply: (cluster) => cluster.schedule("run").trigger(),
-    async counters(cluster) {
-      const { active, lastRun, crashesInRow } = (await cluster.kv.get<ScheduleState>(scheduleKey("run")))!
-        .value;
-      const { attempts, failures, crashes } = active[0] ?? lastRun!;
-      const state = active[0] === undefined ? lastRun!.status : active[0].isRunning ? "running" : "waiting";
-      return `${state}, attempts ${attempts}, failures ${failures}, crashes ${crashes}, crashes in a row ${crashesInRow}`;
-    },
-  },
-  message: {
-    start: (cluster, work) => cluster.queue("message").process(work, quiet),
-    supply: (cluster) => cluster.queue("message").send(1),
-    async counters(cluster) {
-      const states = ["ready", "delayed", "inFlight", "dead"] as const;
-      const [message] = (
-        await Promise.all(states.map((state) => cluster.queue("message").peek(state)))
-      ).flat();
-      if (message === undefined) return "acknowledged";
-      // A message that waits for a voter is delivered and released again and again.
-      const state = message.state === "inFlight" || message.state === "dead" ? message.state : "waiting";
-      return `${state}, attempts ${message.attempts}, crashes ${message.crashes}`;
-    },
-  },
-};
+async function messageCounters(cluster: Cluster): Promise<string> {
+  const states = ["ready", "delayed", "inFlight", "dead"] as const;
+  const [message] = (await Promise.all(states.map((state) => cluster.queue("message").peek(state)))).flat();
+  if (message === undefined) return "acknowledged";
+  // A message that waits for a voter is delivered and released again and again.
+  const state = message.state === "inFlight" || message.state === "dead" ? message.state : "waiting";
+  return `${state}, attempts ${message.attempts}, crashes ${message.crashes}`;
+}
 
 async function attemptCounters(cluster: Cluster): Promise<string> {
   const [entry] = (await cluster.kv.list({ prefix: attemptsPrefix })).entries;
@@ -73,7 +51,7 @@ class Scenario {
   readonly #events: string[] = [];
   /** Replicas are named by the order of their first attempts, so that the seed does not show. */
   readonly #letters = new Map<string, string>();
-  #kinds: readonly string[] = [];
+  #kinds: readonly JobKind[] = [];
   #replicas: readonly string[] = [];
   #starts = 0;
   #latest!: { replica: string; resolve(): void; reject(error: Error): void };
@@ -84,23 +62,11 @@ class Scenario {
     this.#operator = world.connect("operator");
   }
 
-  async deploy(stage: Stage, replicas: readonly string[], kinds: readonly string[]): Promise<void> {
-    const world = this.#world;
+  async deploy(stage: Stage, replicas: readonly string[], kinds: readonly JobKind[]): Promise<void> {
     this.#replicas = replicas;
     this.#kinds = kinds;
-    for (const name of replicas) {
-      world.process(name, async ({ cluster }) => {
-        if (world.nodes.includes(name)) {
-          stage.world.network.lifelines.open(stage.cluster.host(name).process!, world.nodes);
-        }
-        await Promise.all(
-          kinds.map((kind) => jobs[kind]!.start(cluster, ({ signal }) => this.#work(name, kind, signal))),
-        );
-      });
-    }
-    await world.sleep(1_000);
-    for (const kind of kinds) await jobs[kind]!.supply?.(this.#operator);
-    await metWithin(world, 5_000, () => this.#starts === kinds.length);
+    const work = this.#work.bind(this);
+    await deployJobs(this.#world, stage, { replicas, kinds, work, schedule: { maxAttempts: 3 } });
     this.#events.length = 0;
     void this.#reportWaits();
   }
@@ -110,10 +76,9 @@ class Scenario {
     this.#lineMs = this.#world.nowMs;
     for (const command of line === "" ? [] : line.split("; ")) await this.#command(command);
     await this.#world.sleep(500);
-    const counters = this.#kinds.map(
-      async (kind) => `${kind}: ${await jobs[kind]!.counters(this.#operator)}`,
+    const stored = await Promise.all(
+      this.#kinds.map(async (kind) => `${kind}: ${await counters[kind](this.#operator)}`),
     );
-    const stored = await Promise.all(counters);
     return [...this.#events.splice(0), ...stored];
   }
 
@@ -186,17 +151,25 @@ class Scenario {
   }
 }
 
-/** Returns the lines of a scenario with new output. Comments, empty lines and commands are kept. */
-export async function replay(given: readonly string[]): Promise<string[]> {
+/** Returns a transcript with new output. Comments, empty lines and commands are kept. */
+export async function replay(transcript: string): Promise<string> {
+  const [header = "", ...scenarios] = transcript.split(/\n(?=> deploy )/);
+  if (!/^(#.*\n)+$/.test(header)) throw new Error(`not a comment before the first scenario: ${header}`);
+  const lines = [header];
+  for (const scenario of scenarios) lines.push(...(await replayScenario(scenario.split("\n"))));
+  return lines.join("\n");
+}
+
+async function replayScenario(given: readonly string[]): Promise<string[]> {
   const [first = "", ...rest] = given;
   const [, count, mode, kinds] = /^> deploy (\d) (embedded|connected) (.+)$/.exec(first) ?? [];
-  if (kinds === undefined) return [...given];
+  if (kinds === undefined) throw new Error(`unknown deployment: ${first}`);
   const lines = [first];
   const nodes = mode === "embedded" ? Number(count) : 3;
   await onStage({ nodes, withinMs: 3_600_000 }, async (world, stage) => {
     const scenario = new Scenario(world);
     const clients = Array.from({ length: Number(count) }, (_, at) => `client${at}`);
-    await scenario.deploy(stage, mode === "embedded" ? world.nodes : clients, kinds.split(" "));
+    await scenario.deploy(stage, mode === "embedded" ? world.nodes : clients, kinds.split(" ") as JobKind[]);
     lines.push(...(await scenario.perform("")));
     for (const line of rest) {
       if (line === "" || line.startsWith("#")) lines.push(line);

@@ -12,9 +12,5 @@ const folder = join(import.meta.dirname, "testdata");
 
 it.each(readdirSync(folder))("%s", async (file) => {
   const path = join(folder, file);
-  const lines: string[] = [];
-  for (const scenario of readFileSync(path, "utf8").split(/\n(?=> deploy )/)) {
-    lines.push(...(await replay(scenario.split("\n"))));
-  }
-  await expect(lines.join("\n")).toMatchFileSnapshot(path);
+  await expect(await replay(readFileSync(path, "utf8"))).toMatchFileSnapshot(path);
 });
