@@ -2,7 +2,7 @@
 import type { ClientCluster } from "@quorate/client/internal";
 import type { DeterministicRandom } from "../../environment/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
-import { acceptSessionLoss, type Feature, type FeatureContext, type Timer } from "./feature.ts";
+import type { Feature, FeatureContext, Timer } from "./feature.ts";
 
 const keys = Array.from({ length: 12 }, (_, at) => `t/${at}`);
 const ttlsMs = [1, 100, 400, 1_500];
@@ -29,7 +29,6 @@ export class Expiry implements Feature<"expiry"> {
   }
 
   async put(client: ClientCluster, random: DeterministicRandom): Promise<void> {
-    client.onSessionLost(acceptSessionLoss);
     const ttlMs = random.pick(ttlsMs);
     await client.kv.put(
       random.pick(keys),

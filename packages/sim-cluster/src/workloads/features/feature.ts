@@ -39,6 +39,3 @@ export type Action = (client: SimulatedClient, random: DeterministicRandom) => P
 
 /** The workload of one feature of the store: its oracle, and a method for each of its actions. */
 export type Feature<Name extends WorkloadName> = Oracle & Record<keyof (typeof actionWeights)[Name], Action>;
-
-/** A listener for a client that attaches keys. Without one, it would emit a process warning for each expected loss. */
-export function acceptSessionLoss(): void {}

@@ -4,7 +4,6 @@ import { QuorateError } from "@quorate/base";
 import { resolveClientOptions } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
 import type { SimulatedClient } from "../../cluster/client.ts";
-import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import { clientsHost } from "../../environment/network/network.ts";
 import { createRandom, pickWeighted } from "../../environment/random.ts";
@@ -12,6 +11,7 @@ import { errorMessage } from "../../environment/trace.ts";
 import type { InvariantName } from "../../invariants/names.ts";
 import { actionWeights, type FeatureOperation, type WorkloadName } from "../operation.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
+import { connectStoreClient } from "../storeClient.ts";
 import { type OperationStream, outcomeOf } from "../workload.ts";
 import { EtcdLeases } from "./etcdLeases.ts";
 import { Expiry } from "./expiry.ts";
@@ -135,7 +135,7 @@ export class Features {
   #connect(token?: string): SimulatedClient {
     const { hosts, world } = this.#cluster;
     this.#clientsMade += 1;
-    return connectClient(world, world.process(`u${this.#clientsMade}`), {
+    return connectStoreClient(world, world.process(`u${this.#clientsMade}`), {
       ...resolveClientOptions({ endpoints: hosts.map(({ address }) => address), sessionTtlMs: 3_000 }),
       host: clientsHost,
       token: token === undefined ? undefined : () => token,

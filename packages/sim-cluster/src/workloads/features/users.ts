@@ -5,7 +5,7 @@ import type { ClientCluster } from "@quorate/client/internal";
 import { type Command, type Principal, parseToken } from "@quorate/protocol";
 import type { DeterministicRandom } from "../../environment/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
-import { acceptSessionLoss, type Feature, type FeatureContext } from "./feature.ts";
+import type { Feature, FeatureContext } from "./feature.ts";
 
 const names = ["ann", "bob"];
 const prefixes = ["u/a/", "u/b/"];
@@ -75,7 +75,6 @@ export class Users implements Feature<"users"> {
   async use(_admin: ClientCluster, random: DeterministicRandom): Promise<void> {
     if (this.#logins.length === 0) return;
     const { client, principal } = random.pick(this.#logins);
-    client.onSessionLost(acceptSessionLoss);
     const key = `${random.pick(prefixes)}key`;
     const access = random.pick(["read", "read", "write", "write", "write", "grant"] as const);
     const verdicts = new Set<boolean>();

@@ -9,7 +9,7 @@ import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/cli
 import { hashState, type StoreState } from "@quorate/kv/machine";
 import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
-import { connectClient, type SimulatedClient } from "../../cluster/client.ts";
+import type { SimulatedClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { clientsHost } from "../../environment/network/network.ts";
@@ -22,6 +22,7 @@ import { LeaseClients } from "../lease/clients.ts";
 import { type ClientOperation, isLeaseOperation, type WorkloadName } from "../operation.ts";
 import { ReferenceStore } from "../referenceStore.ts";
 import { type BatchAttempts, observeChannels, probeBatches } from "../sentFrames.ts";
+import { connectStoreClient } from "../storeClient.ts";
 import {
   emptyStats,
   type OperationStream,
@@ -273,7 +274,7 @@ export class StoreWorkload implements Workload {
     const sent = (frame: Uint8Array): void => {
       if (client.bursts > 0) probeBatches(this.#cluster.checks.history, attempts, frame);
     };
-    const cluster = connectClient(world, process, {
+    const cluster = connectStoreClient(world, process, {
       host: clientsHost,
       witnesses: this.#clientsMade % 2 === 0 ? ["n1"] : [],
       wrap: (network) => observeChannels(network, { send: sent }),
