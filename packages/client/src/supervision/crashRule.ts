@@ -47,9 +47,6 @@ export interface CrashedWork {
 /** The work waits for a missing voter, for the last attempt of other work, or for its random delay. */
 type Reason = Wait["reason"];
 
-/** How the wait for one reason has ended. */
-type WaitEnd = "cleared" | "limitReached" | "aborted";
-
 interface WaitingWork<Context> extends CrashedWork {
   readonly task: SupervisedTask<Context>;
   readonly signal: AbortSignal;
@@ -74,9 +71,9 @@ export async function waitAfterCrash<Context>(
       state = (await findObstacle(ports, signal)) ?? "ready";
     } else {
       const limitMs: number = await remainingMs(ports, work, state);
-      const end: WaitEnd = await waitFor(ports, work, state, limitMs);
+      const hasCleared: boolean = await waitFor(ports, work, state, limitMs);
       // The delay follows each obstacle, because work that has crashed together would otherwise start together.
-      state = end === "cleared" ? afterObstacle : "ready";
+      state = hasCleared ? afterObstacle : "ready";
     }
   }
   // After an abort, the next holder or run continues the wait.
@@ -93,15 +90,14 @@ async function findObstacle(
   return supervisor.lastChances > 0 ? "lastChance" : undefined;
 }
 
-/** Reports the wait while it lasts. A delay is never cleared, so it lasts until its limit. */
+/** Reports the wait while it lasts. Returns whether its reason has cleared before the limit. A delay never does. */
 async function waitFor<Context>(
   ports: WaitPorts,
   { job, crashesInRow, task, signal }: WaitingWork<Context>,
   reason: Reason,
   limitMs: number,
-): Promise<WaitEnd> {
-  if (signal.aborted) return "aborted";
-  if (limitMs <= 0) return "limitReached";
+): Promise<boolean> {
+  if (signal.aborted || limitMs <= 0) return false;
   const { clock } = ports;
   const wait = { reason, crashesInRow, untilMs: clock.wallMs() + limitMs };
   const warning = new QuorateError("UNAVAILABLE", `It ${describeWait(wait)}`, { retryable: true });
@@ -114,9 +110,9 @@ async function waitFor<Context>(
     const hasSlept = await sleep(clock, voterPollMs, waiting);
     if (!hasSlept || reason === "delay") continue;
     const obstacle = await within(findObstacle(ports, signal), waiting);
-    if (obstacle !== reason && !waiting.ended) return "cleared";
+    if (obstacle !== reason && !waiting.ended) return true;
   }
-  return signal.aborted ? "aborted" : "limitReached";
+  return false;
 }
 
 /** Returns the back-off, less the time for which an earlier holder or run has waited. */

@@ -6,7 +6,7 @@ import { invariant } from "@quorate/base";
 import type { ScheduleState, StoredRun } from "@quorate/protocol";
 
 /** An attempt has `settled` if the job has returned, thrown or timed out, or was shut down. */
-export type AttemptEnd = "settled" | "crashed";
+export type AttemptFate = "settled" | "crashed";
 
 export function checkCounters(run: StoredRun): void {
   const { attempts, failures, isRunning, retryAtMs } = run;
@@ -31,7 +31,7 @@ export function checkedStep(before: StoredRun, after: StoredRun): StoredRun {
 export function crashesInRowAfter(
   { active, crashesInRow }: ScheduleState,
   id: string,
-  end: AttemptEnd | undefined,
+  end: AttemptFate | undefined,
 ): number {
   if (end === undefined) return crashesInRow;
   if (end === "settled") return 0;

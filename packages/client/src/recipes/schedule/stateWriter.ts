@@ -30,7 +30,7 @@ import { copyValue, encodeValue } from "../../encoding/values.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { withStartLimit } from "../../supervision/startLimit.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
-import { type AttemptEnd, checkCounters, checkedStep, crashesInRowAfter } from "./counters.ts";
+import { type AttemptFate, checkCounters, checkedStep, crashesInRowAfter } from "./counters.ts";
 import type { NextAfter } from "./cron.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
@@ -147,7 +147,7 @@ export class StateWriter {
     }));
   }
 
-  async update(run: StoredRun, end?: AttemptEnd): Promise<void> {
+  async update(run: StoredRun, end?: AttemptFate): Promise<void> {
     checkCounters(run);
     await this.#write((state) => ({
       active: state.active.map((other) => (other.id === run.id ? checkedStep(other, run) : other)),
@@ -167,7 +167,7 @@ export class StateWriter {
   }
 
   /** Records the result of an active run. */
-  async finish(ended: StoredRun, result: RunResult, end?: AttemptEnd): Promise<void> {
+  async finish(ended: StoredRun, result: RunResult, end?: AttemptFate): Promise<void> {
     if (result.status !== "cancelled") checkCounters(ended);
     const { crashesIfHit, isRunning, retryAtMs, ...run } = ended;
     const record = this.#recordOf(run, result);
