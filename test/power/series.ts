@@ -63,7 +63,7 @@ export class Series {
       await this.#checkCluster();
     } finally {
       counts.writes += tally(this.#workload.records).acknowledged;
-      counts.tokens += this.#workload.tokens.length;
+      counts.tokens += this.#workload.leases.length;
       await this.#client.close();
       await this.#killNodes();
     }

@@ -1,15 +1,15 @@
 import { QuorateError } from "@quorate/base";
-import type { Cluster } from "@quorate/client";
+import type { Cluster, Lease } from "@quorate/client";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { orderViolations, type WriteRecord } from "../harness/real/history.ts";
 import { outcomeOf } from "../harness/real/load.ts";
 
 export const keyPrefix = "power/";
 
-/** The writes and fencing tokens of one cluster, across all its power cuts. */
+/** The writes and leases of one cluster, across all its power cuts. */
 export class Workload {
   readonly records: WriteRecord[] = [];
-  readonly tokens: number[] = [];
+  readonly leases: Lease[] = [];
   readonly #client: Cluster;
   readonly #random: DeterministicRandom;
   #serial = 0;
@@ -39,7 +39,8 @@ export class Workload {
     const { outcome } = await this.#write(10, signal);
     if (outcome.kind === "failed") return [`a write failed with ${outcome.code}`];
     await this.#acquire(signal);
-    const fallen = this.tokens.filter((token, at) => token <= (this.tokens[at - 1] ?? 0));
+    const tokens = this.leases.map(({ term }) => term);
+    const fallen = tokens.filter((token, at) => token <= (tokens[at - 1] ?? 0));
     return [...orderViolations(this.records), ...fallen.map((token) => `the token ${token} did not rise`)];
   }
 
@@ -55,7 +56,6 @@ export class Workload {
 
   /** Each lease has its own name and ends with the client, because a release would wait for the dead nodes. */
   async #acquire(signal: AbortSignal): Promise<void> {
-    const lease = await this.#client.lease.acquire(`${keyPrefix}${this.#serial++}`, { signal });
-    this.tokens.push(lease.term);
+    this.leases.push(await this.#client.lease.acquire(`${keyPrefix}${this.#serial++}`, { signal }));
   }
 }
