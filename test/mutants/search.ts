@@ -5,7 +5,7 @@ import type { exploreReads } from "../explorer/reads/exploreReads.ts";
 import { loadMutated, loadSources } from "./loadMutated.ts";
 import type { Mutant, ReadSearch, Search } from "./mutant.ts";
 
-/** About one seed in a hundred shows the rarest bug, so a search does not fail by bad luck. */
+/** The rarest bugs need a few hundred seeds. */
 const maxSeeds = 1_000;
 
 export interface SearchResult {

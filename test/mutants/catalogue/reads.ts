@@ -27,8 +27,8 @@ const changing = {
   as,
 } as const;
 /**
- * The simulator rarely has an election beyond a partition while one step of a change is uncommitted, and none of its
- * frames outlives a connection.
+ * The simulator rarely has an election beyond a partition while one step of a change is uncommitted, or while a read
+ * request is delayed. None of its frames outlives a connection.
  */
 const explored = { kind: "readExplorer", as: "a read index covers every earlier commit" } as const;
 
@@ -114,7 +114,7 @@ const followerReads: readonly Mutant[] = [
       "respond(state, from, request.requestId, state.commitIndex);\n" +
       "Object.assign(leaderState.peers.get(from) ?? {}, { token: leaderState.token });\n" +
       "confirmReads(state, leaderState); } else",
-    search: { ...raft, nodes: 3, profile: "network", as },
+    search: explored,
   },
   {
     ...followerRead,
