@@ -18,7 +18,7 @@ interface Template {
   readonly flags?: readonly string[];
 }
 
-/** Logs the start and the end of each call. While the file `hang` exists, a first attempt never ends. */
+/** Logs the start and the end of each call. A call that starts while the file `hang` exists never ends. */
 const ticker = `
 import { appendFileSync, existsSync } from "node:fs";
 import { Cron } from "@quorate/nestjs";
@@ -30,7 +30,7 @@ export class Ticker {
     const log = (event: string) =>
       appendFileSync("ticks", JSON.stringify({ event, id, attempt, replica: process.env.QUORATE_ID }) + "\\n");
     log("start");
-    if (attempt === 1 && existsSync("hang")) await new Promise(() => log("hang"));
+    if (existsSync("hang")) await new Promise(() => log("hang"));
     log("end");
   }
 }
@@ -173,9 +173,9 @@ export async function expectFailover(node: string, project: string): Promise<voi
   const kept = everySecond.slice(-10).map((id) => [id, "completed"]);
   expect(records.map(({ id, status }) => [id, status])).toEqual(kept);
   expect(upToLast("end").map(({ id }) => id)).toEqual(everySecond);
-  // Only the interrupted run starts twice.
-  const starts = everySecond.flatMap((id) => (id === killed.id ? [`${id} 1`, `${id} 2`] : [`${id} 1`]));
-  expect(upToLast("start").map(({ id, attempt }) => `${id} ${attempt}`)).toEqual(starts);
+  // Only the interrupted run starts twice, and its crash uses up no attempt.
+  const starts = everySecond.flatMap((id) => (id === killed.id ? [id, id] : [id]));
+  expect(upToLast("start")).toMatchObject(starts.map((id) => ({ id, attempt: 1 })));
 
   await stop(children[first], "SIGTERM");
   await expect.poll(async () => (await health(last)).status, patience).toBe(503);
