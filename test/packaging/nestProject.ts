@@ -77,8 +77,13 @@ export async function nestProject(
   await run(node, [nest, "new", "app", "--skip-git", "--skip-install", "-p", "npm", ...flags], parent);
   const project = `${parent}/app`;
   renameSync(`${parent}/node_modules`, `${project}/node_modules`);
-  if (!isPinned) await install(project, [...tarballs, ...packages]);
-  const { type } = JSON.parse(readFileSync(`${project}/package.json`, "utf8"));
+  const { type, devDependencies } = JSON.parse(readFileSync(`${project}/package.json`, "utf8"));
+  if (!isPinned) {
+    // No test uses the linters, and a release of one with an unmet peer dependency would fail the installation.
+    const linters = Object.keys(devDependencies).filter((name) => name.includes("lint"));
+    await run("npm", ["pkg", "delete", ...linters.map((name) => `devDependencies[${name}]`)], project);
+    await install(project, [...tarballs, ...packages]);
+  }
   for (const [path, text] of Object.entries(sources())) {
     writeFileSync(
       `${project}/${path}`,
