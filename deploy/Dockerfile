@@ -1,9 +1,9 @@
 # Build from the root of the repository:
-#   npx --yes pnpm@12 tarballs && docker build --pull --file deploy/Dockerfile --tag quorate:0.1.0 .
+#   npx --yes pnpm@12 tarballs && docker build --pull --file deploy/Dockerfile --tag quorate:0.2.0 .
 # Use a maintained version of Node.js, and rebuild the image after each of its security releases.
 FROM node:22-bookworm-slim
-COPY tarballs/quorate-0.1.0.tgz tarballs/
-RUN npm install --global --prefix /usr/local --ignore-scripts ./tarballs/quorate-0.1.0.tgz \
+COPY tarballs/quorate-0.2.0.tgz tarballs/
+RUN npm install --global --prefix /usr/local --ignore-scripts ./tarballs/quorate-0.2.0.tgz \
   && npm cache clean --force \
   && install --directory --owner 1000 --group 1000 --mode 700 /var/lib/quorate
 # "Performance" in docs/reference/nodes.md explains the garbage collector and allocator settings.

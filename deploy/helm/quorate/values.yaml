@@ -1,5 +1,5 @@
 # Build the image with deploy/Dockerfile, and push it to a registry that your cluster can reach.
-image: quorate:0.1.0
+image: quorate:0.2.0
 imagePullSecrets: []
 
 # Use 3 or 5. Replicas that you add later become spares until you raise the target number of voters.

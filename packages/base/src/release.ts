@@ -1,2 +1,2 @@
 /** The version of this release of Quorate. */
-export const release: string = "0.1.0";
+export const release: string = "0.2.0";
