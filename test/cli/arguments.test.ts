@@ -68,7 +68,6 @@ describe("the command line", () => {
     [["elect", "x", "--", "y"], "Use quorate lock NAME --reacquire"],
     [["lease", "acquire", "x", "--ttl", "5s"], "Use quorate lock NAME"],
     [["lease", "history", "x"], "Use quorate lease show"],
-    [["queue", "show", "x"], "Use quorate queue list"],
     [["schedule", "x", "@daily", "--", "y"], "quorate schedule run NAME"],
     [["sim", "--seeds", "1..2"], "Did you mean --seed?"],
     [["watch", "k", "--prev-kv"], "Use --json"],

@@ -24,7 +24,6 @@ describe("startNode of quorate/raft", () => {
     [{ id: "b" }, "must include this node"],
     [{ listen: "ws://192.0.2.1:1" }, "can be reached from other machines"],
     [{ secrets: "" }, "Unknown option secrets for startNode():"],
-    [{ raft: { snapshotEntries: 1 } }, "diskStallMs, snapshots and maxCommandBytes directly"],
     [{ heartbeatMs: 100 }, "at most half of electionTimeoutMs.min (150)"],
     [{ maxCommandBytes: 2 ** 24 }, "maxCommandBytes must be an integer from 1 to"],
   ])("rejects the options %j", async (given, message) => {

@@ -5,7 +5,6 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
   statSync,
   truncateSync,
@@ -95,15 +94,9 @@ function writeRecord(path: string, ...record: readonly number[]): void {
 }
 
 describe("a table that another program wrote", () => {
-  it.each<[string, (directory: string) => unknown]>([
-    ["is compressed", openedByLevel],
-    [
-      "has the old extension",
-      (at) => renameSync(newest(at, ".ldb"), newest(at, ".ldb").replace(/ldb$/, "sst")),
-    ],
-  ])("is read if it %s", async (_, change) => {
+  it("is read if it is compressed", async () => {
     const directory = await written();
-    await change(directory);
+    await openedByLevel(directory);
     expect(await inspectDirectory(directory)).toMatchObject({ startupOutcome: "voter", findings: [] });
     await expectAllEntries(directory);
   });

@@ -136,7 +136,6 @@ const equivalents: Readonly<Record<string, string>> = {
   "lease acquire": "Use quorate lock NAME -- CMD.",
   "lease history": "Use quorate lease show NAME.",
   "list --prefix": "Use quorate list PREFIX.",
-  "queue show": "Use quorate queue list NAME.",
   "watch --prev-kv": "Use --json, which includes the previous value.",
 };
 

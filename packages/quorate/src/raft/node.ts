@@ -124,9 +124,6 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
 
 type Settings<Result> = RaftNodeOptions<Result> & TuningSettings;
 
-const hintFor = (name: string): string | undefined =>
-  name === "raft" ? `pass ${Object.keys(tuning).join(", ")} and maxCommandBytes directly` : undefined;
-
 /**
  * Starts a Raft node that replicates `machine`. Resolves once the node listens, even if its peers do not. Rejects with
  * `INVALID_ARGUMENT`, `IN_USE`, `UNAVAILABLE`, `WRONG_DIRECTORY`, `UNSUPPORTED_VERSION`, `DATA_LOST`,
@@ -136,7 +133,7 @@ const hintFor = (name: string): string | undefined =>
  * on several nodes.
  */
 export async function startNode<Result>(options: RaftNodeOptions<Result>): Promise<RaftNode<Result>> {
-  const parsed = parseOptions(nodeOptions, options, "startNode()", hintFor) as Settings<Result>;
+  const parsed = parseOptions(nodeOptions, options, "startNode()") as Settings<Result>;
   const {
     id: nodeId,
     peers,

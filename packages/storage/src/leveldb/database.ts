@@ -43,8 +43,7 @@ export interface StoredDatabase extends Pick<BatchStore, "get" | "range"> {
 
 /** A second name of a write-ahead log, which LevelDB does not know and therefore cannot delete. */
 export const keptSuffix = ".kept";
-/** Before version 1.14, LevelDB gave tables the extension `sst`. It still reads those. */
-const dataFileName = /^(\d+)\.(ldb|sst|log|log\.kept)$/;
+const dataFileName = /^(\d+)\.(ldb|log|log\.kept)$/;
 
 interface DataFile {
   readonly name: string;
@@ -161,8 +160,7 @@ async function findFiles(
 async function openDataFiles(folder: string, source: FileSource): Promise<readonly DataFile[]> {
   const files: DataFile[] = [];
   for (const name of (await source.list(folder)).toSorted()) {
-    const [, number, extension] = dataFileName.exec(name) ?? [];
-    const kind = extension === "sst" ? "ldb" : extension;
+    const [, number, kind] = dataFileName.exec(name) ?? [];
     const file = kind === undefined ? undefined : await source.open(join(folder, name));
     if (file !== undefined) {
       files.push({ name, number: Number(number), kind: kind as DataFile["kind"], file });
