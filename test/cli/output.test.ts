@@ -152,15 +152,34 @@ describe("status", () => {
 
   it("says why a node that responds is not ready", () => {
     const nodes = status.nodes.slice(0, 1).map((node) => ({ ...node, notReadyReason: "It has no leader." }));
-    expect(statusLines({ ...status, nodes }).at(-1)).toBe("a: NODE_NOT_READY: It has no leader.");
+    expect(statusLines({ ...status, version: 2, nodes }).at(-1)).toBe("a: NODE_NOT_READY: It has no leader.");
   });
 
   it("has a warning but no row for an endpoint that belongs to no member", () => {
     const nodes = status.nodes.map((node) => (node.id === "b" ? { ...node, id: null } : node));
-    expect(statusLines({ ...status, nodes }).slice(4)).toEqual([
+    expect(statusLines({ ...status, version: 2, nodes }).slice(4)).toEqual([
       "",
       "ws://127.0.0.1:7102: NODE_UNREACHABLE: It does not answer.",
     ]);
+  });
+
+  it("names the command that raises the version, once every member supports a newer one", () => {
+    const lastLine = (version: number | null, ...supported: (number | null)[]): string | undefined => {
+      const nodes = supported.map((supportedVersion) => ({ ...status.nodes[0]!, supportedVersion }));
+      return statusLines({ ...status, version, nodes }).at(-1);
+    };
+    expect(lastLine(1, 2, 2)).toBe(
+      "All members support cluster version 2. Once you no longer need to roll back, run quorate upgrade.",
+    );
+    for (const line of [
+      lastLine(2, 2, 2),
+      lastLine(1, 2, 1),
+      lastLine(1, 2, null),
+      lastLine(null, 2),
+      lastLine(1),
+    ]) {
+      expect(line).not.toContain("upgrade");
+    }
   });
 });
 

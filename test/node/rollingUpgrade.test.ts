@@ -40,6 +40,38 @@ function upgrade(seed: number, script: (fleet: Upgrade) => Promise<void>): Promi
 
 useNextVersion(nextVersion);
 
+describe("a new cluster", () => {
+  it.each([
+    [[3, 3, 3], 3],
+    [[3, 2, 3], 2],
+    [[2, 3, 3], 2],
+    [[3, 3, 1], 1],
+  ])("of peers that support %j runs its first command at version %i", (supported, version) =>
+    upgrade(7, async (fleet) => {
+      const first = fleet.client.kv.put("first", 1);
+      await Promise.all(
+        supported.map((supportedVersion, at) => fleet.start(`${at + 1}`, { supportedVersion })),
+      );
+      await first;
+      await fleet.settled();
+      expect(fleet.versions).toEqual([version, version, version]);
+      expect(fleet.kinds.find((kind) => kind !== "noop") === "raiseVersion").toBe(version > 1);
+    }),
+  );
+
+  it("starts at that version even if all nodes crash before the first election, and one stays down", () =>
+    upgrade(8, async (fleet) => {
+      await fleet.start("123", newRelease);
+      await fleet.until(() => fleet.running.every(({ raft }) => raft.status().clusterId !== undefined));
+      expect(fleet.running.map(({ raft }) => raft.status().lastIndex)).toEqual([0, 0, 0]);
+      fleet.kill("123");
+      await fleet.start("23", newRelease);
+      expect(await fleet.client.skipGracePeriod()).toBe(false);
+      await fleet.settled();
+      expect(fleet.versions).toEqual([nextVersion, nextVersion]);
+    }));
+});
+
 describe("a rolling upgrade", () => {
   it("rejects new commands until every member is upgraded", async () => {
     for (const seed of [1, 2, 3]) {
@@ -106,6 +138,9 @@ describe("a rolling upgrade", () => {
 
   it("waits for a member that is down, because it may be rolled back", () =>
     upgrade(5, async (fleet) => {
+      await fleet.start("123", oldRelease);
+      await fleet.settled();
+      await fleet.stop("123");
       await fleet.start("123", newRelease);
       await fleet.settled();
       await fleet.stop("n3");

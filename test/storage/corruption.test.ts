@@ -369,8 +369,9 @@ describe("Opening a data directory", () => {
 
   it.each([
     [22, "UNSUPPORTED_VERSION", /format 22; this version reads up to format 21/],
-    [1, "WRONG_DIRECTORY", /written by a pre-release build/],
-    [13, "WRONG_DIRECTORY", /written by a pre-release build/],
+    [20, "WRONG_DIRECTORY", /A build before 0.1.0 wrote this data directory/],
+    [18, "WRONG_DIRECTORY", /written by an early build/],
+    [1, "WRONG_DIRECTORY", /written by an early build/],
   ])("rejects a superblock with format %i before it opens the database", async (format, code, message) => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "superblock");

@@ -30,8 +30,8 @@ describe("The storage package", () => {
 
   it("keeps the log logic independent of the file system and LevelDB", () => {
     expect(existsSync(join(sources, "recovery/open.ts"))).toBe(true);
-    const own = ["log/", "recovery/", "snapshots/", "bytes.ts", "stateRecord.ts"].map((folder) =>
-      join(sources, folder),
+    const own = ["log/", "recovery/", "snapshots/", "bytes.ts", "formats.ts", "stateRecord.ts"].map(
+      (folder) => join(sources, folder),
     );
     const outside = [...loadedBy(join(sources, "recovery/open.ts"))].filter(
       (name) => !own.some((folder) => name.startsWith(folder)),

@@ -6,7 +6,7 @@
  * The encoding is a checksum, a length and UTF-8 JSON, so an operator can read the record in an editor. The encoded
  * record always fits in a superblock slot.
  */
-import { isRecord, QuorateError } from "@quorate/base";
+import { isRecord } from "@quorate/base";
 import {
   asIndex,
   asTerm,
@@ -18,28 +18,7 @@ import {
   type Term,
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked } from "./bytes.ts";
-
-export const recordFormat = 21;
-
-/**
- * The string that identifies Quorate's state records and snapshots. Pre-release builds wrote formats 1 to 3, with or
- * without this string.
- */
-export const magic = "quorate";
-
-/** Throws `WRONG_DIRECTORY` if an intact record has an older format, and `UNSUPPORTED_VERSION` if a newer one. */
-export function assertFormat(record: Fields, supported: number): void {
-  if (record.magic !== magic || Number(record.format) < supported) throw preReleaseFormat();
-  if (record.format !== supported) throw newerFormat(record.format, supported);
-}
-
-export function preReleaseFormat(): QuorateError {
-  return new QuorateError(
-    "WRONG_DIRECTORY",
-    "The data was written by a pre-release build of Quorate, and this version cannot read it. " +
-      "Export the keys with that build, and write them to a new cluster. Nothing was changed.",
-  );
-}
+import { assertDirectoryFormat, formatMark, formatOf } from "./formats.ts";
 
 /** An entry's index and term, and its chain value, which is a checksum of the log up to that entry. */
 export interface LogPoint {
@@ -78,6 +57,8 @@ export interface StateRecord extends Ownership {
   readonly last: LogPoint;
   /** Undefined while the node is uninitialized. */
   readonly membership: Membership | undefined;
+  /** See `BootstrapRecord.firstVersion`. */
+  readonly firstVersion?: number | undefined;
   readonly promisedTo: MemberId | undefined;
   /** See `LogStore.ruleOutBootstrap`. */
   readonly isJoinOnly?: true | undefined;
@@ -93,7 +74,7 @@ export interface StateRecord extends Ownership {
 }
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
-  const json = JSON.stringify({ format: recordFormat, magic, ...record });
+  const json = JSON.stringify({ ...formatMark, ...record });
   return encodeChecked([Buffer.from(json, "utf8")]);
 }
 
@@ -102,20 +83,11 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   const body = decodeChecked(bytes);
   const value: unknown = body && parseJson(Buffer.from(body).toString("utf8"));
   if (!isRecord(value)) return undefined;
-  assertFormat(value, recordFormat);
+  assertDirectoryFormat(formatOf(value), value.isApplication === true);
   return validateRecord(value);
 }
 
-/** Returns the error for data that a later version of Quorate wrote. */
-export function newerFormat(format: unknown, known: number): QuorateError {
-  return new QuorateError(
-    "UNSUPPORTED_VERSION",
-    `The data has format ${String(format)}; this version reads up to format ${known}. ` +
-      "Use the version that wrote the data. Nothing was changed.",
-  );
-}
-
-export type Fields = Readonly<Record<string, unknown>>;
+type Fields = Readonly<Record<string, unknown>>;
 
 export function parseJson(text: string): unknown {
   try {
@@ -163,7 +135,7 @@ export function isMembership(value: unknown): value is Membership {
 function validateRecord(value: Fields): StateRecord | undefined {
   const { member, sequence, generation, bootCount, term, vote, recoveryTarget, lastIncluded, last } = value;
   const { membership, promisedTo, isJoinOnly, peersChecksum, rollbackReport, isRestoring } = value;
-  const { isSoleVoter, duplicateOf } = value;
+  const { isSoleVoter, duplicateOf, firstVersion } = value;
   if (!isMember(member) || !isCount(sequence) || !isCount(generation)) return undefined;
   if (!isCount(bootCount) || !isCount(term) || !isCount(peersChecksum)) return undefined;
   if (!isLogPoint(lastIncluded) || !isLogPoint(last)) return undefined;
@@ -176,6 +148,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
     return undefined;
   }
   if (duplicateOf !== undefined && typeof duplicateOf !== "string") return undefined;
+  if (firstVersion !== undefined && !isCount(firstVersion)) return undefined;
   return {
     ...ownershipOf(value),
     member,
@@ -195,6 +168,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
     ...(isRestoring === true && { isRestoring }),
     ...(isSoleVoter === true && { isSoleVoter }),
     ...(duplicateOf !== undefined && { duplicateOf }),
+    ...(firstVersion !== undefined && { firstVersion }),
   };
 }
 

@@ -35,6 +35,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   reads = 0;
   hasCaughtUp = true;
   isCurrent = true;
+  firstVersion = 1;
   readonly admitted: Promise<void> = Promise.resolve();
   /** Return a promise to delay or fail the proposal. */
   onPropose: () => Promise<void> | undefined = () => undefined;

@@ -134,9 +134,9 @@ describe("a snapshot", () => {
     expect(derived(restore(writeContent(viewOf(full))))).toEqual(derived(full));
   });
 
-  it("is rejected if it has another format, or if its sections are out of order", () => {
+  it("is rejected if it has another header, or if its sections are out of order", () => {
     const frames = [...writeContent(viewOf(full))];
-    expect(() => restore(frames.with(0, frames[0]!.with(3, 1)))).toThrow("it has format 1");
+    expect(() => restore(frames.with(0, frames[0]!.with(3, 1)))).toThrow("the header is invalid");
     expect(() => restore(frames.with(2, frames[3]!).with(3, frames[2]!))).toThrow("out of order");
   });
 

@@ -123,6 +123,7 @@ export class BootstrapFixture {
           lifecycle.bootstrap.configuration.voters.some((one) => one.id === id);
         return isInitialVoter || members.includes(id);
       },
+      supportedVersionOf: () => 1,
       send: (to, message) => this.queue.push({ from: member, to, message }),
       initialized: (bootstrap) => {
         bootstrapRecords.push(bootstrap);

@@ -128,6 +128,17 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     ),
     ...(machines.length === 0 ? [] : ["", ...textTable(machineHeadings, machines)]),
     ...(warnings.length === 0 ? [] : ["", ...warnings]),
+    ...upgradeLines(status),
+  ];
+}
+
+/** `quorate upgrade` needs the same release on every member. One that has not answered may run any. */
+function upgradeLines({ version, nodes }: ClusterStatus): readonly string[] {
+  const [newest, ...others] = nodes.filter(({ id }) => id !== null).map((node) => node.supportedVersion);
+  if (!newest || !version || newest <= version || others.some((each) => each !== newest)) return [];
+  return [
+    "",
+    `All members support cluster version ${newest}. Once you no longer need to roll back, run quorate upgrade.`,
   ];
 }
 

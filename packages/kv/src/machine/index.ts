@@ -66,6 +66,7 @@ export {
   sessions,
 } from "./reads.ts";
 export { effectiveTtlMs, releasableSessions, removedOwners } from "./sessions.ts";
+export { restoreBackup } from "./snapshot/earlierFormats.ts";
 export { comparableDigest, hashState } from "./snapshot/hashState.ts";
 export { sections } from "./snapshot/sections.ts";
 export { type ContentRestoration, restoreContent, writeBackup, writeContent } from "./snapshot/snapshot.ts";

@@ -4,7 +4,7 @@ import type { MemberList, StoreSnapshot } from "@quorate/client";
 import { withVersionCheck } from "@quorate/kv";
 import {
   comparableDigest,
-  restoreContent,
+  restoreBackup,
   type StoreState,
   sessions,
   sizeOf,
@@ -137,10 +137,10 @@ export async function inspectSnapshot(
 
 async function loadSnapshot(
   path: string,
-  { header, membership }: DescribedSnapshot,
+  { format, header, membership }: DescribedSnapshot,
   onProgress?: OnProgress,
 ): Promise<{ summary: SnapshotSummary; store: StoreState }> {
-  const restoration = restoreContent();
+  const restoration = restoreBackup(format);
   const pieces = counted(readSnapshotFile(path, header), (read) =>
     onProgress?.("Verifying", read, header.bytes),
   );

@@ -122,7 +122,7 @@ const leaseResults = {
 const reason = truncatedText(maxMessageChars);
 
 /** Snapshots store these results too, and a kind is encoded as its position. Add new kinds only at the end. */
-export const resultField = union({
+export const resultVariants = {
   put: { revision: positive },
   /** `revision` is the store revision afterwards. It does not change if the key was missing. */
   deleted: { revision: nonNegative, existed: boolean },
@@ -191,7 +191,9 @@ export const resultField = union({
   /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
   nothing: {},
   ...queueResults,
-});
+};
+
+export const resultField = union(resultVariants);
 
 export type CommandResult = ValueOf<typeof resultField>;
 export type LeaseResult = UnionOf<typeof leaseResults>;

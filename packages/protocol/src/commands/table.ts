@@ -52,7 +52,7 @@ export type Command = CommandOf<CommandKind>;
  * A node stops at a command that it cannot decode. The replicated state therefore has a version, and no node proposes a
  * command, or a field of a command, whose `since` is above that version. See `ClusterUpgrade`.
  */
-export const latestClusterVersion: number = 1;
+export const latestClusterVersion: number = 2;
 
 /** Not `optional`, because nearly every command has one, and a struct with optional fields is slower. */
 const predecessorField = convert(

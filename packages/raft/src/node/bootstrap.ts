@@ -35,6 +35,8 @@ export interface BootstrapPorts {
   standing(): StandingState;
   /** Returns true if the member is in the effective configuration. Called only on an initialized node. */
   isMember(member: MemberId): boolean;
+  /** Returns the highest cluster version that this node or a peer supports. */
+  supportedVersionOf(member: MemberId): number;
   send(to: MemberId, message: BootstrapMessage): void;
   /** Called once, when the bootstrap record is durable. */
   initialized(bootstrap: BootstrapRecord): void;
@@ -196,10 +198,12 @@ export class Bootstrapper {
       if (id === undefined) return;
       voters.push({ id, address });
     }
+    const firstVersion = Math.min(...voters.map(({ id }) => this.#ports.supportedVersionOf(id)));
     // Peers beyond the first `maxVoters` join after the bootstrap.
     this.#initialize({
       clusterId: randomHex(random, 32),
       configuration: votersOnly(voters.slice(0, maxVoters)),
+      ...(firstVersion > 1 && { firstVersion }),
     });
   }
 

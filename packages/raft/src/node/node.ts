@@ -229,6 +229,11 @@ class RunningNode<Result> implements RaftNode<Result> {
     return this.#probe?.hasCaughtUp ?? false;
   }
 
+  get firstVersion(): number {
+    const { lifecycle } = this.#options.log;
+    return (lifecycle.kind === "initialized" ? lifecycle.bootstrap.firstVersion : undefined) ?? 1;
+  }
+
   get isCurrent(): boolean {
     return this.#probe?.isCurrent ?? false;
   }

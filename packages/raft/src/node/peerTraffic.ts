@@ -103,6 +103,10 @@ export class PeerTraffic<Result> {
       clock: options.clock,
       standing: () => ports.standing.state,
       isMember: (member) => this.registry.isMember(member),
+      supportedVersionOf: (member) =>
+        (member === options.self
+          ? options.machine.versions?.known
+          : this.registry.supportedVersionOf(member)) ?? 1,
       send: (to, message) => options.transport.send(to, [message]),
       initialized: ports.initialized,
       warn: (message, peer) => ports.warnings.refusedBy(peer, notice("BOOTSTRAP_REJECTED", message)),

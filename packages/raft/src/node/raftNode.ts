@@ -250,6 +250,8 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
   readonly hasCaughtUp: boolean;
   /** True if a linearizable read of this node has recently finished. Otherwise, the node may be missing changes. */
   readonly isCurrent: boolean;
+  /** The cluster version at which the cluster starts. It is 1 until this node is initialized. See `BootstrapRecord`. */
+  readonly firstVersion: number;
   /** Resolves once the first challenges allow the node to start, or at once if it needs none. See `DuplicateGuard`. */
   readonly admitted: Promise<void>;
   /** Call before each request of a client. The node then never stops for another cluster. See `DuplicateGuard`. */

@@ -29,6 +29,8 @@ export interface BootstrapRecord {
   /** 32 random hexadecimal digits. */
   readonly clusterId: string;
   readonly configuration: Configuration;
+  /** The newest cluster version that all listed peers supported at the bootstrap. Omitted for version 1. */
+  readonly firstVersion?: number | undefined;
 }
 
 export type Lifecycle =

@@ -7,14 +7,20 @@ import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { invalidArgument, QuorateError } from "@quorate/base";
 import type { SnapshotHeader } from "@quorate/raft";
-import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "../snapshots/format.ts";
+import {
+  type DescribedSnapshot,
+  isIntact,
+  preamble,
+  readTrailer,
+  type Trailer,
+} from "../snapshots/format.ts";
 import { PartialFile } from "../snapshots/partialFile.ts";
 import { DiskSnapshotFiles } from "./files.ts";
 
 const readChunkBytes = 1_048_576;
 
 /** The snapshot metadata that is known before the content is written. */
-export type SnapshotMetadata = Omit<SnapshotHeader, "bytes" | "checksum"> & Omit<DescribedSnapshot, "header">;
+export type SnapshotMetadata = Omit<SnapshotHeader, "bytes" | "checksum"> & Omit<Trailer, "header">;
 
 /** Writes `content` to `path` atomically and durably. Rejects with `INVALID_ARGUMENT` if the file exists. */
 export async function writeSnapshotFile(

@@ -10,7 +10,7 @@ import { type Finding, loss, type RecoveryPlan, type Sources } from "../recovery
 import { judgeStart, outcomeMessage, type Start } from "../recovery/verdict.ts";
 import { isIntact } from "../snapshots/format.ts";
 import { filesIn, spaceOf } from "./files.ts";
-import { assertCurrentLayout, isNew, type Layout, layoutOf, readIdentity } from "./layout.ts";
+import { isNew, type Layout, layoutOf, readIdentity } from "./layout.ts";
 import { holderOf } from "./lock.ts";
 import { readObstacle, writeObstacle } from "./obstacles.ts";
 import { damageOf } from "./openDatabase.ts";
@@ -94,8 +94,8 @@ const readAttempts = 10;
  * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing. The directory
  * can be inspected while its node is running. A block that stays unreadable counts as corrupt.
  *
- * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if it has a
- * pre-release format or a restore was interrupted. For `UNSUPPORTED_VERSION`, see `openDirectory`.
+ * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if its format is
+ * too old or a restore was interrupted. For `UNSUPPORTED_VERSION`, see `openDirectory`.
  */
 export async function inspectDirectory(directory: string, supportedVersion?: number): Promise<Report> {
   return withInspection(directory, supportedVersion, async ({ report }) => report);
@@ -127,7 +127,6 @@ export async function withInspection<Result>(
     );
   }
   await assertNoPartialRestore(layout);
-  await assertCurrentLayout(layout);
   if (!names.some(isData)) throw invalidArgument(`${layout.directory} is empty or does not exist.`);
   for (let attempt = 1; ; attempt += 1) {
     const files = new SalvagedFiles();

@@ -12,8 +12,9 @@
 import { dirname, join } from "node:path";
 import { isRecord, QuorateError, type RequiredVersion, unsupportedVersion } from "@quorate/base";
 import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
+import { newerFormat } from "../formats.ts";
 import { isSnapshotName } from "../snapshots/format.ts";
-import { newerFormat, parseJson, preReleaseFormat } from "../stateRecord.ts";
+import { parseJson } from "../stateRecord.ts";
 import { filesIn, readIfPresent, writeDurably } from "./files.ts";
 
 export interface Layout {
@@ -49,14 +50,6 @@ export async function isNew({ directory, identity, superblock, log, snapshots }:
   const paths = (await filesIn(directory)).map((name) => join(directory, name));
   if (paths.includes(superblock) || paths.includes(identity)) return false;
   return (await filesIn(log)).length === 0 && !(await filesIn(snapshots)).some(isSnapshotName);
-}
-
-/**
- * Rejects if a pre-release build wrote the directory. Those builds named the superblock file `witness`, so without this
- * check their directories would appear to have no superblock and could be mistaken for new directories.
- */
-export async function assertCurrentLayout({ directory }: Layout): Promise<void> {
-  if ((await filesIn(directory)).includes("witness")) throw preReleaseFormat();
 }
 
 /** The format version of the identity file. Database records have their own version. */

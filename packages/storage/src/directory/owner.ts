@@ -23,7 +23,14 @@ export async function recordsIn(
   read: typeof readIfPresent = readIfPresent,
 ): Promise<readonly StateRecord[]> {
   const content = await read(layoutOf(directory).superblock);
-  return decodeSlots(content && slotsOf(content))?.filter((record) => record !== undefined) ?? [];
+  try {
+    return decodeSlots(content && slotsOf(content))?.filter((record) => record !== undefined) ?? [];
+  } catch (cause) {
+    // The directory may be a neighbour of the one that the user named.
+    throw cause instanceof QuorateError
+      ? new QuorateError(cause.code, `${directory}: ${cause.message}`)
+      : cause;
+  }
 }
 
 /** Returns null if the node belongs to no cluster yet, and undefined if its superblock is missing or corrupt. */

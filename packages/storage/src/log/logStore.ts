@@ -184,6 +184,7 @@ export class ChainedLog implements LogStore {
       const start: LogPoint = { ...record.lastIncluded, chain: genesis };
       const initial = {
         membership: { clusterId: bootstrap.clusterId, genesis },
+        firstVersion: bootstrap.firstVersion,
         lastIncluded: start,
         last: start,
         ...this.#soleVoterIn(bootstrap.configuration, undefined),

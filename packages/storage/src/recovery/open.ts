@@ -66,7 +66,7 @@ export interface LogOptions extends Stores, Pick<Sources, "storedIndex"> {
  * Rejects with:
  *
  * - `DATA_LOST` if the term or vote may have been lost, or if a sole voter has lost entries.
- * - `WRONG_DIRECTORY` if the data belongs to another node or has a pre-release format.
+ * - `WRONG_DIRECTORY` if the data belongs to another node, or its format is too old.
  * - `UNSUPPORTED_VERSION` if the data has a newer format.
  * - `STORAGE_FAILED` if a read or write fails.
  */
@@ -203,7 +203,7 @@ function openingRecord(plan: RecoveryPlan, last: LogPoint): StateRecord {
 }
 
 function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: RecoveryPlan): Lifecycle {
-  const { membership, promisedTo, isJoinOnly, recoveryTarget, last } = record;
+  const { membership, promisedTo, isJoinOnly, recoveryTarget, last, firstVersion } = record;
   if (membership === undefined) {
     return { kind: "uninitialized", promisedTo, ...(isJoinOnly && { isJoinOnly }) };
   }
@@ -216,7 +216,11 @@ function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: Recove
     };
   }
   const restored = restoredState(record, bootstrap, scan, snapshots[0]?.header);
-  return { kind: "initialized", bootstrap, restored };
+  return {
+    kind: "initialized",
+    bootstrap: { ...bootstrap, ...(firstVersion && { firstVersion }) },
+    restored,
+  };
 }
 
 async function keptPoint(

@@ -22,17 +22,8 @@ import {
   type SnapshotHeader,
 } from "@quorate/raft";
 import { decodeChecked, encodeChecked, equalBytes, getUint32, putUint32 } from "../bytes.ts";
-import {
-  assertFormat,
-  isCount,
-  isMembership,
-  type Membership,
-  magic,
-  type Ownership,
-  parseJson,
-} from "../stateRecord.ts";
-
-export const snapshotFormat = 21;
+import { assertDirectoryFormat, formatMark, formatOf } from "../formats.ts";
+import { isCount, isMembership, type Membership, type Ownership, parseJson } from "../stateRecord.ts";
 
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");
@@ -42,7 +33,7 @@ export const footerBytes = 4;
 /** The size limit of a trailer. It is large enough for a configuration with hundreds of members. */
 export const maxTrailerBytes = 1_048_576;
 
-export interface DescribedSnapshot {
+export interface Trailer {
   readonly header: SnapshotHeader;
   /** The cluster that the snapshot belongs to. A node ignores snapshots of other clusters. */
   readonly membership: Membership & Ownership;
@@ -50,15 +41,19 @@ export interface DescribedSnapshot {
   readonly base?: SnapshotExtent | undefined;
 }
 
+export interface DescribedSnapshot extends Trailer {
+  /** The disk format in which the file was written. */
+  readonly format: number;
+}
+
 /** All numbers are 0 for a log that has no snapshot. */
 export type SnapshotExtent = Pick<SnapshotHeader, "lastIncluded" | "bytes" | "checksum">;
 
-export function encodeTrailer({ header, membership, base }: DescribedSnapshot): Uint8Array {
+export function encodeTrailer({ header, membership, base }: Trailer): Uint8Array {
   const { configuration, ...rest } = header;
   const members = Buffer.from(encodeConfiguration(configuration.configuration)).toString("base64");
   const json = JSON.stringify({
-    format: snapshotFormat,
-    magic,
+    ...formatMark,
     ...rest,
     configurationIndex: configuration.index,
     configuration: members,
@@ -80,7 +75,7 @@ export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined 
   if (body === undefined || 8 + body.length !== bytes.length) return undefined;
   const value = parseJson(Buffer.from(body).toString("utf8"));
   if (!isRecord(value)) return undefined;
-  assertFormat(value, snapshotFormat);
+  const format = formatOf(value);
   const { chain, membership } = value;
   const extent = extentOf(value);
   const base = extentOf(value.base);
@@ -89,7 +84,8 @@ export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined 
   if (configuration === undefined || !isMembership(membership)) return undefined;
   if (value.base !== undefined && (base === undefined || base.bytes > extent.bytes)) return undefined;
   const { lastIncluded, ...content } = extent;
-  return { header: { lastIncluded, chain, configuration, ...content }, membership, ...(base && { base }) };
+  const header = { lastIncluded, chain, configuration, ...content };
+  return { format, header, membership, ...(base && { base }) };
 }
 
 function extentOf(value: unknown): SnapshotExtent | undefined {
@@ -147,6 +143,7 @@ export async function findSnapshots(
   for (const file of listed) {
     if (!isSnapshotName(file.name)) continue;
     const described = await readTrailer(files, file);
+    if (described) assertDirectoryFormat(described.format, described.membership.isApplication === true);
     if (described && (membership === "any" || described.membership.genesis === membership?.genesis)) {
       complete.push({ ...described, name: file.name });
     } else {

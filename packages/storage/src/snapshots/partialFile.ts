@@ -4,7 +4,7 @@
  */
 import { extendChecksum } from "@quorate/base";
 import type { SnapshotFiles } from "@quorate/raft";
-import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./format.ts";
+import { encodeTrailer, fileNameOf, preamble, type Trailer } from "./format.ts";
 
 /**
  * The file is synced each time this many bytes have been appended. One large sync at the end would delay the syncs of
@@ -59,10 +59,7 @@ export class PartialFile {
   }
 
   /** Makes the file durable under its final name, and returns that name. */
-  async commit(
-    described: DescribedSnapshot,
-    finalName: string = fileNameOf(described.header),
-  ): Promise<string> {
+  async commit(described: Trailer, finalName: string = fileNameOf(described.header)): Promise<string> {
     await this.#guard(async () => {
       await this.#files.append(this.#name, encodeTrailer(described));
       await this.#files.sync(this.#name);

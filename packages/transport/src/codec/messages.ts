@@ -11,7 +11,9 @@ import {
   listOf,
   nonNegative,
   oneOf,
+  optional,
   positive,
+  since,
   struct,
   text,
   uint32,
@@ -197,6 +199,7 @@ export const peerMessage: Field<PeerMessage> = union<PeerMessage>({
     bootstrap: struct({
       clusterId,
       configuration: convert(voters, (configuration: Configuration) => configuration.voters, votersOnly),
+      firstVersion: since(2, optional(positive)),
     }),
   },
   bootstrapAck: { clusterId },

@@ -10,6 +10,7 @@ import {
   byteArray,
   byteString,
   type Field,
+  type Fields,
   integer,
   listOf,
   nonNegative,
@@ -290,7 +291,7 @@ export function comparableResult(result: CommandResult): CommandResult {
 }
 
 /** The stored responses have their own section, which keeps the records of sessions small. */
-const responses = section({
+export const responses: Section<unknown> = section({
   tag: 7,
   record: struct({ session: positive, sequence: sequenceField, response: resultField }),
   list: storedResponses,
@@ -333,7 +334,7 @@ const storedChange: Field<Omit<Change, "after">> = {
 };
 
 /** Sorted by key. */
-const pairs = section({
+export const pairs: Section<unknown> = section({
   tag: 8,
   record: storedPair,
   list: (view) => view.pairs.records(),
@@ -435,23 +436,25 @@ const leases = section({
   }),
 });
 
+export const acquisitionFields: Fields<Acquisition> = {
+  session: positive,
+  owner: nonNegative,
+  sequence: nonNegative,
+  ...grantFields,
+  ticket: nonNegative,
+  capacity: integer(0, maxLeaseCapacity),
+  fromMs: nonNegative,
+  term: nonNegative,
+  claimed: boolean,
+  ending: endingField,
+  breakAfterMs: optional(nonNegative),
+  handover: boolean,
+};
+
 /** One record per grant or waiter, even if it covers several names. The hash covers its place in each of them. */
-const acquisitions = section({
+export const acquisitions: Section<unknown> = section({
   tag: 12,
-  record: struct<Acquisition>({
-    session: positive,
-    owner: nonNegative,
-    sequence: nonNegative,
-    ...grantFields,
-    ticket: nonNegative,
-    capacity: integer(0, maxLeaseCapacity),
-    fromMs: nonNegative,
-    term: nonNegative,
-    claimed: boolean,
-    ending: endingField,
-    breakAfterMs: optional(nonNegative),
-    handover: boolean,
-  }),
+  record: struct<Acquisition>(acquisitionFields),
   *list(view) {
     for (const { name, grants, queue } of view.leases.values()) {
       for (const one of [...grants, ...queue]) if (one.names[0] === name) yield one;
@@ -516,51 +519,55 @@ const pausedQueues = section({
   restore: each((state, name) => setPaused(state, name, true)),
 });
 
-const messages = section({
+export type StoredMessage = Omit<Message, "hash">;
+
+export const messageFields: Fields<StoredMessage> = {
+  name: queueNameField,
+  id: positive,
+  ...bodyFields,
+  state: messageStateField,
+  orderingKey: orUndefined(messageKeyField),
+  deduplication: orUndefined(deduplicationField),
+  keyRevision: positive,
+  dueRevision: positive,
+  maxAttempts: orUndefined(positive),
+  attempts: integer(0, maxStartRevision),
+  crashes: integer(0, maxStartRevision),
+  crashesInRow: integer(0, maxStartRevision),
+  crashedMs: nonNegative,
+  isLastChance: boolean,
+  reason: reasonField,
+  failedBy: listOf(positive, maxFailedWorkers, 0),
+  newSessionsFrom: nonNegative,
+  atMs: nonNegative,
+  delivery: orUndefined(
+    struct<Delivery>({
+      term: positive,
+      session: positive,
+      holder: holderField,
+      maxAttempts: positive,
+      retentionMs: keyTtlField,
+      maxCrashes: positive,
+      maxCrashDelayMs: crashDelayField,
+      isInnocent: boolean,
+      isReplaced: boolean,
+      serial: nonNegative,
+    }),
+  ),
+  timer: orUndefined(
+    struct<MessageTimer>({
+      key: queueNameField,
+      id: positive,
+      ttlMs: keyTtlField,
+      revision: nonNegative,
+      dueMs: nonNegative,
+    }),
+  ),
+};
+
+export const messages: Section<unknown> = section({
   tag: 21,
-  record: struct<Omit<Message, "hash">>({
-    name: queueNameField,
-    id: positive,
-    ...bodyFields,
-    state: messageStateField,
-    orderingKey: orUndefined(messageKeyField),
-    deduplication: orUndefined(deduplicationField),
-    keyRevision: positive,
-    dueRevision: positive,
-    maxAttempts: orUndefined(positive),
-    attempts: integer(0, maxStartRevision),
-    crashes: integer(0, maxStartRevision),
-    crashesInRow: integer(0, maxStartRevision),
-    crashedMs: nonNegative,
-    isLastChance: boolean,
-    reason: reasonField,
-    failedBy: listOf(positive, maxFailedWorkers, 0),
-    newSessionsFrom: nonNegative,
-    atMs: nonNegative,
-    delivery: orUndefined(
-      struct<Delivery>({
-        term: positive,
-        session: positive,
-        holder: holderField,
-        maxAttempts: positive,
-        retentionMs: keyTtlField,
-        maxCrashes: positive,
-        maxCrashDelayMs: crashDelayField,
-        isInnocent: boolean,
-        isReplaced: boolean,
-        serial: nonNegative,
-      }),
-    ),
-    timer: orUndefined(
-      struct<MessageTimer>({
-        key: queueNameField,
-        id: positive,
-        ttlMs: keyTtlField,
-        revision: nonNegative,
-        dueMs: nonNegative,
-      }),
-    ),
-  }),
+  record: struct<StoredMessage>(messageFields),
   *list(view) {
     for (const queue of view.queues.byName.values()) {
       for (const each of Object.values(queue.messages)) yield* each.values();
@@ -638,8 +645,10 @@ const machineCommands = section({
   }),
 });
 
+export type SectionTable = Readonly<Record<string, Section<unknown>>>;
+
 /** All sections by name, in the order of a snapshot. A record refers only to records of earlier sections. */
-export const sections: Readonly<Record<string, Section<unknown>>> = {
+export const sections: SectionTable = {
   version,
   store,
   etcdUrls,

@@ -1,7 +1,7 @@
 /**
  * Serializes and restores the state.
  *
- *   header      "QKV", format version (1 byte)
+ *   header      "QKV" and the byte 10
  *   frames      tag (1 byte), length (4 bytes), whole records of one section
  *   end marker  a frame with tag 0 and the record count, which lets the reader detect truncation
  *
@@ -12,10 +12,10 @@
 import { ByteReader, ByteWriter, isBytes } from "@quorate/base/pure";
 import type { StoreThresholds } from "../mvcc/thresholds.ts";
 import { createStore, type StoreState } from "../state.ts";
-import { check, malformed, type Restoration, type Section, sections } from "./sections.ts";
+import { check, malformed, type Restoration, type Section, type SectionTable, sections } from "./sections.ts";
 
-const formatVersion = 10;
-const header = Uint8Array.of(0x51, 0x4b, 0x56, formatVersion);
+/** The header never changes. A later cluster version adds sections and fields instead. */
+const header = Uint8Array.of(0x51, 0x4b, 0x56, 10);
 const endTag = 0;
 /** The section tag (1 byte) and the body length (4 bytes, big-endian). */
 const frameHeaderBytes = 5;
@@ -76,10 +76,14 @@ export interface ContentRestoration {
   finish(): StoreState;
 }
 
-export function restoreContent(supportedVersion?: number, thresholds?: StoreThresholds): ContentRestoration {
+export function restoreContent(
+  supportedVersion?: number,
+  thresholds?: StoreThresholds,
+  table: SectionTable = sections,
+): ContentRestoration {
   const state = createStore(supportedVersion, thresholds);
   const queue = new ByteQueue();
-  const readFrame = frameReader(state);
+  const readFrame = frameReader(state, Object.values(table));
   let stage: "heading" | "frames" | "ended" | "broken" = "heading";
 
   const take = (): boolean => {
@@ -87,7 +91,10 @@ export function restoreContent(supportedVersion?: number, thresholds?: StoreThre
     if (stage === "heading") {
       const found = queue.take(header.length);
       if (found === undefined) return false;
-      checkHeader(found);
+      check(
+        found.every((byte, at) => byte === header[at]),
+        "the header is invalid",
+      );
       stage = "frames";
       return true;
     }
@@ -116,17 +123,6 @@ export function restoreContent(supportedVersion?: number, thresholds?: StoreThre
   };
 }
 
-function checkHeader(found: Uint8Array): void {
-  check(
-    found.every((byte, at) => byte === header[at] || at === 3),
-    "the header is invalid",
-  );
-  check(
-    found[3] === formatVersion,
-    `it has format ${found[3]}, but this release reads format ${formatVersion}`,
-  );
-}
-
 interface Frame {
   readonly tag: number;
   readonly body: ByteReader;
@@ -146,8 +142,7 @@ function takeFrame(queue: ByteQueue): Frame | undefined {
  * Returns a function that restores each frame into `state`. The sections must arrive in the order of the table, because
  * the checks of a section rely on the earlier sections being complete and final.
  */
-function frameReader(state: StoreState): (frame: Frame) => void {
-  const table = Object.values(sections);
+function frameReader(state: StoreState, table: readonly Section<unknown>[]): (frame: Frame) => void {
   let current = -1;
   let restoration: Restoration<unknown> | undefined;
   let records = 0;

@@ -1,6 +1,6 @@
 /**
  * Raises the cluster version. Earlier releases can then no longer read the data, so the leader does this only if an
- * operator asks for it, or if a client sends a command that needs it.
+ * operator asks for it, or if a client sends a command that needs it. For a new cluster, see `LeaderTerm`.
  *
  * Every member must be connected, and must have reported the version in its hello. A member that is down may be in the
  * middle of a rollback. The leader then stops accepting older peers and proposes `raiseVersion`, which has no effect if
@@ -8,7 +8,7 @@
  */
 
 import { type Logger, QuorateError, release } from "@quorate/base";
-import type { CommandResult } from "@quorate/protocol";
+import type { Command, CommandResult } from "@quorate/protocol";
 import { membersOf, nodeIdOf, type RaftNode } from "@quorate/raft";
 import type { MachineHost } from "../stateMachine.ts";
 import { proposeOwn, type TermScope } from "./termScope.ts";
@@ -17,6 +17,10 @@ export interface UpgradePorts {
   readonly node: Pick<RaftNode<CommandResult>, "member" | "propose" | "status">;
   readonly host: Pick<MachineHost, "store" | "requireVersion">;
   readonly logger: Logger;
+}
+
+export function raiseTo(version: number, { leaderTerm }: TermScope): Command {
+  return { kind: "raiseVersion", leaderTerm, version, release };
 }
 
 export class ClusterUpgrade {
@@ -76,11 +80,9 @@ export class ClusterUpgrade {
 
   async #propose(version: number): Promise<void> {
     const { host, logger } = this.#ports;
-    const { leaderTerm } = this.#scope;
-    const command = { kind: "raiseVersion", leaderTerm, version, release } as const;
     host.requireVersion(version);
     this.#isProposing = true;
-    const outcome = await proposeOwn(this.#ports, command);
+    const outcome = await proposeOwn(this.#ports, raiseTo(version, this.#scope));
     // After the end of this term, the requirement may be that of a later term.
     if (outcome === "none" && !this.#scope.ended) host.requireVersion(1);
     if (outcome === "applied" && host.store.version >= version) {
