@@ -1,5 +1,5 @@
 /** Records the fixtures of the current cluster version, before its first release. */
-import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type AppliedEntry, applyEntry, createStore, finish } from "@quorate/kv/machine";
@@ -17,27 +17,22 @@ import { commandExamples } from "./examples.ts";
 import {
   bytesOf,
   type FrozenLog,
-  frozenFolder,
   grammarOf,
   hexOf,
   linesOf,
   outcomeOf,
   recordFiles,
+  removeLockFiles,
   replicatedLimits,
   snapshotOf,
 } from "./frozen.ts";
 
 type Log = readonly AppliedEntry[];
 
-export async function freezeVersion(): Promise<void> {
-  const folder = join(frozenFolder, String(latestClusterVersion));
-  if (existsSync(folder)) {
-    throw new Error(
-      `Version ${latestClusterVersion} is frozen. If it was never released, delete ${folder} first.`,
-    );
-  }
-  mkdirSync(folder, { recursive: true });
-  for (const file of recordFiles) cpSync(join(frozenFolder, "../testdata", file), join(folder, file));
+export const version = String(latestClusterVersion);
+
+export async function freezeVersion(folder: string): Promise<void> {
+  for (const file of recordFiles) cpSync(join(import.meta.dirname, "testdata", file), join(folder, file));
   const expected = {
     ...(await freezeApplication(folder)),
     machine: {
@@ -71,9 +66,7 @@ async function freezeApplication(folder: string): Promise<object> {
   const data = await readData(reader);
   await saveStoreSnapshot(await reader.snapshot(), join(folder, "backup"));
   await reader.close();
-  for (const name of [".lifelines", ".quorate-lock", "log/LOCK", "log/LOG", "log/LOG.old"]) {
-    rmSync(join(directory, name), { force: true, recursive: true });
-  }
+  removeLockFiles(directory);
   return { records, data };
 }
 

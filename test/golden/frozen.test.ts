@@ -15,10 +15,10 @@ import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/fra
 import { within } from "../harness/real/waiting.ts";
 import { copyOf, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { everyKind, readData, startApplication, textOf, writeData } from "./application.ts";
+import { frozenFolder } from "./checksums.ts";
 import {
   bytesOf,
   type FrozenLog,
-  frozenFolder,
   grammarOf,
   hexOf,
   linesOf,
@@ -32,7 +32,7 @@ const advice =
   "A released version must not change, so do not edit its fixtures. Increment latestClusterVersion, and make the change " +
   'depend on it with `since` or `state.version`. See "Adding a cluster version" in CONTRIBUTING.md.';
 
-const versions = readdirSync(frozenFolder).map(Number);
+const versions = readdirSync(frozenFolder).map(Number).filter(Number.isInteger);
 
 /** Like `it`, but adds the advice to any failure, including an exception. */
 function frozen(title: string, test: () => unknown): void {

@@ -1,5 +1,5 @@
 /** What the frozen fixtures record. `pnpm freeze` writes it, and `frozen.test.ts` compares it. */
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { ByteWriter, toBytes } from "@quorate/base/pure";
@@ -14,8 +14,6 @@ import {
 import * as protocol from "@quorate/protocol";
 import { comparableResult, sections } from "../../packages/kv/src/machine/snapshot/sections.ts";
 import { filesBelow, root } from "../tidy/repoFiles.ts";
-
-export const frozenFolder: string = join(root, "test/golden/frozen");
 
 /** The files of `testdata` that are copied. Each has one record per line. */
 export const recordFiles = [
@@ -41,6 +39,13 @@ export const linesOf = (...path: string[]): string[] =>
   readFileSync(join(...path), "utf8")
     .trim()
     .split("\n");
+
+/** Removes the files of a data directory that only describe the process that wrote it. */
+export function removeLockFiles(directory: string): void {
+  for (const name of [".lifelines", ".quorate-lock", "lock", "log/LOCK", "log/LOG", "log/LOG.old"]) {
+    rmSync(join(directory, name), { force: true, recursive: true });
+  }
+}
 
 /** Applies an entry, and returns its results, and a checksum of the digest and the state. */
 export function outcomeOf(state: StoreState, entry: AppliedEntry): [results: string, digest: number] {

@@ -5,8 +5,10 @@ import { diagnostics, within } from "./waiting.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
 
-/** The built command, as an installed package would run it. */
-export const quorateCommand: string = join(root, "packages", "quorate", "bin", "quorate.js");
+/** The built command of a checkout, as an installed package would run it. */
+export const commandIn = (checkout = root): string =>
+  join(checkout, "packages", "quorate", "bin", "quorate.js");
+export const quorateCommand: string = commandIn();
 
 export interface CommandResult {
   readonly code: number;
