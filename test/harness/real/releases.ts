@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { promisify } from "node:util";
 import { release } from "@quorate/base";
 import { latestClusterVersion } from "@quorate/protocol";
@@ -165,13 +165,7 @@ function releaseIn(folder: string): Release {
   return { bin: join(folder, "dist/bin.js"), connect: createRequire(import.meta.url)(folder).connect };
 }
 
-/** Installs the tarball that `QUORATE_TEST_PREVIOUS` names. Otherwise returns the build of this checkout. */
-export async function previousRelease(directory: string): Promise<Release> {
-  const tarball = process.env.QUORATE_TEST_PREVIOUS;
-  if (tarball === undefined) return releaseIn(join(root, "packages/quorate/dist/package"));
-  await run("npm", ["install", "--prefix", directory, resolve(tarball)]);
-  return releaseIn(join(directory, "node_modules/quorate"));
-}
+export const thisRelease = (): Release => releaseIn(join(root, "packages/quorate/dist/package"));
 
 /** Returns the new text of each file in `packages` that the next release changes. Throws if an edit does not apply. */
 export function patchedSources(): ReadonlyMap<string, string> {

@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { type Exit, quorateCommand } from "./nodeProcess.ts";
+import { commandIn, type Exit } from "./nodeProcess.ts";
 import { until, within } from "./waiting.ts";
 
 export interface SupervisorEvent {
@@ -26,8 +26,8 @@ export class SupervisorProcess implements AsyncDisposable {
   #errors = "";
   #isOver = false;
 
-  constructor(options: readonly string[]) {
-    const args = [quorateCommand, "cluster", "--json", ...options];
+  constructor(options: readonly string[], checkout?: string) {
+    const args = [commandIn(checkout), "cluster", "--json", ...options];
     this.#child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"], detached: true });
     let rest = "";
     this.#child.stdout?.setEncoding("utf8").on("data", (text: string) => {

@@ -1,14 +1,10 @@
-/**
- * Upgrades a real cluster to a next release and rolls it back, under the load of old and new clients. To start from an
- * earlier release instead of this checkout, set `QUORATE_TEST_PREVIOUS` to the path of its tarball.
- */
+/** Upgrades a real cluster from this checkout to a next release and rolls it back, under old and new clients. */
 
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Network } from "@quorate/base";
-import { defaultThresholds } from "@quorate/kv/machine";
 import { websocketNetwork } from "@quorate/transport";
 import type { Cluster } from "quorate";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
@@ -21,11 +17,12 @@ import {
   type NextCluster,
   nextRelease,
   nextVersion,
-  previousRelease,
   type Release,
   rewordedText,
   run,
+  thisRelease,
 } from "../../harness/real/releases.ts";
+import { expectSameDigests, httpGet, untilNewSnapshots, untilReady } from "../../harness/real/rolling.ts";
 import { until } from "../../harness/real/waiting.ts";
 import { fingerprint } from "../../harness/temporaryDirectory.ts";
 import { closeAll, server } from "../../transport/tcp.ts";
@@ -34,11 +31,10 @@ import { closeAll, server } from "../../transport/tcp.ts";
 const pending = { code: "UPGRADE_PENDING" };
 
 const builds = mkdtempSync(join(tmpdir(), "quorate-releases-"));
-let previous: Release;
+const previous = thisRelease();
 let next: Release;
 
 beforeAll(async () => {
-  previous = await previousRelease(join(builds, "previous"));
   next = await buildNextRelease(join(builds, "next"));
 }, 600_000);
 
@@ -48,10 +44,6 @@ function start(node: NodeProcess, { bin }: Release): void {
   node.start({ wrap: (args) => args.with(1, bin), environment: { QUORATE_SNAPSHOTS_EVERY_ENTRIES: "200" } });
 }
 
-const httpGet = (node: NodeProcess, path: string): Promise<Response> =>
-  fetch(node.spec.listen.replace("ws", "http") + path);
-const untilReady = (node: NodeProcess) =>
-  until(`${node.id} is ready`, async () => (await httpGet(node, "/readyz")).ok);
 const quorate = ({ bin }: Release, ...args: string[]): Promise<string> =>
   run(process.execPath, [bin, ...args]);
 
@@ -61,18 +53,6 @@ async function deploy(nodes: readonly NodeProcess[], release: Release): Promise<
     start(node, release);
     await untilReady(node);
   }
-}
-
-async function untilNewSnapshots({ nodes }: RealCluster): Promise<void> {
-  const files = () =>
-    nodes.map(({ spec }) =>
-      readdirSync(spec.dataDir, { recursive: true }).filter((name) =>
-        /^snapshots.(?!.*partial)/.test(String(name)),
-      ),
-    );
-  const before = files();
-  const isNew = () => files().every((names, at) => names.some((name) => !before[at]?.includes(name)));
-  await until("every node has taken a snapshot", isNew, { withinMs: 120_000 });
 }
 
 /** Holds a lock, and writes under it. No call may fail. The result stops the load and checks every write. */
@@ -100,19 +80,6 @@ async function startLoad(client: Cluster, name: string): Promise<() => Promise<v
     expect((await client.lease.get(name))?.term).toBe(fence.term);
     fence.check();
   };
-}
-
-/** Waits for a corruption check, in which each node compares its digest with that of the leader. */
-async function expectSameDigests(cluster: RealCluster): Promise<void> {
-  const applied = async () => Math.min(...(await cluster.views()).map(({ appliedIndex }) => appliedIndex));
-  const { checkIntervalEntries } = defaultThresholds;
-  const checkedAt = Math.ceil(((await applied()) + 100) / checkIntervalEntries) * checkIntervalEntries;
-  await until("the digests are compared", async () => (await applied()) > checkedAt + 100, {
-    withinMs: 180_000,
-  });
-  expect((await cluster.views()).flatMap(({ warnings }) => warnings.map(({ code }) => code))).not.toContain(
-    "STATE_DIVERGED",
-  );
 }
 
 it("rolls forward, back and forward again, until something new is used", { timeout: 900_000 }, async () => {
