@@ -121,9 +121,11 @@ async function finishRuns(cluster: Cluster, name: string, count: number): Promis
 
 async function resumeRuns(cluster: Cluster, { runs }: Facts): Promise<void> {
   const retrying = cluster.schedule("retrying", never, describeRun, options);
-  const report = cluster.namespace("tenant/").schedule("report");
+  const report = cluster.namespace("tenant/").schedule("report", never, describeRun, { historyLimit: 1 });
   expect(await report.info()).toMatchObject({ isPaused: true, cron: never });
   expect(await report.history()).toMatchObject([{ status: "completed", result: { pages: "\u00bd" } }]);
+  const next = await report.trigger({ wait: true });
+  expect(await report.history(), "the next record replaces the old one").toEqual([next]);
   expect(await cluster.schedule("crashing").info()).toMatchObject({ active: [{ attempts: 1, crashes: 5 }] });
   expect(await finishRuns(cluster, "billing", 2)).toMatchObject([
     { id: runs.active, status: "completed", crashes: 1, result: { attempt: 1, found: { customer: 60 } } },
@@ -137,6 +139,7 @@ async function resumeRuns(cluster: Cluster, { runs }: Facts): Promise<void> {
     runner: expect.any(String),
     active: [{ id: runs.retried, failures: 1, isRunning: false }],
   });
+  await Promise.all([retrying.close(), report.close()]);
 }
 
 async function resume(dataDir: string, facts: Facts): Promise<void> {
