@@ -39,6 +39,12 @@ describe.each([19, 20])("a directory of the store in format %i", (format) => {
 
   it("is refused with the steps that convert it", () => expectRefused(copyOf(stored), steps));
 
+  it("is refused in the same way without its superblock", async () => {
+    const directory = copyOf(stored);
+    rmSync(join(directory, "superblock"));
+    await expect(open(directory)).rejects.toMatchObject(refusal(steps));
+  });
+
   it("is not rebuilt from its snapshots if its state records are lost", async () => {
     const directory = copyOf(stored);
     for (const name of ["superblock", "log"]) rmSync(join(directory, name), { recursive: true });
