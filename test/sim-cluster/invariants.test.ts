@@ -21,7 +21,7 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
       {
         start: () => {},
         greet: async () => false,
-        challenge: async () => {},
+        challenge: async () => undefined,
         brokenLinks: () => [],
         setPeers: () => {},
         send: () => {},
@@ -77,7 +77,7 @@ describe("a rejected append", () => {
           {
             start: () => {},
             greet: async () => false,
-            challenge: async () => {},
+            challenge: async () => undefined,
             brokenLinks: () => [],
             setPeers: () => {},
             send: () => {},

@@ -2,10 +2,10 @@
 import { renameSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { commandIn } from "../harness/real/nodeProcess.ts";
+import { commandIn, type NodeProcess } from "../harness/real/nodeProcess.ts";
 import { checkoutOf, commandOf, missingHistory } from "../harness/real/pastBuilds.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";
-import { untilReady } from "../harness/real/rolling.ts";
+import { httpGet, untilReady } from "../harness/real/rolling.ts";
 import { until } from "../harness/real/waiting.ts";
 import { root } from "../tidy/repoFiles.ts";
 
@@ -21,7 +21,8 @@ it.for(["format-19", "format-20"])(
     const first = cluster.node("a");
     const oldCommand = (...args: string[]) =>
       commandOf(old, ...args, "--endpoints", cluster.endpoints.join());
-    for (const node of nodes) node.start({ wrap: (args) => args.with(1, commandIn(old)) });
+    const startOld = (node: NodeProcess) => node.start({ wrap: (args) => args.with(1, commandIn(old)) });
+    for (const node of nodes) startOld(node);
     await Promise.all(nodes.map(untilReady));
     await oldCommand("user", "add", "app");
     await first.stop();
@@ -50,8 +51,19 @@ it.for(["format-19", "format-20"])(
     logs.sort((one, other) => other.verifiedTerm - one.verifiedTerm || other.verifiedTo - one.verifiedTo);
     await follow(old, save, logs[0]!.directory);
     await follow(root, restore);
+    const moreArguments = ["--no-bootstrap"];
+    const forgotten = await cluster.extraNode("b", {
+      ...nodes[1]!.spec,
+      dataDir: `${nodes[1]!.spec.dataDir}-old`,
+    });
+    startOld(forgotten);
+    await until("an old node listens", () => httpGet(forgotten, "/readyz"));
+    first.start({ moreArguments });
+    expect((await first.ended()).code).not.toBe(0);
+    expect(first.log).toContain("Stop all old nodes");
+    await forgotten.kill();
     for (const node of nodes) {
-      node.start();
+      node.start({ moreArguments });
       await untilReady(node);
     }
 

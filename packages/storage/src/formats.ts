@@ -34,13 +34,15 @@ export function assertDirectoryFormat(format: number, isApplication: boolean): v
   throw new QuorateError(
     "WRONG_DIRECTORY",
     `A build before 0.1.0 wrote this data directory (format ${format}). Nothing was changed. To convert the data:\n` +
-      "  1. Stop all nodes, and move their data directories aside.\n" +
-      "  2. With the old build, run `quorate doctor OLD_DIR` for each node. Choose the log that ends in the highest " +
-      "term, and then at the highest entry.\n" +
+      "  1. Stop all nodes, not one at a time. Move their data directories aside, and keep the old build installed.\n" +
+      "  2. With the old build, run `quorate doctor OLD_DIR` for each node, and compare the lines that start with " +
+      '"log:". Choose the highest term, and among those the highest entry.\n' +
       "  3. With the old build, run `quorate snapshot save FILE --data-dir OLD_DIR` for that node.\n" +
       "  4. With this release, run `quorate snapshot restore FILE --data-dir DIR --id ID --listen ADDRESS` for one " +
-      "node only.\n" +
-      "  5. Start that node, and then the others with empty data directories.",
+      "node only, with its usual directory, id and address.\n" +
+      '  5. Adapt your code to the "Upgrading" lists in the changelog, from 0.1.0 on. Some changes cause no error.\n' +
+      "  6. Start that node, and then the others with empty directories. Give each `--no-bootstrap`, or " +
+      "`bootstrap: false`, so that a wrong path cannot create an empty cluster.",
   );
 }
 

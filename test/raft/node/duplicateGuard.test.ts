@@ -1,5 +1,5 @@
 /** Clusters that were restored from one backup, and that meet. They run in virtual time. */
-import { type Network, successorId } from "@quorate/base";
+import { type Listener, type Network, successorId } from "@quorate/base";
 import { type LogStore, memberId, type NodeId, type RaftNode, startNode, votersOnly } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { createTransport, memoryNetwork } from "@quorate/transport/links";
@@ -85,6 +85,15 @@ class Hosts {
     await this.clock.pass(2_000);
   }
 
+  /** Listens as a node whose release shares no wire protocol with this one. */
+  startIncompatible(id: string): Promise<Listener> {
+    return this.#network.listen(addressOf(id), () => ({
+      kind: "refuse",
+      code: "VERSION",
+      reason: "Mismatch.",
+    }));
+  }
+
   async write(id: string, count: number): Promise<void> {
     this.#nodes.get(id)!.markUsed();
     for (let at = 0; at < count; at += 1) await this.#nodes.get(id)!.propose(Uint8Array.of(at));
@@ -125,6 +134,20 @@ async function restoredOn(ids: string): Promise<Hosts> {
 }
 
 const advice = { code: "WRONG_DIRECTORY", message: expect.stringMatching(/one node only.*empty directory/) };
+
+it("a restored node does not start beside a peer without a common protocol, unless it has served", async () => {
+  const hosts = await restoredOn("a");
+  const old = await hosts.startIncompatible("b");
+  await hosts.start("a");
+  expect([...hosts.leaders]).toEqual([]);
+  expect(hosts.errors.get("a")).toMatchObject({ code: "PROTOCOL_MISMATCH" });
+  await old.close();
+  await hosts.start("a");
+  await hosts.write("a", 1);
+  await hosts.startIncompatible("b");
+  await hosts.clock.pass(3_000);
+  expect(hosts.ready).toBe("a");
+});
 
 describe("Of several nodes that were restored from one backup", () => {
   it("only the one that started first ever leads, and the others say what to do", async () => {

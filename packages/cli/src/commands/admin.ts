@@ -229,7 +229,7 @@ export async function runTransfer(positionals: readonly string[], options: Parse
 export async function runUpgrade(options: ParsedOptions): Promise<number> {
   const version = await withCluster(connectionOptions(options), (cluster) => cluster.upgrade());
   process.stdout.write(
-    `${options.json ? JSON.stringify({ version }) : `The cluster is at version ${version}.`}\n`,
+    `${options.json ? JSON.stringify({ version }) : `The cluster is at version ${version}, the newest that its members support.`}\n`,
   );
   return exitCodes.done;
 }

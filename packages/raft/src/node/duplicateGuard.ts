@@ -68,12 +68,23 @@ export class DuplicateGuard {
 
   /** Calls `next` unless the node stops. The call comes at once if there is nobody to challenge. */
   challengeAll(next: () => void): void {
-    const { addresses, transport, failed } = this.#ports;
+    const { addresses, failed } = this.#ports;
     if (this.#mustChallenge) {
-      Promise.all(addresses.map((address) => transport.challenge(address)))
+      Promise.all(addresses.map((address) => this.#challenge(address)))
         .then(() => this.#isStopped || next())
         .catch(failed);
     } else if (!this.#isStopped) next();
+  }
+
+  /** A node without a common protocol cannot name its cluster, and would not notice this one either. */
+  async #challenge(address: string): Promise<void> {
+    const refusal = await this.#ports.transport.challenge(address);
+    if (refusal?.code !== "VERSION" || !this.#isUnused || this.#isStopped) return;
+    this.stop();
+    this.#stopReason =
+      `The node at ${address} shares no wire protocol with this one, and may still run the cluster that this data ` +
+      "came from. Both clusters would grant the same locks. Stop all old nodes, and then start this node again.";
+    throw new QuorateError("PROTOCOL_MISMATCH", this.#stopReason);
   }
 
   /** The node may have become the only member. */

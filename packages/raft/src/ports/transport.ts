@@ -118,8 +118,11 @@ export interface Transport {
    * hello and responded. Never rejects.
    */
   greet(target: PeerTarget): Promise<boolean>;
-  /** Exchanges hellos with whichever node is at `address`. Resolves even if there is none. See `DuplicateGuard`. */
-  challenge(address: string): Promise<void>;
+  /**
+   * Exchanges hellos with whichever node is at `address`, and resolves with its refusal, if any. Resolves even if there
+   * is no node. See `DuplicateGuard`.
+   */
+  challenge(address: string): Promise<Refusal | undefined>;
   brokenLinks(): readonly BrokenLink[];
   /**
    * Sends one frame. Drops the frame if the peer is disconnected or the buffer is full. This is safe, because Raft

@@ -146,13 +146,17 @@ class Links implements PeerTransport {
     );
   }
 
-  async challenge(address: string): Promise<void> {
-    if (this.#context === undefined || this.#isClosing) return;
+  async challenge(address: string): Promise<Refusal | undefined> {
+    if (this.#context === undefined || this.#isClosing) return undefined;
     const { handlers } = this.#context;
-    // The other node is often absent or not yet started. Once it is a member, the link to it reports why.
-    const answer = await this.#dialOnce(this.#context, address, { challenge: "1" }).catch(() => undefined);
-    const peer = answer && readPeerHello(answer);
+    const [answer] = await Promise.allSettled([this.#dialOnce(this.#context, address, { challenge: "1" })]);
+    if (answer.status === "rejected") {
+      // The other node is often absent or not yet started. Once it is a member, the link to it reports why.
+      return answer.reason instanceof ConnectionRefusedError ? answer.reason.refusal : undefined;
+    }
+    const peer = readPeerHello(answer.value);
     if (typeof peer === "object") handlers.challenged(peer);
+    return undefined;
   }
 
   /** Exchanges hellos over a new connection, and closes it. */
