@@ -59,13 +59,20 @@ describe("a new cluster", () => {
     }),
   );
 
-  it("starts at that version even if all nodes crash before the first election, and one stays down", () =>
+  it("starts at that version even if all nodes crash before the first election, and refuses an old release", () =>
     upgrade(8, async (fleet) => {
       await fleet.start("123", newRelease);
       await fleet.until(() => fleet.running.every(({ raft }) => raft.status().clusterId !== undefined));
       expect(fleet.running.map(({ raft }) => raft.status().lastIndex)).toEqual([0, 0, 0]);
       fleet.kill("123");
-      await fleet.start("23", newRelease);
+      await fleet.start("2", newRelease);
+      expect((await fleet.client.status()).version).toBe(nextVersion);
+      await fleet.start("1", oldRelease);
+      await fleet.until(() =>
+        /supports only cluster version 1/.test(fleet.node("n1").raft.status().warnings.map(toMessage).join()),
+      );
+      await fleet.stop("1");
+      await fleet.start("3", newRelease);
       expect(await fleet.client.skipGracePeriod()).toBe(false);
       await fleet.settled();
       expect(fleet.versions).toEqual([nextVersion, nextVersion]);

@@ -1,4 +1,4 @@
-/** The data that this release refuses. test/golden/work has the data that it opens. */
+/** The data that a release refuses. test/golden/work has the data that it opens. */
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { systemRandom } from "@quorate/base";
@@ -8,6 +8,7 @@ import { inspectDirectory, inspectSnapshotFile, openDirectory } from "@quorate/s
 import { describe, expect, it } from "vitest";
 import { frozenFolder } from "../golden/checksums.ts";
 import { copyOf, fingerprint, temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { bootstrapRecordOf } from "./builders.ts";
 
 const open = (directory: string) =>
   openDirectory(directory, { nodeId: "a" as NodeId, random: systemRandom() });
@@ -63,4 +64,14 @@ it('opens a directory in which the application keeps a file named "witness"', as
   writeFileSync(join(directory, "witness"), "a note");
   expect(await inspectDirectory(directory)).toMatchObject({ startupOutcome: "voter" });
   await (await open(directory)).close();
+});
+
+it("keeps an earlier release out of a directory from the bootstrap of a later cluster version on", async () => {
+  const directory = temporaryDirectory();
+  const log = await open(directory);
+  await log.initialize({ ...bootstrapRecordOf(log.identity), firstVersion: 2 }).finally(() => log.close());
+  await expect(inspectDirectory(directory, 1)).rejects.toMatchObject({ code: "UNSUPPORTED_VERSION" });
+  const reopened = await open(directory);
+  await reopened.close();
+  expect(reopened.lifecycle).toMatchObject({ bootstrap: { firstVersion: 2 } });
 });

@@ -34,7 +34,7 @@ export function assertDirectoryFormat(format: number, isApplication: boolean): v
   throw new QuorateError(
     "WRONG_DIRECTORY",
     `A build before 0.1.0 wrote this data directory (format ${format}). Nothing was changed. To convert the data:\n` +
-      "  1. Stop all nodes, not one at a time. Move their data directories aside, and keep the old build installed.\n" +
+      "  1. Stop all nodes, not one at a time. Move their data out of the data directories, and keep the old build installed.\n" +
       "  2. With the old build, run `quorate doctor OLD_DIR` for each node, and compare the lines that start with " +
       '"log:". Choose the highest term, and among those the highest entry.\n' +
       "  3. With the old build, run `quorate snapshot save FILE --data-dir OLD_DIR` for that node.\n" +

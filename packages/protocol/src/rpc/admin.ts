@@ -125,7 +125,7 @@ export const reportedStatus = struct({
   release: idField,
   /** The newest cluster version that `release` supports. */
   supportedVersion: positive,
-  /** The cluster version, as far as the node has applied the log. */
+  /** The cluster version, as far as the node knows it from the bootstrap and the applied log. */
   version: positive,
   /** Absent until the application starts a job or closes. */
   jobs: optional(jobState),

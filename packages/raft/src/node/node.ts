@@ -230,8 +230,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   get firstVersion(): number {
-    const { lifecycle } = this.#options.log;
-    return (lifecycle.kind === "initialized" ? lifecycle.bootstrap.firstVersion : undefined) ?? 1;
+    return this.#peers.registry.firstVersion;
   }
 
   get isCurrent(): boolean {

@@ -49,7 +49,7 @@ export class PeerRegistry {
     dialsCoordinators: boolean = false,
   ) {
     this.#dialsCoordinators = dialsCoordinators;
-    this.#requiredVersion = requiredVersion;
+    this.#requiredVersion = () => Math.max(requiredVersion(), this.firstVersion);
     this.#log = log;
     this.#self = self;
     this.#configured = configured;
@@ -102,6 +102,12 @@ export class PeerRegistry {
       this.#members.some(({ id }) => nodeIdOf(id) === node) ||
       this.#configured.some(({ nodeId }) => nodeId === node)
     );
+  }
+
+  /** See `RaftNode.firstVersion`. */
+  get firstVersion(): number {
+    const { lifecycle } = this.#log;
+    return (lifecycle.kind === "initialized" ? lifecycle.bootstrap.firstVersion : undefined) ?? 1;
   }
 
   get #configuration(): Configuration | undefined {
