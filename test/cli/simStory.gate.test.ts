@@ -58,7 +58,7 @@ async function tell(options: SimulationOptions | ReplayOptions) {
 
 it("tells every fault, healing, election, holder and call of a random run, on one screen", async () => {
   const { lines, recording, rows, schedule, story, trace } = await tell({
-    seed: 7,
+    seed: 8,
     nodes: 5,
     profile: "partitions",
   });
