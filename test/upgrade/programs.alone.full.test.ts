@@ -28,12 +28,13 @@ const steps: Readonly<Record<string, Step>> = {
   "docs/guide/testing/simulation.md:48": seeds,
 };
 
-/** The blocks that print other times and ids as plain integers: remaining milliseconds, process ids or log indexes. */
+/** The blocks that print times, terms and ids as small integers, such as milliseconds, elections or log indexes. */
 const withVaryingIntegers = [
   "README.md:53",
   "docs/guide/getting-started.md:24",
   "docs/guide/operating/backups.md:6",
   "docs/guide/operating/health.md:5",
+  "docs/guide/operating/monitoring.md:5",
   "docs/guide/recipes/schedule.md:6",
   "docs/guide/store/expiring-keys.md:5",
 ];
