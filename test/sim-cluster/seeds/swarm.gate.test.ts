@@ -19,7 +19,6 @@ it("checks liveness and convergence in at least 95% of the seeds", further, () =
 /** The commands that no seed applies, and why. */
 const unsimulated: Partial<Record<CommandKind, string>> = {
   expireSession: "Only a restore applies it, outside the log.",
-  raiseVersion: "There is only one version. node/rollingUpgrade.test.ts simulates a second one.",
   skipGracePeriod: "It gives up the exclusion that the runs check after a restore.",
 };
 
