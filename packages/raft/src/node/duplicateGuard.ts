@@ -4,7 +4,8 @@
  *
  * The only member of a cluster therefore exchanges hellos with the other nodes that it is configured with: before it
  * serves, and then periodically. It stops for good only while it is unused, because no client depends on it yet.
- * Every other node keeps serving, and raises an alarm. An unrelated cluster stops no node.
+ * Every other node keeps serving, and raises an alarm. An unrelated cluster stops no node. A peer without a common wire
+ * protocol cannot name its cluster, so it stops an unused node too.
  *
  * Two nodes cannot both stop, because a precedence only rises, and each node compares its current value with an earlier
  * value of the other.

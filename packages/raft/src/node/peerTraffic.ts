@@ -104,9 +104,7 @@ export class PeerTraffic<Result> {
       standing: () => ports.standing.state,
       isMember: (member) => this.registry.isMember(member),
       supportedVersionOf: (member) =>
-        (member === options.self
-          ? options.machine.versions?.known
-          : this.registry.supportedVersionOf(member)) ?? 1,
+        member === options.self ? this.#supportedVersion : (this.registry.supportedVersionOf(member) ?? 1),
       send: (to, message) => options.transport.send(to, [message]),
       initialized: ports.initialized,
       warn: (message, peer) => ports.warnings.refusedBy(peer, notice("BOOTSTRAP_REJECTED", message)),
@@ -181,10 +179,14 @@ export class PeerTraffic<Result> {
     features?.observe(() => clock.defer(() => this.#guard(changed)));
   }
 
+  get #supportedVersion(): number {
+    return this.#options.machine.versions?.known ?? 1;
+  }
+
   #transportHandlers(): TransportHandlers {
     const { self: member, log, address, resolved, isVolatile } = this.#options;
     const { priority, heartbeatMs } = resolved;
-    const supportedVersion = this.#options.machine.versions?.known ?? 1;
+    const supportedVersion = this.#supportedVersion;
     return {
       hello: () => {
         const { lifecycle } = log;

@@ -1,6 +1,7 @@
 /**
  * The table of peer messages. Each message is encoded as an array: the position of its kind in the table, followed by
- * the fields. Add new kinds only at the end. A change to a message's fields requires a new protocol version.
+ * the fields. Add new kinds only at the end. A change to a message's fields requires a new protocol version,
+ * unless `since()` marks it as the addition of a cluster version.
  */
 import {
   boolean,
