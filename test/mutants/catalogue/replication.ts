@@ -184,7 +184,7 @@ export const replication: readonly Mutant[] = [
     name: "a client polls a node whose response is 100 ms late",
     source: "an earlier version of this project",
     file: "packages/client/src/rpc/connection.ts",
-    killedBy: "test/client/slowLeader.gate.test.ts",
+    killedBy: "test/client/slowLeader.full.test.ts",
     find: "this.#due += due;",
     replace: `this.#due += due;
       const poll = (): void => {
@@ -200,7 +200,7 @@ export const replication: readonly Mutant[] = [
     name: "a node sends nothing while a request takes long, so that its clients reconnect",
     source: "slow is not dead",
     file: "packages/kv/src/server/connections/clientConnection.ts",
-    killedBy: "test/client/slowLeader.gate.test.ts",
+    killedBy: "test/client/slowLeader.full.test.ts",
     find: "const maxSilenceMs = 300;",
     replace: "const maxSilenceMs = Infinity;",
     search: freeProcessor,

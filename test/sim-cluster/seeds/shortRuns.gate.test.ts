@@ -32,7 +32,7 @@ async function shortRun(seed: number): Promise<SimulationResult> {
 describe("the raft layer under every fault", () => {
   const coverage = new Coverage(shortRun);
 
-  itWithSeeds("has no violation", { count: 300 }, coverage.run);
+  itWithSeeds("has no violation", { count: 300, inGate: 30 }, coverage.run);
 
   itWithSeeds("has no violation with limits of a few bytes", { count: 30, inGate: 6 }, (seed) => {
     const random = createRandom(seed, "limits");

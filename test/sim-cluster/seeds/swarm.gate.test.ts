@@ -8,7 +8,7 @@ import { Coverage, swarmRun } from "../../harness/simulated/seedRuns.ts";
 const coverage = new Coverage(swarmRun);
 const further = { tags: [fullTag], timeout: 1_800_000 };
 
-itWithSeeds("five nodes have no violation", { count: 200, inGate: 12 }, coverage.run);
+itWithSeeds("five nodes have no violation", { count: 200, inGate: 4 }, coverage.run);
 
 it("checks liveness and convergence in at least 95% of the seeds", further, () => {
   for (const probe of ["checked liveness", "checked convergence"]) {
