@@ -1,4 +1,13 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { QuorateError } from "@quorate/base";
@@ -176,6 +185,31 @@ describe("fileTermStore", () => {
     await store.write(Number.MAX_SAFE_INTEGER);
     expect(await fileTermStore(join(folder, "term")).read()).toBe(Number.MAX_SAFE_INTEGER);
     expect(readdirSync(folder)).toEqual(["term"]);
+  });
+
+  it("follows a chain of relative links, even before the file exists", async () => {
+    mkdirSync(join(folder, "releases", "1"), { recursive: true });
+    symlinkSync("releases/1", join(folder, "current"));
+    symlinkSync("../shared", join(folder, "current", "term"));
+    symlinkSync(join(folder, "term"), join(folder, "releases", "shared"));
+    for (const term of [41, 57]) {
+      await fileTermStore(join(folder, "current", "term")).write(term);
+      expect(await fileTermStore(join(folder, "term")).read()).toBe(term);
+    }
+  });
+
+  it("rejects a cycle of links", async () => {
+    symlinkSync("term", join(folder, "term"));
+    await expect(fileTermStore(join(folder, "term")).write(7)).rejects.toMatchObject({
+      code: "STORAGE_FAILED",
+    });
+  });
+
+  it("keeps the term under all names of a file with hard links", async () => {
+    await fileTermStore(join(folder, "term")).write(9);
+    linkSync(join(folder, "term"), join(folder, "other"));
+    await fileTermStore(join(folder, "other")).write(57);
+    expect(await fileTermStore(join(folder, "term")).read()).toBe(57);
   });
 
   it("rejects a truncated or corrupt file instead of reading 0", async () => {

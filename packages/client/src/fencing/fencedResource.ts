@@ -8,8 +8,8 @@
  * A term must be durable before its first operation runs. Otherwise a restart would admit older terms again.
  */
 
-import { open, readFile, rename } from "node:fs/promises";
-import { dirname, resolve } from "node:path";
+import { open, readFile, readlink, realpath, rename, stat } from "node:fs/promises";
+import { dirname, isAbsolute, resolve, sep } from "node:path";
 import { errorCode, errorText, QuorateError, requireFunction, syncFile, Wakeup, within } from "@quorate/base";
 import {
   abortSignal,
@@ -187,7 +187,8 @@ const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
 
 /**
  * Stores the highest term in a file, which is replaced atomically and synced. The file's directory must already exist
- * and be on a local disk, and only one process may use the file.
+ * and be on a local disk, and only one process may use the file. Symbolic links are followed. A file with several hard
+ * links is overwritten in place, so that all its names keep the term.
  *
  * An I/O error or a corrupt file causes `STORAGE_FAILED`. Treating a corrupt file as term 0 would admit every old
  * term again.
@@ -197,7 +198,9 @@ export function fileTermStore(path: string): TermStore {
   const file = resolve(path);
   return {
     async read() {
-      const text = await textOf(file);
+      const text = await unlessMissing(readFile(file, "utf8")).catch((error: unknown) => {
+        throw fileFailed(file, error);
+      });
       if (text === undefined) return 0;
       const [, term, again] = content.exec(text) ?? [];
       const value = Number(term);
@@ -226,9 +229,23 @@ function fileFailed(file: string, cause: unknown): QuorateError {
   );
 }
 
-async function replaceFile(file: string, text: string): Promise<void> {
+/** Follows symbolic links, even if the file at their end does not exist yet. */
+async function targetOf(path: string): Promise<string> {
+  // `realpath` rejects a cycle of links, which limits the recursion.
+  const real = await unlessMissing(realpath(path));
+  if (real !== undefined) return real;
+  const target = await unlessMissing(readlink(path));
+  if (target === undefined) return path;
+  // `resolve` would remove a `..` together with the name before it, which may be a link.
+  return targetOf(isAbsolute(target) ? target : `${dirname(path)}${sep}${target}`);
+}
+
+async function replaceFile(path: string, text: string): Promise<void> {
+  const file = await targetOf(path);
+  const links = (await unlessMissing(stat(file)))?.nlink ?? 0;
+  if (links > 1) return writeSynced(file, "r+", text);
   const fresh = `${file}.new`;
-  await writeSynced(fresh, text);
+  await writeSynced(fresh, "w", text);
   await rename(fresh, file);
   // Sync the directory, or a power failure could undo the rename. Windows cannot do that.
   if (process.platform === "win32") return;
@@ -240,19 +257,20 @@ async function replaceFile(file: string, text: string): Promise<void> {
   }
 }
 
-async function textOf(file: string): Promise<string | undefined> {
+async function unlessMissing<Result>(operation: Promise<Result>): Promise<Result | undefined> {
   try {
-    return await readFile(file, "utf8");
+    return await operation;
   } catch (error) {
     if (errorCode(error) === "ENOENT") return undefined;
-    throw fileFailed(file, error);
+    throw error;
   }
 }
 
-async function writeSynced(file: string, text: string): Promise<void> {
-  const handle = await open(file, "w", 0o600);
+async function writeSynced(file: string, flags: "w" | "r+", text: string): Promise<void> {
+  const handle = await open(file, flags, 0o600);
   try {
     await handle.writeFile(text);
+    await handle.truncate(text.length);
     await syncFile(handle);
   } finally {
     await handle.close();
