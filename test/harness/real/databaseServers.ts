@@ -13,7 +13,9 @@ import type { OpenConnection, Row, SqlWorld } from "../../client/fencing/sqlWorl
 import { nobody, postgresqlIsMissing, postgresqlPrograms } from "./requirements.ts";
 import { until, within } from "./waiting.ts";
 
-export interface DatabaseServer extends SqlWorld, AsyncDisposable {}
+export interface DatabaseServer extends SqlWorld, AsyncDisposable {
+  readonly url: string;
+}
 
 interface Started {
   readonly child: ChildProcess;
@@ -51,7 +53,7 @@ async function firstConnection<T>(server: Started, connect: () => Promise<T>): P
 }
 
 /** The user `postgres` needs no password, and all other users need one. */
-export async function startPostgresql(): Promise<DatabaseServer & { readonly url: string }> {
+export async function startPostgresql(): Promise<DatabaseServer> {
   const bin = postgresqlPrograms();
   if (bin === undefined) throw new Error(postgresqlIsMissing);
   const folder = mkdtempSync(join(tmpdir(), "quorate-postgresql-"));
@@ -128,6 +130,7 @@ export async function startMariadb(): Promise<DatabaseServer> {
   await observer.query("CREATE DATABASE test");
   return {
     dialect: "mysql",
+    url: `mysql://root@127.0.0.1:${port}/test`,
     async connect() {
       const connection = await open("test");
       // Dropping a table that is still in use should fail quickly. The default timeout is one day.
