@@ -20,6 +20,7 @@ catalog:
   "@peculiar/x509": 3.1.0
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
+  "@types/pg-cursor": 2.7.2
   "@types/snappyjs": 0.7.1
   "@types/ws": 8.18.2
   bufferutil: 4.3.0
@@ -34,6 +35,7 @@ catalog:
   hdr-histogram-js: 3.0.1
   ioredis: 5.11.1
   knip: 6.44.2
+  kysely: 0.28.21
   level: 10.0.0
   linkedom: 0.18.15
   msgpackr: 2.1.6
@@ -43,8 +45,11 @@ catalog:
   oxc-transform: 0.158.0
   p-retry: 7.1.1
   pg: 8.23.1
+  pg-cursor: 2.22.1
+  pg-promise: 12.7.1
   pino: 10.4.0
   playwright-core: 1.65.1
+  postgres: 4.4.0
   preact: 11.3.0
   protobufjs: 7.6.6
   publint: 0.3.25

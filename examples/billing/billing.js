@@ -6,7 +6,7 @@ import { sqlFence } from "quorate/fencing/sql";
 
 const fence = sqlFence("postgresql");
 const cluster = connect({ env: process.env });
-// If the connection is lost, the process exits and is restarted.
+// If the connection is lost, the process exits at its next query, or sooner, and is restarted.
 const db = new pg.Client({
   connectionString: process.env.DATABASE_URL,
   connectionTimeoutMillis: 10_000,

@@ -39,6 +39,11 @@ export function rowFenceCases(fence: SqlFence, connection: () => OpenConnection)
     expect(await invoice()).toBe("1 by 9");
   });
 
+  it("stores the maximum term exactly", async () => {
+    expect(await update(42, 1, Number.MAX_SAFE_INTEGER)).toBe(true);
+    expect(await invoice()).toBe(`1 by ${Number.MAX_SAFE_INTEGER}`);
+  });
+
   it("returns false for a missing row", async () => {
     expect(await update(43, 1, 7)).toBe(false);
   });

@@ -18,8 +18,6 @@ export interface Server {
   readonly start: () => ServerUnderTest;
   /** Returns true if the error means that the transaction must be retried. */
   readonly isRetryable: (error: unknown) => boolean;
-  /** The database's error message for a lock timeout. */
-  readonly lockTimedOut: RegExp;
 }
 
 type Pair = [OpenConnection, OpenConnection];
@@ -32,7 +30,6 @@ export function guardCases(fence: SqlFence, server: Server): void {
   frozenHolder(fence, server);
   staleSnapshot(fence, server, pair);
   severalResources(fence, server, pair);
-  lockTimeout(fence, server, pair);
 }
 
 function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void {
@@ -133,7 +130,7 @@ function manyHolders(fence: SqlFence, { start, isRetryable }: Server): void {
 }
 
 function frozenHolder(fence: SqlFence, { start }: Server): void {
-  it("the database rolls back the transaction of a paused holder", async () => {
+  it("the database rolls back an idle transaction", async () => {
     const { world, connections } = start();
     const [frozen, next] = connections as [OpenConnection, OpenConnection];
     const extra = await world.connect();
@@ -198,21 +195,5 @@ function severalResources(fence: SqlFence, { start }: Server, pair: () => Pair):
     // The whole transaction was rolled back, so term 8 was not recorded for the invoices.
     await both(4, 7);
     expect(await ledgerTerms(connection)).toEqual([7, 7, 7]);
-  });
-}
-
-function lockTimeout(fence: SqlFence, { start, lockTimedOut }: Server, pair: () => Pair): void {
-  it("fails without writing after waiting lockTimeoutMs for another holder", async () => {
-    const [holder, other] = pair();
-    await freshTables(start().world, holder, fence.createTable);
-    const impatient = sqlFence(fence.dialect, { lockTimeoutMs: 300 });
-    await fence.transaction(holder, { resource: "billing", term: 7 }, async () => {
-      const waiting = impatient.transaction(other, { resource: "billing", term: 9 }, () =>
-        writeLedger(other, 9),
-      );
-      await expect(waiting).rejects.toThrow(lockTimedOut);
-      await writeLedger(holder, 7);
-    });
-    expect(await ledgerTerms(holder)).toEqual([7]);
   });
 }

@@ -1,5 +1,5 @@
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { hasFixedSeeds } from "../../harness/settings.ts";
 import { allOrders, play } from "./interleavings.ts";
@@ -133,6 +133,23 @@ describe("the guard row on SQLite", () => {
     );
     await mine.query("COMMIT", []);
     expect(await ledgerTerms(mine)).toEqual([1]);
+  });
+
+  it("closes a connection only if its rollback fails with the transaction still open", async () => {
+    const [mine] = connections;
+    const operation = { resource: "closing", term: 1 };
+    const end = vi.fn();
+    const ended = fence.transaction({ query: mine.query, end }, operation, () => mine.query("ROLLBACK"));
+    await expect(ended).rejects.toThrow("ended early");
+    expect(end).not.toHaveBeenCalled();
+
+    const failing = { query: mine.query, end };
+    const broken = fence.transaction(failing, operation, () => {
+      failing.query = () => Promise.reject(new Error("disk I/O error"));
+    });
+    await expect(broken).rejects.toThrow("ended early");
+    expect(end).toHaveBeenCalledOnce();
+    await mine.query("ROLLBACK");
   });
 
   it("rejects guard() outside a transaction, like the other databases", async () => {

@@ -1,7 +1,7 @@
 import { type SqlConnection, type SqlDialect, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { guardStatements, rowStatements } from "../../../packages/client/src/fencing/sql/statements.ts";
+import { rowStatements } from "../../../packages/client/src/fencing/sql/statements.ts";
 
 const dialects: readonly SqlDialect[] = ["postgresql", "mysql", "sqlite"];
 const operation = { resource: "billing", term: 7 };
@@ -80,15 +80,20 @@ describe("validation rejects", () => {
 });
 
 describe("statements", () => {
-  it("pass user values only as parameters", () => {
-    fc.assert(
-      fc.property(fc.stringMatching(/^[\x20-\x7e]{1,255}$/), fc.integer({ min: 1 }), (resource, term) => {
-        for (const dialect of dialects) {
-          const { claim, lookup } = guardStatements(dialect, "t", { resource, term });
-          expect(claim.text).toBe(guardStatements(dialect, "t", operation).claim.text);
-          expect(claim.params.slice(0, 2)).toEqual([resource, term]);
-          expect(lookup.params).toEqual([resource]);
-        }
+  it("pass user values only as parameters", async () => {
+    const textsOf = async (dialect: SqlDialect, given: typeof operation): Promise<string> => {
+      const connection = scripted({ INSERT: [{ term: given.term }], SELECT: [{ term: given.term }] });
+      await sqlFence(dialect).transaction(connection, given);
+      // The markers of MySQL have only a hash of the resource, and the digits of the term.
+      return connection.queries.join("\n").replace(/'\t[\da-f]{32}[!:~]'|':[\da-z]+'/g, "marker");
+    };
+    const operations = fc.record({
+      resource: fc.stringMatching(/^[\x20-\x7e]{1,255}$/),
+      term: fc.integer({ min: 1 }),
+    });
+    await fc.assert(
+      fc.asyncProperty(fc.constantFrom(...dialects), operations, async (dialect, given) => {
+        expect(await textsOf(dialect, given)).toBe(await textsOf(dialect, operation));
       }),
     );
   });

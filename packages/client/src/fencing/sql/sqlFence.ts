@@ -1,52 +1,46 @@
 /**
  * Runs fenced SQL over a connection. For safety, any result other than a clear success is treated as an error.
  *
- *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
- *                                       │ newer term: StaleTermError, ROLLBACK
+ *   no open transaction? ─▶ BEGIN ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
+ *                                                   │ newer term: StaleTermError, ROLLBACK
  */
 import { invalidArgument, QuorateError, requireFunction } from "@quorate/base";
 import { integer, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
 import { checkedOperation, type FencedOperation, StaleTermError } from "../term.ts";
-import {
-  beginStatements,
-  cleanupStatements,
-  guardSavepoint,
-  quotedName,
-  type SqlDialect,
-  type SqlStatement,
-  savepoint,
-  sqlDialects,
-  type Timeouts,
-  unknownDialect,
-} from "./dialects.ts";
+import type { Claim, Database } from "./database.ts";
+import { quotedName, type SqlDialect, sqlDialects, unknownDialect } from "./dialects.ts";
 import {
   affectedRows,
+  close,
+  type DatabaseError,
+  emittedError,
   execute,
+  isDatabaseError,
+  listenForErrors,
   requireConnection,
   requireQuery,
   type SqlConnection,
   termIn,
 } from "./driver.ts";
-import {
-  createTable,
-  type GuardStatements,
-  guardStatements,
-  type RowUpdate,
-  rowStatements,
-} from "./statements.ts";
+import { mysql } from "./mysql.ts";
+import { postgresql } from "./postgresql.ts";
+import { sqlite } from "./sqlite.ts";
+import { createTable, type RowUpdate, rowStatements } from "./statements.ts";
 
 export interface SqlFenceOptions {
   /** The table of guard rows, as `name` or `schema.name`. Default: `quorate_fence`. */
   readonly table?: string;
   /**
-   * How long to wait for another holder's transaction to unlock the guard row, from 1 to 3,600,000 ms. Ignored for
-   * SQLite and PGlite. Default: 5,000.
+   * How long to wait for another transaction to unlock the guard row, from 1 to 3,600,000 ms. After a third of this
+   * time, the fence ends the sessions that are in a guarded transaction on the resource with an older term, if the
+   * database user may do so. MySQL rounds each third up to seconds. The limit does not apply to your own statements.
+   * Ignored for SQLite and PGlite. Default: 15,000.
    */
   readonly lockTimeoutMs?: number;
   /**
-   * How long a transaction may be idle before the database aborts it, from 1 to 3,600,000 ms. This limits how
-   * long a paused holder blocks its successor. Ignored for SQLite and PGlite, and rounded up to seconds for MySQL.
-   * Default: 10,000.
+   * How long a transaction may be idle before the database ends its session, from 1 to 3,600,000 ms. Keep it below
+   * `lockTimeoutMs`, so that it frees a successor that may not end the session. It applies to `guard()` only with a
+   * client of pg or pg-promise. Ignored for SQLite and PGlite, and rounded up to seconds for MySQL. Default: 10,000.
    */
   readonly idleTimeoutMs?: number;
 }
@@ -55,7 +49,8 @@ export interface SqlFence {
   readonly dialect: SqlDialect;
   /**
    * One SQL statement that creates the guard table if it does not exist. All replicas may run it at once. In MySQL, it
-   * commits an open transaction, as all DDL statements do.
+   * commits an open transaction, as all DDL statements do. Holders need the rights SELECT, INSERT and UPDATE on the
+   * table, and in MySQL also DELETE.
    */
   readonly createTable: string;
   /**
@@ -71,7 +66,8 @@ export interface SqlFence {
    * without `work` before it reads any data. After the commit, no holder with an older term can write.
    *
    * Rejects with `StaleTermError` (nothing was written), the error from `work` (after a rollback), or a
-   * database error. If `COMMIT` fails, the outcome is unknown.
+   * database error. If `COMMIT` fails, the outcome is unknown. If the rollback fails, the connection is closed. A pool,
+   * or a connection that is already in a transaction, causes `INVALID_ARGUMENT`, and that transaction stays open.
    */
   transaction<Result = void>(
     connection: SqlConnection,
@@ -80,50 +76,59 @@ export interface SqlFence {
   ): Promise<Result>;
   /**
    * Updates one row that has a fence column. Returns false if the row does not exist. Rejects with `StaleTermError` if
-   * the row has a newer term.
+   * the row has a newer term. If the column is too small for the term, it rejects and writes nothing.
    */
   updateRow(connection: SqlConnection, update: RowUpdate): Promise<boolean>;
 }
 
 const fenceOptions = optionSet<SqlFenceOptions, keyof SqlFenceOptions>({
   table: withDefault(text, "quorate_fence"),
-  lockTimeoutMs: withDefault(integer(1, 3_600_000), 5_000),
+  lockTimeoutMs: withDefault(integer(1, 3_600_000), 15_000),
   idleTimeoutMs: withDefault(integer(1, 3_600_000), 10_000),
 });
+
+const databases: Readonly<Record<SqlDialect, Database>> = { postgresql, mysql, sqlite };
+
+/**
+ * This savepoint is released after the application's `work` callback returns. If the callback has ended the guarded
+ * transaction, the savepoint no longer exists, so the release fails and reveals the problem.
+ */
+const savepoint = "quorate_fence";
+/**
+ * The savepoint that `guard()` uses. It needs its own name, because MySQL replaces an existing savepoint that has the
+ * same name.
+ */
+const guardSavepoint = "quorate_guard";
 
 /** Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid dialect, table name or option. */
 export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): SqlFence {
   if (!sqlDialects.includes(dialect)) return unknownDialect(dialect as never);
-  const { table: tableName, ...timeouts } = parseOptions(fenceOptions, options, "sqlFence()");
-  const table = quotedName(dialect, tableName, "table");
-
-  function statementsOf(operation: FencedOperation): GuardStatements {
-    return guardStatements(dialect, table, checkedOperation(operation));
-  }
+  const { table: name, lockTimeoutMs, idleTimeoutMs } = parseOptions(fenceOptions, options, "sqlFence()");
+  const table = quotedName(dialect, name, "table");
+  const database = databases[dialect];
 
   return {
     dialect,
     createTable: createTable(dialect, table),
     async guard(connection, given) {
-      const operation = checkedOperation(given);
+      const operation = { ...checkedOperation(given), table, lockTimeoutMs, savepoint: guardSavepoint };
       requireConnection(connection);
-      const statements = statementsOf(operation);
-      if (dialect === "sqlite") await requireTransaction(connection);
+      await requireCallersTransaction(connection, database);
+      // Behind an adapter, nothing may listen for the error, so the timeout could end the process of a healthy holder.
+      const isListening = listenForErrors(connection);
       // The row lock lasts only inside a transaction, so use a savepoint to check that a transaction is open. If none
       // is open, PostgreSQL rejects the SAVEPOINT, and MySQL rejects the RELEASE.
-      await execute(connection, bare(`SAVEPOINT ${guardSavepoint}`));
-      await claim(connection, operation, statements);
-      await execute(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
+      await claim(connection, database, isListening ? { ...operation, idleTimeoutMs } : operation);
+      await execute(connection, `RELEASE SAVEPOINT ${guardSavepoint}`);
     },
     async transaction(connection, given, work) {
       if (work !== undefined) requireFunction(work, "The work");
-      const operation = checkedOperation(given);
+      const operation = { ...checkedOperation(given), table, lockTimeoutMs, idleTimeoutMs, savepoint };
       requireConnection(connection);
-      const statements = statementsOf(operation);
+      listenForErrors(connection);
       return exclusively(connection, () =>
-        fenced(connection, { dialect, timeouts }, async () => {
-          await execute(connection, bare(`SAVEPOINT ${savepoint}`));
-          await claim(connection, operation, statements);
+        inTransaction(connection, database, idleTimeoutMs, async () => {
+          await claim(connection, database, operation);
           return (await work?.()) as never;
         }),
       );
@@ -132,19 +137,11 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
   };
 }
 
-function bare(text: string): SqlStatement {
-  return { text, params: [] };
-}
-
-async function claim(
-  connection: SqlConnection,
-  { resource, term }: FencedOperation,
-  statements: GuardStatements,
-): Promise<void> {
-  const claimed = termIn(await execute(connection, statements.claim));
-  if (statements.decidedBy === "claim" && claimed === term) return;
-  const found = termIn(await execute(connection, statements.lookup));
-  if (statements.decidedBy === "lookup" && found === term) return;
+async function claim(connection: SqlConnection, database: Database, operation: Claim): Promise<void> {
+  const { resource, term } = operation;
+  await execute(connection, `SAVEPOINT ${operation.savepoint}`);
+  const found = await database.claim(connection, operation);
+  if (found === term) return;
   if (found !== undefined && found > term) throw new StaleTermError(resource, term, found);
   throw invalidArgument(
     `Expected term ${term} in the guard row of ${JSON.stringify(resource)}, but found ${found ?? "none"}. ` +
@@ -176,44 +173,63 @@ async function exclusively<Result>(connection: SqlConnection, run: () => Promise
   }
 }
 
-/**
- * Rejects if no transaction is open. SQLite needs this separate check, because its SAVEPOINT implicitly starts a
- * transaction instead of failing.
- */
-async function requireTransaction(connection: SqlConnection): Promise<void> {
-  try {
-    await execute(connection, bare("BEGIN"));
-  } catch {
-    // A transaction is already open, and the failed BEGIN does not affect it.
-    return;
+/** Connections that may still be in a failed transaction, each with the error of its rollback. */
+const failedRollbacks = new WeakMap<SqlConnection, unknown>();
+
+async function requireCallersTransaction(connection: SqlConnection, database: Database): Promise<void> {
+  if (failedRollbacks.has(connection)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "A rollback has failed on this connection, so a commit could store rejected work. Close the connection.",
+      { cause: failedRollbacks.get(connection) },
+    );
   }
-  await execute(connection, bare("ROLLBACK"));
-  throw invalidArgument(
-    "guard() was called outside of a transaction. Run BEGIN IMMEDIATE first. Nothing was written.",
-  );
+  // In SQLite, SAVEPOINT starts a transaction instead of failing.
+  if (database === sqlite && !(await sqlite.isInTransaction(connection))) {
+    throw invalidArgument(
+      "guard() was called outside of a transaction. Run BEGIN IMMEDIATE first. Nothing was written.",
+    );
+  }
 }
 
-async function fenced<Result>(
+async function inTransaction<Result>(
   connection: SqlConnection,
-  { dialect, timeouts }: { dialect: SqlDialect; timeouts: Timeouts },
+  database: Database,
+  idleTimeoutMs: number,
   work: () => Promise<Result>,
 ): Promise<Result> {
-  let isOpen = false;
+  if (await database.isInTransaction(connection)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "transaction() was called within a transaction, which it would commit. Nothing was written or rolled back. " +
+        "End that transaction first, or fence it with guard().",
+      { cause: failedRollbacks.get(connection) },
+    );
+  }
+  failedRollbacks.delete(connection);
   try {
-    for (const statement of beginStatements(dialect, timeouts)) await execute(connection, statement);
-    isOpen = true;
+    await database.begin(connection, idleTimeoutMs);
     const result = await work();
     await requireSameTransaction(connection);
-    await execute(connection, bare("COMMIT"));
+    await execute(connection, "COMMIT");
     return result;
   } catch (error) {
-    // Report the original error even if the rollback fails. If the connection was lost, the database rolls back by
-    // itself. Skip the rollback if BEGIN failed in SQLite, because an open transaction would then belong to the caller.
-    if (isOpen || dialect !== "sqlite") await attempt(connection, bare("ROLLBACK"));
+    await database.rollBack(connection).catch((failure: unknown) => {
+      failedRollbacks.set(connection, failure);
+      discard(connection);
+    });
     throw error;
   } finally {
-    for (const statement of cleanupStatements(dialect)) await attempt(connection, statement);
+    await database.restore?.(connection).catch(() => discard(connection));
   }
+}
+
+/**
+ * Keeps a pool from reusing a connection whose state is unknown. The caller gets the outcome of the transaction, not
+ * that of closing, which may never finish if the connection has gone silent.
+ */
+function discard(connection: SqlConnection): void {
+  close(connection).catch((error: unknown) => failedRollbacks.set(connection, error));
 }
 
 /**
@@ -222,24 +238,19 @@ async function fenced<Result>(
  */
 async function requireSameTransaction(connection: SqlConnection): Promise<void> {
   try {
-    await execute(connection, bare(`RELEASE SAVEPOINT ${savepoint}`));
-  } catch (cause) {
+    await execute(connection, `RELEASE SAVEPOINT ${savepoint}`);
+  } catch (error) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       "The guarded transaction ended early. Either the work ended it (DDL statements do so in MySQL), the work " +
         "ignored a database error, or the connection was lost. Check which writes were committed.",
-      { outcome: "unknown", cause },
+      { outcome: "unknown", cause: emittedError(connection) ?? error },
     );
   }
 }
 
-async function attempt(connection: SqlConnection, statement: SqlStatement): Promise<void> {
-  try {
-    await execute(connection, statement);
-  } catch {
-    // Ignore the error. The next query on this connection will report the same problem.
-  }
-}
+/** How MySQL fails the statement of `rowStatements` if the fence column has not kept the term. */
+const clamped: DatabaseError = { message: "DOUBLE value is out of range in 'exp(" };
 
 async function updateRow(
   connection: SqlConnection,
@@ -249,7 +260,14 @@ async function updateRow(
   requireQuery(connection);
   const { write, lookup } = rowStatements(dialect, update);
   const { table, term } = update;
-  const result = await execute(connection, write);
+  const result = await execute(connection, write).catch((cause: unknown) => {
+    if (!isDatabaseError(cause, clamped)) throw cause;
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The fence column of ${table} cannot hold the term ${term}. Nothing was written. Change its type to BIGINT.`,
+      { cause },
+    );
+  });
   if (dialect === "mysql" ? affectedRows(result) > 0 : termIn(result) !== undefined) return true;
   const found = termIn(await execute(connection, lookup));
   if (found !== undefined && found > term) throw new StaleTermError(table, term, found);

@@ -10,22 +10,15 @@
  * written.
  */
 
+import { createHash } from "node:crypto";
 import { types } from "node:util";
 import { invalidArgument, isBytes, isRecord, QuorateError, rejectUnknownOptions } from "@quorate/base";
-import { type FencedOperation, requireTerm } from "../term.ts";
+import { requireTerm } from "../term.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
-export interface GuardStatements {
-  /** Locks the row. Also stores your term, unless the row has a newer term. */
-  readonly claim: SqlStatement;
-  /** Selects the row's current term as the column `term`. */
-  readonly lookup: SqlStatement;
-  /**
-   * The statement whose result determines success. With `claim`, a returned row means success. With `lookup`, success
-   * means that the selected term equals your term. MySQL needs `lookup`, because its result for `claim` does not
-   * distinguish a repeated term from a stale one.
-   */
-  readonly decidedBy: "claim" | "lookup";
+/** Returns 32 hexadecimal digits. */
+export function digest(text: string): string {
+  return createHash("sha256").update(text).digest("hex").slice(0, 32);
 }
 
 /** `table` must already be quoted. */
@@ -41,12 +34,15 @@ export function createTable(dialect: SqlDialect, table: string): string {
         `IF EXISTS (SELECT FROM pg_type WHERE oid = to_regtype('${table}') AND typtype <> 'c') THEN RAISE; END IF; ` +
         "END $$"
       );
-    case "mysql":
+    case "mysql": {
+      // MySQL would call the constraint <table>_chk_1, and fail if that exceeds 64 characters.
+      const constraint = /\w{59}`$/.test(table) ? `, CONSTRAINT quorate_${digest(table)}` : "";
       // VARBINARY prevents a collation from treating two names as equal. InnoDB provides row locks.
       return (
         `CREATE TABLE IF NOT EXISTS ${table} (resource VARBINARY(255) NOT NULL PRIMARY KEY, ` +
-        "term BIGINT NOT NULL CHECK (term >= 1)) ENGINE = InnoDB"
+        `term BIGINT NOT NULL${constraint} CHECK (term >= 1)) ENGINE = InnoDB`
       );
+    }
     case "sqlite":
       return `CREATE TABLE IF NOT EXISTS ${table} (resource TEXT NOT NULL PRIMARY KEY, term INTEGER NOT NULL CHECK (term >= 1))`;
     default:
@@ -54,54 +50,18 @@ export function createTable(dialect: SqlDialect, table: string): string {
   }
 }
 
-/** `table` must already be quoted. */
-export function guardStatements(
-  dialect: SqlDialect,
-  table: string,
-  operation: FencedOperation,
-): GuardStatements {
-  return dialect === "mysql" ? mysqlGuard(table, operation) : returningGuard(dialect, table, operation);
-}
-
 /**
+ * Returns the statement that stores the resource and term of `source`, unless the guard row has a newer term.
+ *
  * PostgreSQL waits for the row lock, evaluates `WHERE` on the latest committed row, and keeps the lock even
  * if the condition is false. At REPEATABLE READ and above, PostgreSQL may instead reject the transaction with a
  * serialization failure (40001). SQLite allows only one writer at a time.
  */
-function returningGuard(
-  dialect: SqlDialect,
-  table: string,
-  { resource, term }: FencedOperation,
-): GuardStatements {
-  const first = placeholder(dialect, 1);
-  const second = placeholder(dialect, 2);
-  return {
-    claim: {
-      text:
-        `INSERT INTO ${table} AS fence (resource, term) VALUES (${first}, ${second}) ` +
-        "ON CONFLICT (resource) DO UPDATE SET term = excluded.term WHERE fence.term <= excluded.term RETURNING term",
-      params: [resource, term],
-    },
-    lookup: { text: `SELECT term FROM ${table} WHERE resource = ${first}`, params: [resource] },
-    decidedBy: "claim",
-  };
-}
-
-/**
- * MySQL's upsert supports neither `RETURNING` nor a condition. If the upsert changes nothing, it reports 0 or 1
- * affected rows depending on a connection flag. Its result therefore cannot show whether the term was accepted.
- * Instead, the upsert stores the greater of the two terms, and a locking read fetches the stored term. A plain read
- * could see an older snapshot.
- */
-function mysqlGuard(table: string, { resource, term }: FencedOperation): GuardStatements {
-  return {
-    claim: {
-      text: `INSERT INTO ${table} (resource, term) VALUES (?, ?) ON DUPLICATE KEY UPDATE term = GREATEST(term, ?)`,
-      params: [resource, term, term],
-    },
-    lookup: { text: `SELECT term FROM ${table} WHERE resource = ? FOR UPDATE`, params: [resource] },
-    decidedBy: "lookup",
-  };
+export function upsert(table: string, source: string): string {
+  return (
+    `INSERT INTO ${table} AS fence (resource, term) ${source} ` +
+    "ON CONFLICT (resource) DO UPDATE SET term = excluded.term WHERE fence.term <= excluded.term"
+  );
 }
 
 export interface RowUpdate {
@@ -148,10 +108,18 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   const params: unknown[] = [];
   const bind = (value: unknown): string => placeholder(dialect, params.push(value));
   const equal = ([name, value]: Column): string => `${quotedName(dialect, name, "column")} = ${bind(value)}`;
-  const assignments = [...values.map(equal), `${column} = ${bind(term)}`].join(", ");
+  const assignments = [...values.map(equal), `${column} = ${bind(term)}`];
+  // Outside strict mode, MySQL clamps a value that does not fit. It assigns from left to right, so a second assignment
+  // sees the stored value, and can fail the statement with an overflow.
+  if (dialect === "mysql") {
+    assignments.push(`${column} = IF(EXP(1000 * (${column} <> ${bind(term)})), ${column}, 0)`);
+  }
   const conditions = [...keys.map(equal), `${column} <= ${bind(term)}`].join(" AND ");
   const returning = dialect === "mysql" ? "" : ` RETURNING ${column} AS term`;
-  const write = { text: `UPDATE ${target} SET ${assignments} WHERE ${conditions}${returning}`, params };
+  const write = {
+    text: `UPDATE ${target} SET ${assignments.join(", ")} WHERE ${conditions}${returning}`,
+    params,
+  };
   return { write, lookup: lookupStatement(dialect, { target, column, keys }) };
 }
 
