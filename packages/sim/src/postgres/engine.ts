@@ -29,6 +29,8 @@ export interface Peer {
   /** Fails the run, and names the line that has sent the last request. */
   refuse(what: string, remedy: string): Error;
   expire(error: Buffer): void;
+  /** Ends the session, even during a statement. */
+  terminate(): void;
 }
 
 /** Serves one run at a time, and one call at a time. A call ends when all work has finished or waits for a lock. */

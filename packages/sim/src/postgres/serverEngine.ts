@@ -6,6 +6,7 @@
  */
 import { type Backend, requirePatience, settlesWithin } from "./backend.ts";
 import { abort, type Engine, type EngineRequest, failing, type Peer, setSeed } from "./engine.ts";
+import { isFenceWait, pidToEnd, timedOut } from "./fenceWait.ts";
 import { type LockWait, ScratchDatabase } from "./scratchDatabase.ts";
 import type { Statement } from "./sql.ts";
 import {
@@ -16,6 +17,7 @@ import {
   substituteClocks,
   substituteNow,
 } from "./substitutes.ts";
+import { timeoutErrors } from "./timeouts.ts";
 import { closing, errorIn, errorMessage, isFlushed, message, type Reply, withSql } from "./wire.ts";
 
 interface ServerSession {
@@ -136,7 +138,12 @@ export class ServerEngine implements Engine {
   }
 
   async interrupt(peer: Peer, error: Buffer): Promise<void> {
-    await this.#fail(this.#attempts.find(({ session }) => session.peer === peer) as Attempt, error);
+    const attempt = this.#attempts.find(({ session }) => session.peer === peer) as Attempt;
+    if (error === timeoutErrors.lock_timeout && attempt.work.statements.some(isFenceWait)) {
+      if (attempt.reply !== undefined) await this.#withdraw(attempt);
+      attempt.work = timedOut(attempt.work);
+      await this.#start(attempt);
+    } else await this.#fail(attempt, error);
     await this.#proceed();
   }
 
@@ -208,8 +215,9 @@ export class ServerEngine implements Engine {
   async #start(attempt: Attempt): Promise<void> {
     const { session, work, arrivalMs } = attempt;
     const { backend, peer } = session;
-    // A savepoint costs time, so it is set only if another statement already waits.
-    attempt.undo = this.#attempts.some(mayRace) ? undoOf(attempt) : undefined;
+    // A savepoint costs time, so it is set only if another statement already waits, or this one handles its timeout.
+    const mayBeUndone = this.#attempts.some(mayRace) || work.statements.some(isFenceWait);
+    attempt.undo = mayBeUndone ? undoOf(attempt) : undefined;
     const savepoint = attempt.undo === undoSavepoint ? "; SAVEPOINT quorate" : "";
     attempt.reply = backend.send(
       takesQueries(peer) ? [message("Q", setClock(session.transactionMs, arrivalMs) + savepoint)] : [],
@@ -266,7 +274,12 @@ export class ServerEngine implements Engine {
       if (reply.messages.some(hasTimeAsText)) {
         session.peer.refuse("Cannot simulate the string 'now()' as text", nowRemedy);
       }
-      session.peer.finish(reply.messages, error);
+      const pids = reply.messages.map(pidToEnd);
+      for (const { backend, peer } of this.#sessions.values()) {
+        if (pids.includes(backend.pid)) peer.terminate();
+      }
+      const shown = reply.messages.filter((_, at) => pids[at] === undefined);
+      session.peer.finish(shown, error);
       this.#wakeBehind(session);
     }
   }

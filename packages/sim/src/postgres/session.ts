@@ -6,6 +6,7 @@ import { brief } from "../story/story.ts";
 import { commit, outsideBlock, type Uncommitted, withoutCommit } from "./commits.ts";
 import type { DatabaseName } from "./databaseName.ts";
 import { type Engine, type EngineRequest, failing, type Peer } from "./engine.ts";
+import { isFenceWait, terminated } from "./fenceWait.ts";
 import type { Statement } from "./sql.ts";
 import { hideSubstitutes, substituteChance } from "./substitutes.ts";
 import { substituteTimeouts, type Timeout, Timeouts, timeoutErrors, withoutTimeouts } from "./timeouts.ts";
@@ -61,7 +62,7 @@ function refusal({ code, text }: Statement): string | undefined {
   if (beyond.test(code)) {
     return "It reaches beyond the database of the run. Turn it off through env, or replace its module.";
   }
-  if (/\bpg_(cancel|terminate)_backend ?\(/.test(code)) {
+  if (/\bpg_(cancel|terminate)_backend ?\(/.test(code) && !isFenceWait({ code, text })) {
     return "Signals arrive in real time. Use statement_timeout, or close the connection.";
   }
   if (/^set (\w+ )?transaction_timeout\b.*[1-9]/i.test(text)) {
@@ -287,5 +288,10 @@ export class Session implements Peer {
       this.tasks.unshift({ kind: "terminate" });
       this.#setup.wake();
     } else this.interrupt(error);
+  }
+
+  terminate(): void {
+    if (this.#current !== undefined) this.tasks.unshift({ kind: "terminate" });
+    this.expire(terminated);
   }
 }

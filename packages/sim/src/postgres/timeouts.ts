@@ -1,5 +1,6 @@
 /** Follows the timeouts of a session, which apply in virtual time. The engine stores them under other names. */
 import { linuxTcp, type TcpTimeouts } from "../nodejs/net/endpoint.ts";
+import { isFenceWait } from "./fenceWait.ts";
 import { assignmentsOf, type Rewrite, rewriting, type Statement } from "./sql.ts";
 import { errorMessage } from "./wire.ts";
 
@@ -39,6 +40,8 @@ export class Timeouts {
   #current: Readonly<Record<string, string | undefined>> = {};
   #committed = this.#current;
   #rolledBack = this.#current;
+  /** The values that only the last statement has. */
+  #own = this.#current;
 
   constructor(defaults: ReadonlyMap<string, string>) {
     this.#defaults = defaults;
@@ -46,7 +49,7 @@ export class Timeouts {
 
   /** Returns 0 if the timeout is off. */
   ms(name: Timeout | `tcp_${string}`, defaultUnitMs: number = 1): number {
-    const value = this.#current[name] ?? this.#defaults.get(name) ?? "0";
+    const value = this.#own[name] ?? this.#current[name] ?? this.#defaults.get(name) ?? "0";
     return Number.parseFloat(value) * (unitsMs[value.replace(/[^a-z]/g, "")] ?? defaultUnitMs);
   }
 
@@ -61,6 +64,11 @@ export class Timeouts {
   }
 
   follow(statement: Statement): void {
+    if (isFenceWait(statement)) {
+      this.#own = { lock_timeout: assignmentsOf(statement)[0]?.value };
+      return;
+    }
+    this.#own = {};
     for (const { name, value, isLocal } of assignmentsOf(statement)) {
       this.#current = name === "all" ? {} : { ...this.#current, [name]: value };
       if (!isLocal) this.#committed = name === "all" ? {} : { ...this.#committed, [name]: value };
