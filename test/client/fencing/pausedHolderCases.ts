@@ -9,7 +9,7 @@ import {
 } from "@quorate/client/fencing/sql";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import type { DatabaseServer } from "../../harness/real/databaseServers.ts";
-import { until } from "../../harness/real/waiting.ts";
+import { pause, until } from "../../harness/real/waiting.ts";
 import { freshTables, ledgerTerms, type OpenConnection, writeLedger } from "./sqlWorld.ts";
 
 export interface Pauses {
@@ -104,6 +104,13 @@ export function pausedHolderCases({ dialect }: SqlFence, pauses: Pauses): void {
 }
 
 function endedSessions({ fence, hold, write, ledger, reader }: Scene): void {
+  it("fails none of several waiting successors, if its transaction was the first on the resource", async () => {
+    const resume = await hold(billing(term - 1));
+    // The first ends the session while the others wait for the row.
+    await Promise.all([0, 400, 800, 1_200, 1_600].map((ms) => pause(ms).then(() => write(term))));
+    expect([await resume(), await ledger()]).toEqual(["failed", Array(5).fill(term)]);
+  });
+
   it("does not fail the first call of its successor, with default options", async () => {
     const standard = sqlFence(fence.dialect);
     const resume = await hold(billing(term - 1), "guard", standard);
@@ -159,11 +166,9 @@ function sparedSessions({ fence, hold, write, ledger, server, lockTimedOut }: Sc
     ];
     await write(9);
     await earlier.query("COMMIT");
-    expect(await Promise.all(resumes.map((resume) => resume()))).toEqual([
-      "committed",
-      "committed",
-      "failed",
-    ]);
+    const outcomes: string[] = [];
+    for (const resume of resumes) outcomes.push(await resume());
+    expect(outcomes).toEqual(["committed", "committed", "failed"]);
     expect(await ledger()).toEqual([5, 6, 7, 9, 6, 7]);
     const rows = await earlier.rows("SELECT term FROM quorate_fence ORDER BY term");
     expect(rows.map((row) => Number(row.term))).toEqual([6, 9]);

@@ -117,5 +117,12 @@ describe("on PostgreSQL", () => {
 
   describe("the row fence", () => {
     rowFenceCases(fence, () => connections[0] as OpenConnection);
+
+    it("refuses a column that rounds the term", async () => {
+      const [connection] = connections as [OpenConnection];
+      await connection.query("ALTER TABLE invoice ALTER fence TYPE real");
+      const update = { table: "invoice", key: { id: 42 }, set: { paid: 1 }, term: 3_220_181_232_432 };
+      await expect(fence.updateRow(connection, update)).rejects.toThrow(/cannot hold the term.*BIGINT/);
+    });
   });
 });

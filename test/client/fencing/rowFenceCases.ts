@@ -44,6 +44,14 @@ export function rowFenceCases(fence: SqlFence, connection: () => OpenConnection)
     expect(await invoice()).toBe(`1 by ${Number.MAX_SAFE_INTEGER}`);
   });
 
+  it("compares the terms in a text column as numbers", async () => {
+    await connection().query("DROP TABLE invoice");
+    await connection().query("CREATE TABLE invoice (id bigint PRIMARY KEY, paid integer, fence varchar(20))");
+    await connection().query("INSERT INTO invoice VALUES (42, 0, '9')");
+    expect(await update(42, 1, 10)).toBe(true);
+    await expect(update(42, 2, 9)).rejects.toBeInstanceOf(StaleTermError);
+  });
+
   it("returns false for a missing row", async () => {
     expect(await update(43, 1, 7)).toBe(false);
   });

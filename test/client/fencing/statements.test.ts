@@ -103,7 +103,7 @@ describe("statements", () => {
     expect(rowStatements("postgresql", row)).toEqual({
       write: {
         text:
-          'UPDATE "billing"."invoice" SET "paid" = $1, "fence" = $2 WHERE "id" = $3 AND "year" = $4 AND "fence" <= $5' +
+          'UPDATE "billing"."invoice" SET "paid" = $1, "fence" = $2 WHERE "id" = $3 AND "year" = $4 AND CAST("fence" AS bigint) <= $5' +
           ' RETURNING "fence" AS term',
         params: [true, 7, 42, 2026, 7],
       },

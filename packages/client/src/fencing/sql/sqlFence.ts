@@ -76,7 +76,7 @@ export interface SqlFence {
   ): Promise<Result>;
   /**
    * Updates one row that has a fence column. Returns false if the row does not exist. Rejects with `StaleTermError` if
-   * the row has a newer term. If the column is too small for the term, it rejects and writes nothing.
+   * the row has a newer term. It also rejects if the column cannot hold the term.
    */
   updateRow(connection: SqlConnection, update: RowUpdate): Promise<boolean>;
 }
@@ -99,6 +99,10 @@ const savepoint = "quorate_fence";
  * same name.
  */
 const guardSavepoint = "quorate_guard";
+
+/** If the transaction that has created a guard row rolls back, those that wait for it can deadlock in MySQL. */
+const deadlock: DatabaseError = { code: 1213, message: "Deadlock found when trying to get lock" };
+const maxClaims = 5;
 
 /** Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid dialect, table name or option. */
 export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): SqlFence {
@@ -126,12 +130,20 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       const operation = { ...checkedOperation(given), table, lockTimeoutMs, idleTimeoutMs, savepoint };
       requireConnection(connection);
       listenForErrors(connection);
-      return exclusively(connection, () =>
-        inTransaction(connection, database, idleTimeoutMs, async () => {
-          await claim(connection, database, operation);
-          return (await work?.()) as never;
-        }),
-      );
+      return exclusively(connection, async () => {
+        for (let tries = 1; ; tries += 1) {
+          let hasClaimed = false;
+          try {
+            return await inTransaction(connection, database, idleTimeoutMs, async () => {
+              await claim(connection, database, operation);
+              hasClaimed = true;
+              return (await work?.()) as never;
+            });
+          } catch (error) {
+            if (hasClaimed || tries === maxClaims || !isDatabaseError(error, deadlock)) throw error;
+          }
+        }
+      });
     },
     updateRow: (connection, update) => updateRow(connection, dialect, update),
   };
@@ -260,15 +272,15 @@ async function updateRow(
   requireQuery(connection);
   const { write, lookup } = rowStatements(dialect, update);
   const { table, term } = update;
+  const tooSmall = `The fence column of ${table} cannot hold the term ${term}. Change its type to BIGINT.`;
   const result = await execute(connection, write).catch((cause: unknown) => {
     if (!isDatabaseError(cause, clamped)) throw cause;
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      `The fence column of ${table} cannot hold the term ${term}. Nothing was written. Change its type to BIGINT.`,
-      { cause },
-    );
+    throw new QuorateError("INVALID_ARGUMENT", `${tooSmall} Nothing was written.`, { cause });
   });
-  if (dialect === "mysql" ? affectedRows(result) > 0 : termIn(result) !== undefined) return true;
+  const stored = dialect === "mysql" ? undefined : termIn(result);
+  if (stored === term || (dialect === "mysql" && affectedRows(result) > 0)) return true;
+  // A floating-point column rounds the term.
+  if (stored !== undefined) throw new QuorateError("INVALID_ARGUMENT", tooSmall, { outcome: "unknown" });
   const found = termIn(await execute(connection, lookup));
   if (found !== undefined && found > term) throw new StaleTermError(table, term, found);
   // MySQL does not count a row that already had the new values.

@@ -114,7 +114,9 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   if (dialect === "mysql") {
     assignments.push(`${column} = IF(EXP(1000 * (${column} <> ${bind(term)})), ${column}, 0)`);
   }
-  const conditions = [...keys.map(equal), `${column} <= ${bind(term)}`].join(" AND ");
+  // Only MySQL compares a text column with a number as a number.
+  const stored = dialect === "mysql" ? column : `CAST(${column} AS bigint)`;
+  const conditions = [...keys.map(equal), `${stored} <= ${bind(term)}`].join(" AND ");
   const returning = dialect === "mysql" ? "" : ` RETURNING ${column} AS term`;
   const write = {
     text: `UPDATE ${target} SET ${assignments.join(", ")} WHERE ${conditions}${returning}`,
