@@ -78,4 +78,37 @@ describe("a namespace", () => {
     expect(await two.once("k", () => 2, { retentionMs: Infinity })).toEqual({ result: 2, ran: true });
     expect(() => cluster.namespace("")).toThrow("The namespace prefix is empty");
   });
+
+  it("refuses a full name where it would add the prefix, and a relative name as a fence", async () => {
+    await using cluster = await join({ id: "a" });
+    const game = cluster.namespace("a/").namespace("a/");
+    const lease = await game.lock("room").acquire();
+    const info = { name: (await game.lease.get("room"))!.name, term: lease.term };
+    const { result: onceName } = await game.once("k", ({ name }) => name, { retentionMs: 1 });
+    const { lease: leases } = game;
+    const calls: ((name: string) => unknown)[] = [
+      ...[leases.acquire, leases.tryAcquire, leases.get, leases.candidates, leases.history, leases.watch],
+      ...[leases.break, leases.requestHandover, game.lock, game.election, game.queue, game.schedule],
+      ...[game.shards, game.group, game.barrier, game.readWriteLock],
+      (name) => leases.acquire(["other", name]),
+      (prefix) => leases.list({ prefix }),
+      (prefix) => leases.watch({ prefix }),
+      (prefix) => game.listSchedules({ prefix }),
+    ];
+    for (const call of calls) {
+      await expect(async () => call(lease.name)).rejects.toThrow(
+        'the namespace "a/a/", as the name of a lease',
+      );
+      await expect(async () => call(onceName)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
+    const remedy = '{ name: "a/a/room", term }';
+    await expect(game.kv.txn({ then: [{ if: [{ holds: info }] }] })).rejects.toThrow(remedy);
+    await expect(game.kv.put("k", 1, { fence: info })).rejects.toThrow(remedy);
+
+    const outer = await cluster.lock("outer").acquire();
+    const fences = [{ ...info, name: lease.name }, outer, await leases.verify(outer.sequencer())];
+    for (const fence of fences) {
+      expect((await game.kv.txn({ if: [{ holds: fence }] }, { fence })).succeeded).toBe(true);
+    }
+  });
 });

@@ -1,7 +1,8 @@
 /** Implements `cluster.namespace` by prefixing the arguments of the client's public methods. */
-import { invalidArgument } from "@quorate/base";
+import { invalidArgument, isRecord } from "@quorate/base";
 import type { Namespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
+import { keyBytes } from "./encoding/keys.ts";
 import { mapAsync } from "./iterators.ts";
 import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
 import type { NamespacePorts } from "./kv/store.ts";
@@ -12,63 +13,74 @@ type Names = string | readonly string[];
 type Recipe = (names: Names, ...rest: unknown[]) => unknown;
 
 /**
- * Adds the `namespace` method. Every member of `scoped` except `kv`, `lease` and `listSchedules` must be a function
- * whose first argument is a name.
+ * Adds the `namespace` method. Every member of `root` except `kv`, `lease`, `once` and `listSchedules` must be a
+ * function whose first argument is a name.
  */
-export function withNamespaces(ports: NamespacePorts, scoped: Scoped): Namespace {
-  const { kv, lease, listSchedules, ...recipes } = scoped;
-  const namespace = (text: string): Namespace => {
-    if (typeof text !== "string") {
-      throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
-    }
-    const prefix = new KeyPrefix(text);
-    if (/[\p{L}\p{M}\p{N}]$/u.test(text)) {
-      throw invalidArgument(
-        `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +
-          `Otherwise it would contain the keys of ${JSON.stringify(`${text}0`)}.`,
-      );
-    }
+export function withNamespaces(ports: NamespacePorts, root: Scoped): Namespace {
+  const { kv, lease, once, listSchedules, ...recipes } = root;
+  const namespace = (parent: string, text: string): Namespace => {
+    requirePrefix(text);
+    const prefix = new KeyPrefix(parent + text);
     const prefixed = Object.entries(recipes).map(([method, recipe]): [string, Recipe] => [
       method,
       (names, ...rest) => (recipe as Recipe)(addToNames(prefix, names), ...rest),
     ]);
-    return withNamespaces(ports, {
+    return {
       ...recipes,
       ...Object.fromEntries(prefixed),
       kv: prefixedStore(ports, kv, prefix),
       lease: prefixedLeases(lease, prefix),
+      once: (key, work, options) => once(prefix.add(key), work, options),
       async listSchedules(options = {}) {
         const { prefix: below = "", ...rest } = checkOptions("cluster.listSchedules", options);
-        const found = await listSchedules({ ...rest, prefix: prefix.addToBound(below) });
+        const found = await listSchedules({ ...rest, prefix: prefix.addToBound(prefix.relative(below)) });
         return found.map((info) => ({ ...info, name: prefix.removeFromName(info.name) }));
       },
-    });
+      namespace: (inner) => namespace(parent + text, inner),
+    };
   };
-  return { ...scoped, namespace };
+  return { ...root, namespace: (text) => namespace("", text) };
 }
 
-function addToNames(prefix: KeyPrefix, names: Names): Names {
-  return Array.isArray(names) ? names.map((name) => prefix.add(name)) : prefix.add(names as string);
+function requirePrefix(text: string): void {
+  if (typeof text !== "string") {
+    throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
+  }
+  keyBytes(text, "namespace prefix");
+  if (/[\p{L}\p{M}\p{N}]$/u.test(text)) {
+    throw invalidArgument(
+      `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +
+        `Otherwise it would contain the keys of ${JSON.stringify(`${text}0`)}.`,
+    );
+  }
+}
+
+function addToNames<Given extends Names>(prefix: KeyPrefix, names: Given): Given {
+  const add = (name: string): string => prefix.add(prefix.relative(name));
+  return (Array.isArray(names) ? names.map(add) : add(names as string)) as Given;
 }
 
 function prefixedLeases(root: LeaseStore, prefix: KeyPrefix): LeaseStore {
   const infoOf = (info: LeaseInfo): LeaseInfo => ({ ...info, name: prefix.removeFromName(info.name) });
   return {
-    acquire: (names, options) => root.acquire(addToNames(prefix, names), options),
-    tryAcquire: (names, options) => root.tryAcquire(addToNames(prefix, names), options),
+    acquire: async (names, options) => root.acquire(addToNames(prefix, names), options),
+    tryAcquire: async (names, options) => root.tryAcquire(addToNames(prefix, names), options),
     async get(name, options) {
-      const info = await root.get(prefix.add(name), options);
+      const info = await root.get(addToNames(prefix, name), options);
       return info && infoOf(info);
     },
     async list(options = {}) {
       const { prefix: below = "", ...rest } = checkOptions("cluster.lease.list", options);
-      return (await root.list({ ...rest, prefix: prefix.addToBound(below) })).map(infoOf);
+      return (await root.list({ ...rest, prefix: prefix.addToBound(prefix.relative(below)) })).map(infoOf);
     },
-    candidates: (name, options) => root.candidates(prefix.add(name), options),
-    history: (name, options) => root.history(prefix.add(name), options),
-    watch: (names, options) => mapAsync(root.watch(prefix.addToSet(names), options), infoOf),
-    break: (name, options) => root.break(prefix.add(name), options),
-    requestHandover: (name, options) => root.requestHandover(prefix.add(name), options),
+    candidates: async (name, options) => root.candidates(addToNames(prefix, name), options),
+    history: async (name, options) => root.history(addToNames(prefix, name), options),
+    watch(names, options) {
+      prefix.relative(isRecord(names) ? names.prefix : names);
+      return mapAsync(root.watch(prefix.addToSet(names), options), infoOf);
+    },
+    break: async (name, options) => root.break(addToNames(prefix, name), options),
+    requestHandover: async (name, options) => root.requestHandover(addToNames(prefix, name), options),
     verify: root.verify,
   };
 }
